@@ -95,10 +95,10 @@ export class FaultyDisk {
     this.#syncedNames = new Map(names);
   }
 
-  /** Damages one byte of a file, somewhere before `end` (from its end), and says where. */
-  rot(name: string, at: number): void {
+  /** Damages so many bytes of a file from there on. */
+  rot(name: string, at: number, length = 1): void {
     const { cache } = this.#contentOf(name);
-    cache.writeUInt8(cache.readUInt8(at) ^ 1, at);
+    for (let i = at; i < at + length; i++) cache.writeUInt8(cache.readUInt8(i) ^ 1, i);
   }
 
   sizeOf(name: string): number {

@@ -13,6 +13,7 @@ import { EMPTY, makeCell } from '../../kv/paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../kv/paxos/messages.ts';
 import { adopt } from '../../kv/paxos/transfer.ts';
 import { realEnv, type Env } from '../../runtime/env.ts';
+import type { Folder } from '../../runtime/files.ts';
 import { Random } from '../../kv/testing/random.ts';
 import { FaultyDisk } from '../../kv/testing/faulty-disk.ts';
 import { configOf } from './paxos/small-cluster.ts';
@@ -119,6 +120,10 @@ class Member {
 
   get trouble(): string | null {
     return this.#log.trouble;
+  }
+
+  synced(): Promise<void> {
+    return new Promise((resolve) => this.#log.whenSynced(resolve));
   }
 
   close(): Promise<void> {
@@ -236,19 +241,60 @@ for (const [control, what] of controls) {
 }
 
 test('damage before the last batch is seen, the last batch that was half written is cut', async () => {
-  for (let seed = 100; seed < 130; seed++) {
-    const member = new Member(seed);
-    await member.start();
-    while (!member.disk.names().some((name) => name.startsWith('log-') && member.disk.sizeOf(name) > 1000))
-      await member.run(5);
-    const log = member.disk
-      .names()
-      .find((name) => name.startsWith('log-') && member.disk.sizeOf(name) > 1000) as string;
-    const size = member.disk.sizeOf(log);
-    member.disk.rot(log, member.random.below(size - 600));
-    await assert.rejects(recover(member.disk.open(() => Promise.resolve())), DamagedError, `seed ${seed}`);
+  const disk = await stoppedAfter(10);
+  await remove(disk, /^synced/);
+  let verdicts = '';
+  for (let at = 0; at < disk.sizeOf('log-1'); at++) {
+    disk.rot('log-1', at);
+    verdicts += await recover(folderOf(disk)).then(
+      () => 'c',
+      (error: unknown) => (error instanceof DamagedError ? 'd' : '?'),
+    );
+    disk.rot('log-1', at);
   }
+  assert.match(verdicts, /^d{500,}c{21,110}$/);
 });
+
+/** A member that has written some batches in each life, and was stopped in order. */
+async function stoppedAfter(...lives: readonly number[]): Promise<FaultyDisk> {
+  const member = new Member(1);
+  for (const batches of lives) {
+    await member.start();
+    for (let i = 0; i < batches; i++) {
+      member.request();
+      await member.synced();
+    }
+    await member.close();
+  }
+  return member.disk;
+}
+
+const folderOf = (disk: FaultyDisk): Folder => disk.open(() => Promise.resolve());
+
+function remove(disk: FaultyDisk, names: RegExp): Promise<unknown> {
+  return Promise.all(disk.names().flatMap((name) => (names.test(name) ? [folderOf(disk).remove(name)] : [])));
+}
+
+/** What is seen without the mark is tried without it: a loss of power may leave none. */
+const losses: readonly (readonly [what: string, lives: number[], isMarked: boolean, (disk: FaultyDisk) => unknown])[] =
+  [
+    ['a sector with several batches', [15], false, (disk) => disk.rot('log-1', 400, 512)],
+    ['all of an earlier log', [5, 5], false, (disk) => disk.cut('log-1', 0)],
+    ['the checkpoint, after a life without a write', [5, 0], false, (disk) => remove(disk, /^checkpoint/)],
+    ['half of the last log', [15], true, (disk) => disk.cut('log-1', disk.sizeOf('log-1') >> 1)],
+    ['its last byte', [15], true, (disk) => disk.rot('log-1', disk.sizeOf('log-1') - 1)],
+    ['the newest log', [5, 5], true, (disk) => remove(disk, /^log-2/)],
+    ['all logs and checkpoints', [5], true, (disk) => remove(disk, /^log|^checkpoint/)],
+  ];
+for (const [what, lives, isMarked, lose] of losses) {
+  test(`what was synced and is lost is not taken for a torn write: ${what}`, async () => {
+    const disk = await stoppedAfter(...lives);
+    if (!isMarked) await remove(disk, /^synced/);
+    assert.notEqual(await recover(folderOf(disk)), null);
+    await lose(disk);
+    await assert.rejects(recover(folderOf(disk)), DamagedError);
+  });
+}
 
 test('the disk holds at most three times what is live', async () => {
   const member = new Member(7, null, 1000);

@@ -121,7 +121,7 @@ export async function destroyKept(self: Self, bucket: string): Promise<void> {
   const stateDir = await ClusterServer.call(server, { kind: 'place' }, { self });
   if (!(await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, { self })))
     throw new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
-  if (stateDir !== null) await rm(bucketFolder(stateDir, bucket), { recursive: true, force: true });
+  if (stateDir !== null) await rm(bucketFolder(stateDir, bucket), { recursive: true, force: true, maxRetries: 3 });
 }
 
 async function stateDirOf(server: Pid, bucket: string, caller: Caller): Promise<string> {

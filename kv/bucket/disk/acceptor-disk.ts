@@ -5,6 +5,7 @@
  *
  *   checkpoint-7    the whole table, at some moment after log-7 was begun
  *   log-7, log-8    what happened since; a restart begins another one
+ *   synced-8-25     so much of them was there at least (mark.ts)
  *
  * A write that failed is never tried again in the same file, since nobody knows what the file holds then. Another log
  * begins with it, and says how much of the one before counts: that takes no more room than what is to be written.
@@ -17,14 +18,15 @@ import { remedyOf } from '../../cluster/record/record-file.ts';
 import { frameOf } from './batches.ts';
 import { sizeOf, SLICE_BYTES, slicesOf, type Kept } from './checkpoint.ts';
 import type { Folder, WritableFile } from '../../../runtime/files.ts';
-import { afterTorn, numberOf, type Former, type LogEnd } from './log-files.ts';
+import { firstBatch, numberOf, type Former } from './log-files.ts';
+import { Mark, NO_LOG, type LogEnd } from './mark.ts';
 import { writeRecord, type DiskRecord } from './records.ts';
 
 /**
  * A log is replaced by a checkpoint when it is half as long as the one before, and not for less than this: with the
  * checkpoint that is being written the disk holds less than three times what is live.
  */
-const LOG_BYTES_LEAST = 4 * 1024 * 1024;
+const LOG_BYTES_LEAST = 1024 * 1024;
 const AGAIN_MS = 500;
 const AGAIN_MAX_MS = 8000;
 
@@ -45,8 +47,8 @@ export class AcceptorDisk {
   #batches = 0;
   #logBytes = 0;
   #checkpointBytes = 0;
-  #last: LogEnd = { log: 0, batches: 0 };
-  #isTorn = false;
+  #last: LogEnd = NO_LOG;
+  readonly #mark: Mark;
   /** What a checkpoint takes for which there was no room. */
   #wantedBytes = 0;
   /** Of the newest checkpoint that was begun: an older one gives up. */
@@ -76,6 +78,7 @@ export class AcceptorDisk {
     this.#folder = folder;
     this.#env = env;
     this.#kept = kept;
+    this.#mark = new Mark(folder, env);
     this.#number = number;
     this.#onTrouble = onTrouble;
     this.#logBytesLeast = logBytesLeast;
@@ -102,10 +105,9 @@ export class AcceptorDisk {
   }
 
   /** Goes on in a new log, after a restart that found the others whole. */
-  async resume({ checkpointBytes, logBytes, last, isTorn }: Former): Promise<void> {
+  async resume({ checkpointBytes, logBytes, last }: Former): Promise<void> {
     this.#checkpointBytes = checkpointBytes;
     this.#last = last;
-    this.#isTorn = isTorn;
     this.#isWhole = true;
     try {
       this.#log = await this.#beginLog();
@@ -153,7 +155,6 @@ export class AcceptorDisk {
     }
     this.#isRenewing = false;
     this.#isWhole = true;
-    this.#isTorn = false;
     this.#recovered();
   }
 
@@ -171,6 +172,7 @@ export class AcceptorDisk {
     }
     this.#isClosed = true;
     this.#checkpoints += 1;
+    await this.#mark.flush();
     await this.#log?.close().catch(() => undefined);
     this.#log = null;
   }
@@ -217,13 +219,13 @@ export class AcceptorDisk {
 
   async #writeTo(log: WritableFile, content: Uint8Array): Promise<void> {
     await this.#writeFrame(log, this.#number, this.#batches++, content);
+    this.#mark.advance(this.#last);
   }
 
   async #writeFrame(log: WritableFile, number: number, batch: number, content: Uint8Array): Promise<void> {
-    const frame = frameOf(`log-${number}`, batch, this.#isTorn ? afterTorn(this.#last, content) : content);
+    const frame = frameOf(`log-${number}`, batch, batch === 0 ? firstBatch(this.#last, content) : content);
     await log.write(frame);
     await log.sync();
-    this.#isTorn = false;
     this.#last = { log: number, batches: batch + 1 };
     this.#logBytes += frame.length;
   }
@@ -257,12 +259,12 @@ export class AcceptorDisk {
       this.#waiting.unshift(...waiting);
       if (this.#isRenewing) return;
       this.#last = last;
-      this.#isTorn = true;
       this.#putBack(content);
       return this.#fail(error);
     }
     this.#number = number;
     this.#batches = 1;
+    this.#mark.advance(this.#last);
     for (const then of waiting) then();
     if (turn !== this.#checkpoints) return log.close();
     this.#log = log;
@@ -298,6 +300,7 @@ export class AcceptorDisk {
 
   async #beginLog(): Promise<WritableFile> {
     const number = this.#number + 1;
+    await this.#mark.place();
     const log = await this.#folder.create(`log-${number}`);
     try {
       await this.#folder.sync();
@@ -348,7 +351,6 @@ export class AcceptorDisk {
   #fail(error: unknown): void {
     if (this.#isClosed) return;
     this.#isRenewing = false;
-    if (this.#log !== null) this.#isTorn = true;
     const former = this.#log;
     this.#log = null;
     void former?.close().catch(() => undefined);

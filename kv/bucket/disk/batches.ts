@@ -3,14 +3,18 @@
  * synced, so that a loss of power damages the last one at most: it is cut, as nobody was told of what is in it. Damage
  * before that means that something is lost which others rely on.
  *
- *   Length:32, Number:32, Checksum:8 bytes, Content     the checksum covers the name of the file, both numbers and the
- *                                                       content
+ *   Sign:32, Number:32, Length:32, Checksum:8 bytes, Content
+ *
+ * The sign follows from the name of the file: by it batches are found behind damage. The checksum covers all the rest.
  */
 import { createHash } from 'node:crypto';
 import type { ReadableFile } from '../../../runtime/files.ts';
+import { hashText } from '../../paxos/hash.ts';
 
-const HEAD_BYTES = 16;
-const SUM_BYTES = 8;
+const NUMBER_AT = 4;
+const LENGTH_AT = 8;
+const SUM_AT = 12;
+const HEAD_BYTES = 20;
 /** Longer ones are not written: a length above it is damage. */
 export const BATCH_BYTES_MAX: number = 2 ** 30;
 const CHUNK_BYTES = 4 * 1024 * 1024;
@@ -18,15 +22,21 @@ const CHUNK_BYTES = 4 * 1024 * 1024;
 /** A batch of a file, ready to be written. */
 export function frameOf(file: string, number: number, content: Uint8Array): Uint8Array {
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + content.length);
-  bytes.writeUInt32BE(content.length, 0);
-  bytes.writeUInt32BE(number, 4);
+  bytes.writeUInt32BE(hashText(file), 0);
+  bytes.writeUInt32BE(number, NUMBER_AT);
+  bytes.writeUInt32BE(content.length, LENGTH_AT);
   bytes.set(content, HEAD_BYTES);
-  bytes.set(checksum(file, bytes.subarray(0, 8), content), 8);
+  bytes.set(checksum(file, bytes.subarray(0, SUM_AT), content), SUM_AT);
   return bytes;
 }
 
 function checksum(file: string, head: Uint8Array, content: Uint8Array): Uint8Array {
-  return createHash('sha1').update(file).update(head).update(content).digest().subarray(0, SUM_BYTES);
+  return createHash('sha1')
+    .update(file)
+    .update(head)
+    .update(content)
+    .digest()
+    .subarray(0, HEAD_BYTES - SUM_AT);
 }
 
 /** How a file ended: whole, with a last batch that was not written to its end, or damaged before its end. */
@@ -57,17 +67,17 @@ export function readFirst(name: string, file: ReadableFile): Promise<Uint8Array 
 /** Null: there is no whole batch of that number. */
 async function contentAt(name: string, chunks: Chunks, position: number, number: number): Promise<Uint8Array | null> {
   const head = await chunks.read(position, HEAD_BYTES);
-  if (head.length < HEAD_BYTES || head.readUInt32BE(4) !== number) return null;
-  const length = head.readUInt32BE(0);
+  if (head.length < HEAD_BYTES || head.readUInt32BE(NUMBER_AT) !== number) return null;
+  const length = head.readUInt32BE(LENGTH_AT);
   if (length > BATCH_BYTES_MAX) return null;
-  const sum = Buffer.from(head.subarray(8));
-  const numbers = Buffer.from(head.subarray(0, 8));
+  const sum = Buffer.from(head.subarray(SUM_AT));
+  const numbers = Buffer.from(head.subarray(0, SUM_AT));
   const content = await chunks.read(position + HEAD_BYTES, length);
   if (content.length < length || !sum.equals(checksum(name, numbers, content))) return null;
   return content;
 }
 
-/** Is there a whole batch after the one that is broken? Then it was not the last: it had been synced. */
+/** Is there any whole batch after the one that is broken? Then it was not the last: it had been synced. */
 async function hasBatchBehind(
   name: string,
   chunks: Chunks,
@@ -75,12 +85,14 @@ async function hasBatchBehind(
   number: number,
   size: number,
 ): Promise<boolean> {
-  const wanted = Buffer.alloc(4);
-  wanted.writeUInt32BE(number + 1);
+  const sign = Buffer.alloc(4);
+  sign.writeUInt32BE(hashText(name));
   for (let from = broken + 1; from < size; from += CHUNK_BYTES) {
-    const bytes = Buffer.from(await chunks.read(from, CHUNK_BYTES + HEAD_BYTES));
-    for (let at = bytes.indexOf(wanted, 4); at >= 0 && at < CHUNK_BYTES + 4; at = bytes.indexOf(wanted, at + 1))
-      if ((await contentAt(name, chunks, from + at - 4, number + 1)) !== null) return true;
+    const bytes = await chunks.read(from, CHUNK_BYTES + HEAD_BYTES);
+    for (let at = bytes.indexOf(sign); at >= 0 && at + HEAD_BYTES <= bytes.length; at = bytes.indexOf(sign, at + 1)) {
+      const later = bytes.readUInt32BE(at + NUMBER_AT);
+      if (later > number && (await contentAt(name, chunks, from + at, later)) !== null) return true;
+    }
   }
   return false;
 }

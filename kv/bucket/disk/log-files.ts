@@ -1,6 +1,7 @@
 /** The files of an acceptor: their numbers, and how one log goes on after another. */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Folder } from '../../../runtime/files.ts';
+import { marksOf, type LogEnd } from './mark.ts';
 import { writeRecord } from './records.ts';
 
 /** Where a log goes on after those that were there. */
@@ -10,17 +11,10 @@ export interface Former {
   readonly logBytes: number;
   /** The last log that holds anything, and how many of its batches count. */
   readonly last: LogEnd;
-  /** There is something behind them that was not written to its end. */
-  readonly isTorn: boolean;
 }
 
-export interface LogEnd {
-  readonly log: number;
-  readonly batches: number;
-}
-
-/** The first batch of a log that goes on after one that was not written to its end. */
-export function afterTorn(last: LogEnd, content: Uint8Array): Uint8Array {
+/** The first batch of a log says where the one before ends: that one may have been torn, or lose its end later. */
+export function firstBatch(last: LogEnd, content: Uint8Array): Uint8Array {
   const writer = new TermWriter(content.length + 64);
   writeRecord(writer, { kind: 'after', ...last });
   writer.bytes(content);
@@ -33,7 +27,8 @@ export async function tidy(folder: Folder): Promise<number> {
   const isPart = (name: string): boolean => name.endsWith('.new') && numberOf(name) < Infinity;
   for (const part of names.filter(isPart)) await folder.remove(part);
   const numbers = names.filter((name) => !isPart(name)).map(numberOf);
-  return Math.max(0, ...numbers.filter((number) => number < Infinity));
+  // the name of a log that is lost is not used again
+  return Math.max(0, ...numbers.filter((number) => number < Infinity), ...marksOf(names).map(({ log }) => log));
 }
 
 /** Of a file of an acceptor; Infinity: it is none. */

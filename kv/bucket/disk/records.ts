@@ -40,7 +40,7 @@ export type DiskRecord =
   | { readonly kind: 'chosen'; readonly key: Key; readonly acceptedAt: Ballot }
   /** A ticket that this member took for lost, and the run of the node that had it. */
   | { readonly kind: 'doubt'; readonly node: string; readonly life: Ballot }
-  /** The first of a log that goes on after a write that failed: so much of that one counts, and nothing between. */
+  /** The first of a log: so much of that one before it counts, and nothing between. */
   | { readonly kind: 'after'; readonly log: number; readonly batches: number }
   /** The last of a checkpoint: without it something is missing. */
   | { readonly kind: 'end' };

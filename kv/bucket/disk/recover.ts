@@ -1,7 +1,8 @@
 /** An acceptor as its disk has it. */
 import { readBatches, readFirst, type End } from './batches.ts';
-import { numberOf, type Former, type LogEnd } from './log-files.ts';
+import { numberOf, type Former } from './log-files.ts';
 import type { Folder } from '../../../runtime/files.ts';
+import { marksOf, NO_LOG, type LogEnd } from './mark.ts';
 import { Recovery } from './records.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import type { Ballot, Incarnation } from '../../paxos/messages.ts';
@@ -22,9 +23,13 @@ export async function recover(folder: Folder): Promise<Recovered | null> {
   const names = await folder.list();
   const newest = newestOf(names, 'checkpoint-');
   const number = Math.max(newest, newestOf(names, 'log-'));
+  const known = marksOf(names);
   if (newest < 0) {
     // nothing is written to a log before there is a checkpoint
-    if (number >= 0 && (await sizeOf(folder, `log-${number}`)) > 0)
+    const sizes = await Promise.all(
+      names.filter((name) => name.startsWith('log-')).map((name) => sizeOf(folder, name)),
+    );
+    if (sizes.some((size) => size > 0) || known.some(({ batches }) => batches > 0))
       throw new DamagedError(`${folder.place} has no checkpoint any more`);
     return null;
   }
@@ -33,25 +38,23 @@ export async function recover(folder: Folder): Promise<Recovered | null> {
   if (end !== 'whole' || !recovery.isWhole) throw new DamagedError(`${folder.place}/checkpoint-${newest} is damaged`);
   const damaged = (name: string): Error => new DamagedError(`${folder.place}/${name} is damaged`);
   const batchesOf = new Map<number, number>();
-  let last: LogEnd = { log: 0, batches: 0 };
-  let isTorn = false;
+  let last = NO_LOG;
   let logBytes = number - newest > LOGS_MAX ? Infinity : 0;
   for (let log = newest; log <= number; log++) {
     const name = `log-${log}`;
     if (!names.includes(name)) throw damaged(name);
     const { end: logEnd, size: bytes, batches, after } = await readFile(folder, name, recovery);
-    if (after !== null && after.log >= newest && (batchesOf.get(after.log) ?? 0) < after.batches)
-      throw damaged(`log-${after.log}`);
-    // after a batch that was not written to its end nothing more was written, but by who knew of it
-    if (logEnd === 'damaged' || (isTorn && batches > 0 && after === null)) throw damaged(name);
-    isTorn = logEnd === 'torn' || (isTorn && batches === 0);
+    if (logEnd === 'damaged') throw damaged(name);
+    if (after !== null) known.push(after);
     batchesOf.set(log, batches);
     if (batches > 0) last = { log, batches };
     logBytes += bytes;
   }
+  const short = known.find(({ log, batches }) => log >= newest && (batchesOf.get(log) ?? 0) < batches);
+  if (short !== undefined) throw damaged(`log-${short.log}`);
   const acceptor = recovery.end();
   if (acceptor === null) return null;
-  return { acceptor, doubts: recovery.doubts, checkpointBytes: size, logBytes, last, isTorn };
+  return { acceptor, doubts: recovery.doubts, checkpointBytes: size, logBytes, last };
 }
 
 /** Of which member the folder has the state; null: of none that can be read. */

@@ -1,0 +1,69 @@
+/**
+ * How far the logs are known to be synced, said beside them: by itself a log that has lost its end looks like one whose
+ * last write was torn. The mark is the name of an empty file, `synced-7-1234` for 1234 batches of log-7, so that it
+ * changes in one step and takes no room. Nobody waits for it: it may be behind, and is never ahead.
+ */
+import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import type { Folder } from '../../../runtime/files.ts';
+
+/** A log, and how many of its batches count. */
+export interface LogEnd {
+  readonly log: number;
+  readonly batches: number;
+}
+
+export const NO_LOG: LogEnd = { log: 0, batches: 0 };
+
+const BEHIND_MS = 100;
+const NAME = /^synced-(\d+)-(\d+)$/;
+
+/** What the files of a folder say. A loss of power may have left two of them, or none. */
+export function marksOf(names: readonly string[]): LogEnd[] {
+  return names.flatMap((name) => {
+    const found = NAME.exec(name);
+    return found === null ? [] : [{ log: Number(found[1]), batches: Number(found[2]) }];
+  });
+}
+
+function nameOf({ log, batches }: LogEnd): string {
+  return `synced-${log}-${batches}`;
+}
+
+export class Mark {
+  readonly #folder: Folder;
+  readonly #env: Env;
+  #end: LogEnd = NO_LOG;
+  #timer: TimerHandle | null = null;
+  #moving: Promise<void> = Promise.resolve();
+
+  constructor(folder: Folder, env: Env) {
+    this.#folder = folder;
+    this.#env = env;
+  }
+
+  /** Sees that there is one. Later it is only renamed, which brings back no folder that was removed. */
+  async place(): Promise<void> {
+    await this.#moving;
+    if (marksOf(await this.#folder.list()).length === 0) await (await this.#folder.create(nameOf(NO_LOG))).close();
+  }
+
+  /** So much is synced. */
+  advance(end: LogEnd): void {
+    this.#end = end;
+    this.#timer ??= this.#env.setTimer(BEHIND_MS, () => void this.flush(), true);
+  }
+
+  /** Never rejects: a mark that stays behind is still true. */
+  flush(): Promise<void> {
+    if (this.#timer === null) return this.#moving;
+    this.#timer.cancel();
+    this.#timer = null;
+    return (this.#moving = this.#moving.then(() => this.#move()).catch(() => undefined));
+  }
+
+  async #move(): Promise<void> {
+    const name = nameOf(this.#end);
+    for (const former of marksOf(await this.#folder.list()).map(nameOf))
+      if (former !== name) await this.#folder.rename(former, name);
+  }
+}
