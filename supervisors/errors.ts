@@ -11,6 +11,7 @@
 import { QuorateError } from '../runtime/errors.ts';
 import { ProcessExit } from '../runtime/process/exit.ts';
 import { nameAtom, type Atom } from '../runtime/term/atom.ts';
+import { textOf } from '../runtime/term/describe-value.ts';
 import { addExplanation, explainReason } from '../runtime/term/explain.ts';
 import { isPid, type Pid } from '../runtime/term/pid.ts';
 import { isTagged } from '../runtime/term/tuple.ts';
@@ -70,7 +71,7 @@ function describeFailure(code: StartErrorCode, reason: unknown, text: string): s
     case 'timeout':
       return 'failed: its init took too long';
     case 'already_started':
-      return `failed: ${String((reason as readonly unknown[])[1])} has that name`;
+      return `failed: ${textOf((reason as readonly unknown[])[1])} has that name`;
     case 'start_failed':
       return `failed: ${text}`;
   }

@@ -3,7 +3,7 @@
  * {failed_to_start_child, Id, Why}}`, around what it all began with.
  */
 import { nameAtom } from '../runtime/term/atom.ts';
-import { describeValue } from '../runtime/term/describe-value.ts';
+import { describeValue, textOf } from '../runtime/term/describe-value.ts';
 import { Exit } from '../runtime/term/exit-reason.ts';
 import { nameOf, type Explained, type Explanation } from '../runtime/term/explain.ts';
 import { isTagged, isTuple } from '../runtime/term/tuple.ts';
@@ -18,8 +18,8 @@ const about = (what: string, why: Explained): Explained => ({ ...why, text: `${w
 
 export const explainBehaviour: Explanation = (reason, explain) => {
   if (reason === TOO_MANY_RESTARTS) return 'its children had to be restarted more often than intensity allows';
-  if (Array.isArray(reason) && reason.length === 3 && CALLBACK.test(String(reason[1])))
-    return `${nameOf(reason[0])} has no ${String(reason[1])}, and got ${describeValue(reason[2])}`;
+  if (Array.isArray(reason) && reason.length === 3 && CALLBACK.test(textOf(reason[1])))
+    return `${nameOf(reason[0])} has no ${textOf(reason[1])}, and got ${describeValue(reason[2])}`;
   if (isTagged(reason, FAILED_TO_START_CHILD, 3))
     return about(`child ${nameOf(reason[1])} did not start`, explain(reason[2]));
   if (!isTuple(reason) || reason.length !== 2) return undefined;

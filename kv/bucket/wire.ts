@@ -15,6 +15,7 @@ import type { TermWriter } from '../../runtime/codec/term-writer.ts';
 import type { Env } from '../../runtime/env.ts';
 import { WireError } from '../../runtime/errors.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
 import { floorAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
@@ -337,7 +338,7 @@ function readNewCell(reader: FieldReader, b: Ballot, isBound: boolean): Cell {
 export function assertVersion(version: unknown): void {
   if (version === PROTOCOL_VERSION) return;
   throw new WireError(
-    `a node speaks version ${String(version)} of the register protocol, this node version ${PROTOCOL_VERSION}`,
+    `a node speaks version ${textOf(version)} of the register protocol, this node version ${PROTOCOL_VERSION}`,
     0,
   );
 }

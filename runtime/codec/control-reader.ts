@@ -6,6 +6,7 @@
  */
 import { Atom } from '../term/atom.ts';
 import { WireError } from '../errors.ts';
+import { textOf } from '../term/describe-value.ts';
 import { Pid } from '../term/pid.ts';
 import { Ref } from '../term/ref.ts';
 import { senderNode, type MessageSignal, type Signal } from '../term/signal.ts';
@@ -315,6 +316,6 @@ class ControlFields {
   }
 
   #fail(what: string): never {
-    throw new WireError(`cannot take control message ${String(this.#fields[0])}: ${what}`, this.#start);
+    throw new WireError(`cannot take control message ${textOf(this.#fields[0])}: ${what}`, this.#start);
   }
 }

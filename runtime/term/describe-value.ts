@@ -2,6 +2,7 @@
  * Any value on one line, as JavaScript would write it: `{ a: [1, "two"] }`. For messages and logs that people read;
  * what has no notation of its own there is shown as `describeTerm` does. Never throws, and cuts what is long or deep.
  */
+import { Atom } from './atom.ts';
 import { describeTerm, showSafely } from './describe.ts';
 import { kindOf } from './kind.ts';
 
@@ -11,6 +12,11 @@ const ITEMS_SHOWN_MAX = 100;
 /** At most about `charactersMax` characters; what is cut ends in `...`. */
 export function describeValue(value: unknown, charactersMax = 2000): string {
   return showSafely(() => describe(value, DEPTH_SHOWN_MAX), charactersMax);
+}
+
+/** As `String`, for what others have sent: that throws for `{ toString: 1 }`. */
+export function textOf(term: unknown): string {
+  return typeof term === 'string' || term instanceof Atom ? String(term) : describeValue(term, 200);
 }
 
 function describe(value: unknown, left: number): string {

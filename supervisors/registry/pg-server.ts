@@ -7,6 +7,7 @@ import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown, type Down } from '../../runtime/process/message.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isRef, type Ref } from '../../runtime/term/ref.ts';
@@ -84,7 +85,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     if (request === nameAtom('which_groups')) return this.#all.names();
     if (request === nameAtom('monitor')) return tuple2(this.#watch(caller, ALL_GROUPS), this.#all.terms());
     const [what, subject, pids] = request as readonly [unknown, unknown, unknown];
-    switch (String(what)) {
+    switch (textOf(what)) {
       case 'join_local':
         return this.#join(subject, pids);
       case 'leave_local':

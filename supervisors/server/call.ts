@@ -11,6 +11,7 @@ import { follower } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { explainReason, nameOf } from '../../runtime/term/explain.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { ImproperList } from '../../runtime/term/opaque.ts';
@@ -295,7 +296,7 @@ function describeFailed({ code, why }: FailedRequest, text: string, timeoutMs: n
     case 'timeout':
       return `got no reply within ${timeoutMs} ms`;
     case 'noconnection':
-      return `got no reply: the connection to ${isTuple(why) ? String(why[1]) : 'its node'} was lost, or never made`;
+      return `got no reply: the connection to ${isTuple(why) ? textOf(why[1]) : 'its node'} was lost, or never made`;
     case 'calling_self':
       return 'failed: a process cannot wait for itself';
     case 'exit':
@@ -304,7 +305,7 @@ function describeFailed({ code, why }: FailedRequest, text: string, timeoutMs: n
 }
 
 export function describeServer(server: ServerRef): string {
-  if (isTuple(server)) return `${String(server[0])} on ${String(server[1])}`;
+  if (isTuple(server)) return `${textOf(server[0])} on ${textOf(server[1])}`;
   return nameOf(isKeptName(server) && 'via' in server ? server.name : server);
 }
 

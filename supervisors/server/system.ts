@@ -2,6 +2,7 @@
  * System messages, `{system, From, Request}`: what OTP's `sys` asks of any behaviour. A server answers them between its
  * own messages.
  */
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { givenReason } from '../../runtime/term/exit-reason.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
@@ -137,7 +138,7 @@ export function getStatus(server: ServerRef, options: SystemOptions = {}): Promi
     if (!isTagged(answer, nameAtom('status'), 4)) throw createUnknownError('getStatus', server, answer);
     const [, pid, module, [, status, parent, debug, misc]] = answer as unknown as StatusTerm;
     const state = Array.isArray(misc) ? findState(misc) : misc;
-    return { pid, module: String(module[1]), status: status.name, parent, traced: debug.length > 0, state };
+    return { pid, module: textOf(module[1]), status: status.name, parent, traced: debug.length > 0, state };
   });
 }
 

@@ -13,6 +13,7 @@
  * start waits for init; starts do not wait for each other.
  */
 import { nameAtom, Atom } from '../../runtime/term/atom.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR } from '../atoms.ts';
@@ -41,7 +42,7 @@ export class ChildStarter extends GenServer<null, Call<unknown, unknown>, never,
   override handleCall(request: unknown, from: From): CallResult<null, unknown> {
     if (!isTagged(request, START_LINK, 3)) return Next.reply(tuple2(ERROR, tuple2(UNKNOWN_REQUEST, request)), null);
     const [, name, args] = request;
-    const key = name instanceof Atom ? name.name : String(name);
+    const key = textOf(name);
     const found = Object.hasOwn(this.#classes, key) ? this.#classes[key] : undefined;
     if (found === undefined) return Next.reply(tuple2(ERROR, tuple2(NOT_REGISTERED, name)), null);
     markForeign(args);

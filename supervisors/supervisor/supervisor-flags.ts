@@ -1,5 +1,6 @@
 /** A supervisor's flags: types, defaults and OTP's checks. */
-import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { nameAtom } from '../../runtime/term/atom.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { isStruct } from '../../runtime/term/opaque.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
@@ -81,7 +82,7 @@ function readFields(given: unknown): Record<string, unknown> | null {
   if (entries === null) return isPlain(given) ? given : null;
   const fields: Record<string, unknown> = {};
   for (const [key, value] of entries) {
-    const name = key instanceof Atom ? key.name : String(key);
+    const name = textOf(key);
     if (name === 'period') fields['periodMs'] = typeof value === 'number' ? value * 1000 : value;
     else fields[name === 'auto_shutdown' ? 'autoShutdown' : name] = value;
   }

@@ -17,6 +17,7 @@
  */
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, IGNORE } from '../atoms.ts';
@@ -314,14 +315,14 @@ function readChild(entry: readonly unknown[]): ChildInfo {
   const [id, process, type, modules] = entry;
   const pid = isPid(process) ? process : undefined;
   const state = pid === undefined ? (UNDEFINED_STATES.get(process) ?? 'stopped') : 'running';
-  return { id, pid, state, type: String(type) as ChildInfo['type'], modules };
+  return { id, pid, state, type: textOf(type) as ChildInfo['type'], modules };
 }
 
 function readAnswer(what: string, answer: unknown): readonly unknown[] {
   if (!isTagged(answer, ERROR, 2)) return Array.isArray(answer) ? answer : [answer];
   const reason = answer[1];
   const pid = isTagged(reason, ALREADY_STARTED, 2) && isPid(reason[1]) ? reason[1] : undefined;
-  const code = pid !== undefined ? 'already_started' : REFUSALS.has(reason) ? String(reason) : 'start_failed';
+  const code = pid !== undefined ? 'already_started' : REFUSALS.has(reason) ? textOf(reason) : 'start_failed';
   throw new SupervisorError(code, what, reason, pid);
 }
 

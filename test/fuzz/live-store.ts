@@ -3,6 +3,7 @@
  * changed a little. None may end a process; the store goes on working, which is looked at now and then.
  */
 import assert from 'node:assert/strict';
+import { beatTerm, beatenTerm } from '../../kv/bucket/beats.ts';
 import { localBucket } from '../../kv/bucket/local.ts';
 import { pushReply, pushRequest, replyTerm, requestTerm, sealOf } from '../../kv/bucket/wire.ts';
 import { fieldsOf } from '../../kv/bucket/fields.ts';
@@ -10,6 +11,7 @@ import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
 import { PROTOCOL_VERSION, systemTerm, type SystemMessage } from '../../kv/cluster/messages/system-messages.ts';
 import { createMemoryStorage, PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
 import { encodeKey } from '../../kv/key.ts';
+import { noticeTerm } from '../../kv/locks/messages.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, Config, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
 import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
@@ -36,6 +38,8 @@ export interface LiveStore {
   readonly target: Target;
   /** Rejects when a process of the store has ended, or the store does not work. */
   check(): Promise<void>;
+  /** Sends to every server every message with each of its parts wrong in every way. */
+  sendAllSpoilt(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -87,6 +91,16 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
       assert.deepEqual(await node.run(() => PaxosKV.put(key, puts, { timeoutMs: 20_000 })), { ok: true, value: puts });
       for (const { name, process } of servers) assert.ok(process.alive, `${name.name} has ended`);
     },
+    async sendAllSpoilt() {
+      for (const term of terms) {
+        for (const spoilt of allSpoilt(term)) {
+          const message = readOrNull(encodeTerm(spoilt).subarray(1));
+          for (const { name } of servers)
+            dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message });
+        }
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+    },
     stop: () => quorate.stop(),
   };
 }
@@ -94,22 +108,37 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
 const WRONG: readonly unknown[] = [
   ...[null, true, 0, -1, 1.5, 2 ** 40, 2 ** 53, 10n ** 30n, '', 'x', 'x'.repeat(300), '__proto__', [], {}, [1, 2, 3]],
   ...[a('x'), a('$js'), peer, tuple(), tuple(1, 2), new Map([[1, 2]]), new Uint8Array(3), new Error('x')],
+  // no text and no number can be made of these
+  ...[{ toString: 1 }, [{ toString: 1 }]],
 ];
 
-/** A copy in which one part, or now and then two, is something else. */
-function spoil(random: Random, term: unknown): unknown {
-  const isLeaf = typeof term !== 'object' || term === null || isAtom(term) || isPid(term);
-  if (isLeaf || random.chance(0.1)) return random.pick(WRONG);
-  const names = Object.keys(term);
-  if (names.length === 0) return random.pick(WRONG);
-  const chosen = [random.pick(names), ...(random.chance(0.2) ? [random.pick(names)] : [])];
-  const parts = Object.entries(term).map(([name, part]): [string, unknown] => [
-    name,
-    chosen.includes(name) ? spoil(random, part) : part,
-  ]);
-  if (!Array.isArray(term)) return Object.fromEntries(parts);
-  const list = parts.map(([, part]) => part);
+function partsOf(term: unknown): [name: string, part: unknown][] {
+  return typeof term !== 'object' || term === null || isAtom(term) || isPid(term) || term instanceof Uint8Array
+    ? []
+    : Object.entries(term);
+}
+
+function withPart(term: unknown, name: string, part: unknown): unknown {
+  if (!Array.isArray(term)) return { ...(term as object), [name]: part };
+  const list = term.map((one: unknown, at) => (String(at) === name ? part : one));
   return isTuple(term) ? tuple(...list) : list;
+}
+
+/** A copy in which one part, or now and then more, is something else. */
+function spoil(random: Random, term: unknown): unknown {
+  const parts = partsOf(term);
+  if (parts.length === 0 || random.chance(0.1)) return random.pick(WRONG);
+  const [name, part] = random.pick(parts);
+  const spoilt = withPart(term, name, spoil(random, part));
+  return random.chance(0.2) ? spoil(random, spoilt) : spoilt;
+}
+
+/** All copies in which one part is something else. */
+export function allSpoilt(term: unknown): unknown[] {
+  return [
+    ...WRONG,
+    ...partsOf(term).flatMap(([name, part]) => allSpoilt(part).map((one) => withPart(term, name, one))),
+  ];
 }
 
 /** Undefined: it is no term. */
@@ -190,6 +219,18 @@ function samplesFor({ node }: Quorate): unknown[] {
     ...batches,
     ...systemMessages(config, b).map((message) => systemTerm(peer, message)),
     tuple(PROTOCOL_VERSION, a('snapshotAsk'), peer, { config, page: 0 }),
+    beatTerm({ from: peer, seal, ticket: 1, epoch: b.epoch, number: 1, known: 0 }),
+    beatenTerm({ ticket: 1, place: 0, epoch: b.epoch, number: 1, count: 1, lives: [b] }),
+    noticeTerm('granted', key.value, {
+      life: b,
+      pid: peer,
+      id: 1,
+      permits: 1,
+      takeoverMs: 1000,
+      isFenced: false,
+      sinceMs: 0,
+      token: b,
+    }),
     tuple(a('$taken'), peer, 1, 5),
     learnedTerm(1, [{ kind: 'cell', key: key.value, cell }]),
     ...calls.map((request) => tuple(a('$gen_call'), tuple(peer, 1), request)),

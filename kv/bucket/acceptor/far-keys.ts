@@ -10,6 +10,7 @@
  */
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
+import { textOf } from '../../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple3 } from '../../../runtime/term/tuple.ts';
 import { partitionOf } from '../../cluster/partitions.ts';
@@ -119,7 +120,7 @@ export class FarKeys {
 /** The incarnation of a key in another partition that is gone; null for another message. */
 export function readKeyGone(message: unknown): { readonly key: Key; readonly created: Ballot } | null {
   if (!isTagged(message, KEY_GONE, 3)) return null;
-  return { key: String(message[1]), created: readAll(message[2], readBallot) };
+  return { key: textOf(message[1]), created: readAll(message[2], readBallot) };
 }
 
 function bytesOf(ballot: Ballot): Uint8Array {
