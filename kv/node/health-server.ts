@@ -3,6 +3,7 @@ import type { Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { realEnv } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
+import { createBoundedServer } from '../server/http.ts';
 import type { Health } from './health.ts';
 
 export interface HealthListen {
@@ -16,9 +17,6 @@ export interface Probed {
   metricsText(): Promise<string>;
 }
 
-/** More than probes and scrapes need: strangers reach this port, and must not take the node's file handles. */
-const CONNECTIONS_MAX = 100;
-const HEADERS_MS = 5000;
 /** Requests of one connection that are not answered yet: who sends more means no good. */
 const WAITING_MAX = 10;
 /** For so long a measurement is the answer to all who ask. */
@@ -35,31 +33,17 @@ interface Connection {
  * or `badarg`.
  */
 export async function serveHealth({ port, host }: HealthListen, probed: Probed): Promise<Server> {
-  // loaded only where it is wanted
-  const { createServer } = await import('node:http');
-  const open = new Map<Socket, Connection>();
+  const connections = new WeakMap<Socket, Connection>();
   const measured = sharedBriefly(() => probed.metricsText());
-  const server = createServer(
-    { headersTimeout: HEADERS_MS, connectionsCheckingInterval: 1000 },
-    (request, response) => {
-      const { socket, url = '' } = request;
-      const connection = open.get(socket);
-      if (connection === undefined || socket.destroyed) return;
-      open.delete(socket);
-      open.set(socket, connection);
-      connection.waiting += 1;
-      if (connection.waiting > WAITING_MAX) return void socket.destroy();
-      connection.answered = connection.answered.then(async () => {
-        if (!socket.destroyed) await answer(response, url.split('?')[0] ?? '', probed, measured);
-        connection.waiting -= 1;
-      });
-    },
-  );
-  server.on('connection', (socket: Socket) => {
-    open.set(socket, { waiting: 0, answered: Promise.resolve() });
-    socket.once('close', () => open.delete(socket));
-    const [longestSilent] = open.keys();
-    if (open.size > CONNECTIONS_MAX) longestSilent?.destroy();
+  const server = await createBoundedServer(({ socket, url = '' }, response) => {
+    const connection = connections.get(socket) ?? { waiting: 0, answered: Promise.resolve() };
+    connections.set(socket, connection);
+    connection.waiting += 1;
+    if (connection.waiting > WAITING_MAX) return void socket.destroy();
+    connection.answered = connection.answered.then(async () => {
+      if (!socket.destroyed) await answer(response, url.split('?')[0] ?? '', probed, measured);
+      connection.waiting -= 1;
+    });
   });
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
@@ -68,8 +52,7 @@ export async function serveHealth({ port, host }: HealthListen, probed: Probed):
     });
     server.listen(port, host, resolve);
   });
-  // it must not keep a program alive that is done
-  return server.unref();
+  return server;
 }
 
 /** Until it was written: a client that does not read is not answered further. */

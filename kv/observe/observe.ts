@@ -4,9 +4,10 @@
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
-import { QuorateError } from '../../runtime/errors.ts';
+import { hasCode, QuorateError } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { StoreError } from '../errors.ts';
+import { createBoundedServer } from '../server/http.ts';
 import { judge, type AccessRules } from './access.ts';
 import { Answers } from './answer.ts';
 import { assertObserveOptions, type ObserveOptions } from './options.ts';
@@ -21,9 +22,7 @@ export interface ObserverPage {
 
 const LOOPBACK = '127.0.0.1';
 const TOKEN_BYTES = 18;
-const HEADERS_MS = 5000;
 const BODY_BYTES_MAX = 64 * 1024;
-const CONNECTIONS_MAX = 100;
 
 const TYPES: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
@@ -62,14 +61,15 @@ export async function serveObserver(
     hosts: [...hosts, host].map((name) => name.toLowerCase()),
     mayAct,
   };
-  const [{ createServer }, { PAGE_FILES }] = await Promise.all([import('node:http'), import('./page-files.ts')]);
+  const { PAGE_FILES } = await import('./page-files.ts');
   const answers = new Answers(node, first, mayAct);
-  const server = createServer({ headersTimeout: HEADERS_MS, requestTimeout: 2 * HEADERS_MS }, (request, response) => {
+  const server = await createBoundedServer((request, response) => {
     serve(request, response, { rules, answers, files: PAGE_FILES }).catch((error: unknown) =>
-      answer(response, 500, 'text', `${String(error)}\n`),
+      hasCode(error, 'bad_frame')
+        ? answer(response, 400, 'text', 'that is not the id of a key\n')
+        : answer(response, 500, 'text', `${String(error)}\n`),
     );
   });
-  server.maxConnections = CONNECTIONS_MAX;
   await listen(server, port, host);
   const { port: actual } = server.address() as { readonly port: number };
   const stop = (): Promise<void> =>
@@ -95,8 +95,6 @@ function listen(server: Server, port: number, host: string): Promise<void> {
       reject(new QuorateError(isTaken ? 'port_in_use' : 'badarg', text, { cause: error }));
     });
     server.listen(port, host, resolve);
-    // it must not keep a program alive that is done
-    server.unref();
   });
 }
 
@@ -120,7 +118,7 @@ async function serve(
     return answer(response, 200, 'json', JSON.stringify(done));
   }
   const file = files[path === '' ? 'index.html' : path];
-  if (file !== undefined) return sendFile(request, response, path === '' ? 'html' : path, file);
+  if (typeof file === 'string') return sendFile(request, response, path === '' ? 'html' : path, file);
   const found = path.startsWith('data/') ? answers.find(path.slice('data/'.length), query) : undefined;
   if (found === undefined) return answer(response, 404, 'text', 'there is nothing of that name\n');
   answer(response, 200, 'json', JSON.stringify(await found));

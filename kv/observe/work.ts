@@ -1,4 +1,5 @@
 /** Locks, singletons, leaders and schedules: everything that the cluster agrees on by its locks, for the page. */
+import { hasCode } from '../../runtime/errors.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { nameOf } from '../../runtime/term/explain.ts';
 import { Register } from '../keys/register.ts';
@@ -16,6 +17,8 @@ const LISTED_MAX = 500;
 const WAITERS_MAX = 20;
 const NAME_MAX = 200;
 const ANSWER_MS = 2500;
+const NO_QUORUM =
+  'Not known: too few members answer. Until more are back no lock is given, and no singleton or job begins.';
 
 /** Called in a process of the node. `find`: only what has this in its name. */
 export async function observeWork(nowAtMs: number, find: string): Promise<WorkAnswer> {
@@ -26,7 +29,7 @@ export async function observeWork(nowAtMs: number, find: string): Promise<WorkAn
   try {
     [all, schedules] = await Promise.all([listLocks({ timeoutMs: ANSWER_MS }), Schedule.list()]);
   } catch (error) {
-    return { ...none, problem: (error as Error).message };
+    return { ...none, problem: hasCode(error, 'no_quorum') ? NO_QUORUM : (error as Error).message };
   }
   const fits = fitting(find);
   const kinds = { locks: [] as ObservedLock[], singletons: [] as ObservedLock[], leaders: [] as ObservedLock[] };

@@ -129,6 +129,17 @@ test(
   },
 );
 
+test('a schedule opens its runs; without a quorum schedules are not known, rather than none', { skip }, async (t) => {
+  const { nodes, url } = await openShop(t);
+  const page = await (await startBrowser(t, { viewport: { width: 1280, height: 840 } })).newPage();
+  await page.goto(`${url}#schedules`);
+  await page.locator('.schedules .what a').first().click();
+  await page.getByText('What became of it').waitFor();
+  for (const node of nodes.slice(1)) await node.kill();
+  await page.getByText('Not known: too few members answer').waitFor();
+  assert.equal((await page.locator('nav [aria-current]').innerText()).trim(), 'Schedules');
+});
+
 test('fifty nodes with long names fit the screen', { skip }, async (t) => {
   const { url } = await openShop(t);
   const context = await startBrowser(t, { viewport: { width: 1280, height: 840 } });

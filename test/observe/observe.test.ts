@@ -1,6 +1,8 @@
 /** The observer's server on a real cluster: what it tells, to whom, and what it can do. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { request } from 'node:http';
+import { connect } from 'node:net';
 import { test } from 'node:test';
 import { Leader, PaxosKV, Paxtor, Schedule, type ObserveOptions, type Quorate } from '../../kv/index.ts';
 import type {
@@ -242,4 +244,26 @@ test('other nodes may ask how a node is, and nothing else', () =>
     for (const question of [{ kind: 'stop' }, { kind: 'process' }, long, 5])
       assert.equal(String(await ask(question)), String(tuple2(nameAtom('error'), nameAtom('badarg'))));
     await stranger.stop();
+  }));
+
+test('strangers who say nothing keep nobody from the page, and what is not there is no error of the server', () =>
+  withPage(async (_nodes, _ask, url) => {
+    const strangers = Array.from({ length: 120 }, () => connect(Number(new URL(url).port), '127.0.0.1'));
+    try {
+      await Promise.all(
+        strangers.map((socket) =>
+          once(
+            socket.on('error', () => undefined),
+            'connect',
+          ),
+        ),
+      );
+      const statusOf = async (path: string): Promise<number> => (await fetch(url + path)).status;
+      assert.deepEqual(
+        await Promise.all(['', 'constructor', '__proto__', 'data/key'].map(statusOf)),
+        [200, 404, 404, 400],
+      );
+    } finally {
+      for (const socket of strangers) socket.destroy();
+    }
   }));

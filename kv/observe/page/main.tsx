@@ -58,7 +58,9 @@ function App(): JSX.Element {
   const names = shortNames(cluster.nodes.map(({ node }) => node));
   const short = (node: string): string => names.get(node) ?? node.split('@')[0] ?? node;
   const shortAll = (text: string): string => text.replaceAll(/[\w.-]+@[\w.:-]*\w/g, (node) => names.get(node) ?? node);
-  const seen: Seen = { cluster, work: work.value, moments: history.moments, chosen, short, shortAll };
+  const workProblem = work.value?.problem ?? null;
+  const known = workProblem === null ? work.value : null;
+  const seen: Seen = { cluster, work: known, workProblem, moments: history.moments, chosen, short, shortAll };
   const View = SHOWN[view];
   return (
     <SeenProvider value={seen}>
@@ -148,7 +150,7 @@ function Nav({ route, seen }: { readonly route: Route; readonly seen: Seen }): J
             aria-current={isHere ? 'page' : undefined}
             title={`Key ${i + 1}`}
           >
-            {title} {broken > 0 && <b class="bad">{broken === amount ? broken : `${broken} of ${amount}`}</b>}
+            {title} {broken > 0 && <b class="bad">{broken === amount ? broken : `${broken} failed`}</b>}
             {broken === 0 && amount !== null && <b>{count(amount)}</b>}
           </a>
         );

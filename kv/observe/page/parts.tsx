@@ -46,6 +46,12 @@ export function Empty({ children }: { readonly children: ComponentChildren }): J
   return <p class="empty">{children}</p>;
 }
 
+/** In the place of a view of what is agreed on, while that is not known: which is not the same as none. */
+export function Unknown({ title }: { readonly title: string }): JSX.Element {
+  const { workProblem } = useSeen();
+  return <Card title={title}>{workProblem !== null && <p class="bad">{workProblem}</p>}</Card>;
+}
+
 export function NodeLink({ node }: { readonly node: string }): JSX.Element {
   const { short } = useSeen();
   return (

@@ -9,6 +9,8 @@ export interface Seen {
   readonly cluster: ClusterAnswer;
   /** Null until it is known. */
   readonly work: WorkAnswer | null;
+  /** Why there is no `work`. */
+  readonly workProblem: string | null;
   readonly moments: readonly Moment[];
   readonly chosen: Chosen;
   /** A node as people call it. */

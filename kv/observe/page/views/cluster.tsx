@@ -166,7 +166,13 @@ function Tiles(): JSX.Element {
       <Tile
         label="Waiting for a lock"
         figure={work === null ? '–' : count(work.waiting)}
-        unit={longest === null ? 'nobody waits' : `longest ${duration(longest.ms)}, ${longest.name}`}
+        unit={
+          work === null
+            ? 'not known'
+            : longest === null
+              ? 'nobody waits'
+              : `longest ${duration(longest.ms)}, ${longest.name}`
+        }
         values={all((one) => one.waiting)}
         view="locks"
       />

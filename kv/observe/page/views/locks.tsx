@@ -2,22 +2,21 @@
 import type { JSX } from 'preact';
 import type { Holder, ObservedLock } from '../../answers.ts';
 import { duration } from '../format.ts';
-import { Card, Cut, Do, Empty, Find, NodeLink, Table } from '../parts.tsx';
+import { Card, Cut, Do, Empty, Find, NodeLink, Table, Unknown } from '../parts.tsx';
 import { linkTo } from '../route.ts';
 import { useSeen } from '../seen.ts';
 
 export function LocksView(): JSX.Element {
   const { work, chosen } = useSeen();
-  if (work === null) return <Card title="Locks">{null}</Card>;
-  const { locks, waiting, nowAtMs, problem } = work;
+  if (work === null) return <Unknown title="Locks" />;
+  const { locks, waiting, nowAtMs } = work;
   const opened = locks.shown.find(({ id }) => id === chosen['lock']);
   const note = `${locks.total} held, ${waiting} waiting`;
   return (
     <>
       {opened !== undefined && <OneLock lock={opened} nowAtMs={nowAtMs} />}
       <Card title="Locks" note={note} tools={<Find view="locks" what="Find a lock" />}>
-        {problem !== null && <p class="bad">{problem}</p>}
-        {locks.total === 0 && problem === null && (
+        {locks.total === 0 && (
           <Empty>
             {chosen['find'] === undefined ? (
               <>

@@ -2,42 +2,70 @@
 import type { JSX } from 'preact';
 import type { ObservedSchedule, ObservedTick } from '../../answers.ts';
 import { duration, millis, moment, when } from '../format.ts';
-import { Card, Cut, Do, Empty, Find, NodeLink, Pill } from '../parts.tsx';
+import { Card, Cut, Do, Empty, Find, NodeLink, Pill, Table, Unknown } from '../parts.tsx';
+import { linkTo } from '../route.ts';
 import { useSeen } from '../seen.ts';
 
 const PAST_MAX = 20;
 
 export function SchedulesView(): JSX.Element {
   const { work, chosen } = useSeen();
-  if (work === null) return <Card title="Schedules">{null}</Card>;
-  const { schedules, problem, nowAtMs } = work;
+  if (work === null) return <Unknown title="Schedules" />;
+  const { schedules, nowAtMs } = work;
+  const opened = schedules.shown.find(({ name }) => name === chosen['schedule']);
   return (
-    <Card title="Schedules" note={`${schedules.total}`} tools={<Find view="schedules" what="Find by name" />}>
-      {problem !== null && <p class="bad">{problem}</p>}
-      {schedules.total === 0 && problem === null && (
-        <Empty>
-          {chosen['find'] === undefined ? (
-            <>
-              There is none. <code>Schedule.start('report', '0 6 * * *', job)</code> on every instance makes one, and
-              each time it runs on one of them.
-            </>
-          ) : (
-            `No schedule has “${chosen['find']}” in its name.`
-          )}
-        </Empty>
-      )}
-      <ul class="schedules">
-        {schedules.shown.map((one) => (
-          <Line key={one.name} schedule={one} nowAtMs={nowAtMs} />
-        ))}
-      </ul>
-      <Cut total={schedules.total} shown={schedules.shown.length} />
+    <>
+      {opened !== undefined && <Runs schedule={opened} nowAtMs={nowAtMs} />}
+      <Card title="Schedules" note={`${schedules.total}`} tools={<Find view="schedules" what="Find by name" />}>
+        {schedules.total === 0 && (
+          <Empty>
+            {chosen['find'] === undefined ? (
+              <>
+                There is none. <code>Schedule.start('report', '0 6 * * *', job)</code> on every instance makes one, and
+                each time it runs on one of them.
+              </>
+            ) : (
+              `No schedule has “${chosen['find']}” in its name.`
+            )}
+          </Empty>
+        )}
+        <ul class="schedules">
+          {schedules.shown.map((one) => (
+            <Line key={one.name} schedule={one} nowAtMs={nowAtMs} />
+          ))}
+        </ul>
+        <Cut total={schedules.total} shown={schedules.shown.length} />
+      </Card>
+    </>
+  );
+}
+
+/** The last runs of one schedule, the newest first. */
+function Runs({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; readonly nowAtMs: number }): JSX.Element {
+  const { name, past } = schedule;
+  const close = (
+    <a class="button" href={linkTo('schedules', { ...useSeen().chosen, schedule: '' })}>
+      Close
+    </a>
+  );
+  return (
+    <Card title={name} note={past.length === 0 ? 'has not run yet' : 'its last runs'} tools={close}>
+      <Table
+        rows={[...past].reverse()}
+        keyOf={({ tick, endedAtMs }) => `${tick} ${endedAtMs}`}
+        columns={[
+          { title: 'Planned for', look: 'mono', cell: ({ tick }) => tick.slice(name.length + 1) },
+          { title: 'What became of it', cell: (tick) => <Outcome tick={tick} nowAtMs={nowAtMs} /> },
+          { title: 'Error', look: 'wide', cell: ({ error }) => <span class="bad mono">{error}</span> },
+        ]}
+      />
     </Card>
   );
 }
 
 function Line({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; readonly nowAtMs: number }): JSX.Element {
   const { name, timeZone, past, running, due } = schedule;
+  const { chosen } = useSeen();
   const words = when(schedule.when);
   const last = past.at(-1);
   const failed = past.findLast(({ outcome }) => outcome !== 'done');
@@ -45,7 +73,9 @@ function Line({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; read
   return (
     <li>
       <div class="what">
-        <b>{name}</b>
+        <a href={linkTo('schedules', { ...chosen, schedule: name })}>
+          <b>{name}</b>
+        </a>
         <span class="soft" title={String(schedule.when)}>
           {words}
           {typeof schedule.when === 'string' && ` ${timeZone}`}
@@ -87,7 +117,7 @@ function Next({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; read
   return (
     <div class="next">
       <span>{nextAtMs - nowAtMs < 1000 ? 'now' : `in ${duration(nextAtMs - nowAtMs)}`}</span>
-      <span class="soft">{moment(nextAtMs, nowAtMs)}</span>
+      <span class="soft">{moment(nextAtMs, nowAtMs)} your time</span>
     </div>
   );
 }

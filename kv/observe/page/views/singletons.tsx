@@ -1,13 +1,13 @@
 /** What there is one of in the whole cluster: singletons, and leaders with what they say of themselves. */
 import type { JSX } from 'preact';
 import type { WorkAnswer } from '../../answers.ts';
-import { Card, Cut, Do, Empty, Find, Table } from '../parts.tsx';
+import { Card, Cut, Do, Empty, Find, Table, Unknown } from '../parts.tsx';
 import { useSeen } from '../seen.ts';
 import { Holders, sinceText, Token } from './locks.tsx';
 
 export function SingletonsView(): JSX.Element {
   const { work } = useSeen();
-  if (work === null) return <Card title="Singletons">{null}</Card>;
+  if (work === null) return <Unknown title="Singletons" />;
   return (
     <>
       <Singletons work={work} />
@@ -16,12 +16,11 @@ export function SingletonsView(): JSX.Element {
   );
 }
 
-function Singletons({ work: { singletons, nowAtMs, problem } }: { readonly work: WorkAnswer }): JSX.Element {
+function Singletons({ work: { singletons, nowAtMs } }: { readonly work: WorkAnswer }): JSX.Element {
   const { chosen } = useSeen();
   return (
     <Card title="Singletons" note={`${singletons.total} run`} tools={<Find view="singletons" what="Find by name" />}>
-      {problem !== null && <p class="bad">{problem}</p>}
-      {singletons.total === 0 && problem === null && (
+      {singletons.total === 0 && (
         <Empty>
           {chosen['find'] !== undefined ? (
             `No singleton has “${chosen['find']}” in its name.`
