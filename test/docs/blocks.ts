@@ -49,15 +49,20 @@ export interface ProgramRun {
   readonly stderr: string;
 }
 
+interface Place {
+  readonly cwd: string;
+  readonly env: NodeJS.ProcessEnv;
+}
+
 /**
- * Runs a program in an empty folder where the package is installed, and these packages beside it, with a state folder
- * and a port mapper of its own.
+ * An empty folder with the program as `example.mjs`, where the package is installed, and these packages beside it, with
+ * a state folder and a port mapper of its own.
  */
-export async function runProgram(
+export async function withProgram<T>(
   code: string,
-  env: Readonly<Record<string, string>> = {},
-  packages: readonly string[] = [],
-): Promise<ProgramRun> {
+  packages: readonly string[],
+  fn: (place: Place) => T | Promise<T>,
+): Promise<T> {
   const epmdPort = await freePort();
   const folder = mkdtempSync(join(tmpdir(), 'quorate-docs-'));
   try {
@@ -66,24 +71,30 @@ export async function runProgram(
     for (const name of packages)
       symlinkSync(join(repositoryRoot, 'node_modules', name), join(folder, 'node_modules', name));
     writeFileSync(join(folder, 'example.mjs'), code);
-    // a program that is a test prints what it prints, and not how it went
-    const reporter = ['--test-reporter=spec', '--test-reporter-destination=stderr'];
-    const { status, stdout, stderr } = spawnSync(process.execPath, [...reporter, 'example.mjs'], {
-      cwd: folder,
-      encoding: 'utf8',
-      timeout: PROGRAM_TIMEOUT_MS,
-      env: {
-        ...process.env,
-        NODE_TEST_CONTEXT: undefined,
-        ...env,
-        XDG_STATE_HOME: join(folder, 'state'),
-        ERL_EPMD_PORT: String(epmdPort),
-      },
-    });
-    return { status, printed: stdout.split('\n').filter((line) => line !== ''), stderr };
+    const own = {
+      NODE_TEST_CONTEXT: undefined,
+      XDG_STATE_HOME: join(folder, 'state'),
+      ERL_EPMD_PORT: String(epmdPort),
+    };
+    return await fn({ cwd: folder, env: { ...process.env, ...own } });
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+/** Runs a program there, to its end. */
+export function runProgram(
+  code: string,
+  more: Readonly<Record<string, string>> = {},
+  packages: readonly string[] = [],
+): Promise<ProgramRun> {
+  return withProgram(code, packages, ({ cwd, env }) => {
+    // a program that is a test prints what it prints, and not how it went
+    const reporter = ['--test-reporter=spec', '--test-reporter-destination=stderr'];
+    const options = { cwd, env: { ...env, ...more }, encoding: 'utf8', timeout: PROGRAM_TIMEOUT_MS } as const;
+    const { status, stdout, stderr } = spawnSync(process.execPath, [...reporter, 'example.mjs'], options);
+    return { status, printed: stdout.split('\n').filter((line) => line !== ''), stderr };
+  });
 }
 
 /** What is wrong with the commands of a block. */

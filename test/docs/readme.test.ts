@@ -1,12 +1,16 @@
 /** Every code block of the README and of docs does what it says; and a text that promised something else would be found out. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { test, type TestContext } from 'node:test';
+import type { ClusterAnswer, WorkAnswer } from '../../kv/observe/answers.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
+import { until } from '../kit/wait.ts';
 import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
-import { checkCommands, findBlocks, promisedLines, runProgram, type Block } from './blocks.ts';
+import { checkCommands, findBlocks, promisedLines, runProgram, withProgram, type Block } from './blocks.ts';
 
 /** The README, and the pages that it leads to. */
 const pages = readRepositoryTexts().filter(({ path }) => /^(?:examples\/)?README\.md$|^docs\/.*\.md$/.test(path));
@@ -20,7 +24,8 @@ const blocks = pages.flatMap(({ path, text }) =>
 
 /** A program without imports goes on where the first one of its page ended, which leaves its node running. */
 function continued(all: Block[]): Block[] {
-  const isOpen = ({ code }: Block): boolean => code.includes('startQuorate(') && !code.includes('quorate.stop()');
+  const isOpen = ({ code }: Block): boolean =>
+    code.includes('startQuorate(') && !code.includes('quorate.stop()') && !isForThree(code);
   const first = all.find((block) => block.language === 'js' && isOpen(block));
   const end = '\nawait quorate.stop();\n';
   return all.map((block) => {
@@ -35,6 +40,7 @@ for (const { path, language, line, code } of blocks) {
   const skip = isOnRedis && skipWithoutRedis();
   test(`the ${language} block of ${path} line ${line} holds`, { skip }, async (t) => {
     if (language === 'sh') assert.deepEqual(checkCommands(code, help), []);
+    else if (isForThree(code)) await runOnThree(code);
     else {
       assert.equal(language, 'js', 'a block is js or sh');
       const { status, printed, stderr } = isOnRedis
@@ -44,6 +50,42 @@ for (const { path, language, line, code } of blocks) {
         { status, printed, stderr: status === 0 ? '' : stderr },
         { status: 0, printed: promisedLines(code), stderr: '' },
       );
+    }
+  });
+}
+
+/** It takes the name of its node from the command line. */
+function isForThree(code: string): boolean {
+  return code.includes('process.argv[2]');
+}
+
+/** Each tick is printed by one of them, also when one was killed, and the page that they name shows the schedule. */
+function runOnThree(code: string): Promise<void> {
+  return withProgram(code, [], async (place) => {
+    const nodes = ['n1', 'n2', 'n3'].map((name) => {
+      const child = spawn(process.execPath, ['example.mjs', name], { ...place, stdio: ['ignore', 'pipe', 'ignore'] });
+      const lines: string[] = [];
+      createInterface(child.stdout).on('line', (line) => lines.push(line));
+      return { child, lines, ended: once(child, 'close') };
+    });
+    const said = (what: string): string[] =>
+      nodes.flatMap(({ lines }) => lines.filter((line) => line.startsWith(what)));
+    const ask = async <T>(path: string): Promise<T> =>
+      (await (await fetch(`${said('look at')[0]?.split(' ').at(-1)}data/${path}`)).json()) as T;
+    const allVote = async (): Promise<boolean> => {
+      const { status } = await ask<ClusterAnswer>('cluster');
+      return status?.connected === 3 && status.waits.length === 0;
+    };
+    try {
+      await until(async () => said('look at').length === 3 && said('sends').length > 0 && allVote(), 'a tick', 60_000);
+      nodes[2]?.child.kill('SIGKILL');
+      const before = said('sends').length;
+      await until(() => said('sends').length >= before + 2, 'two ticks more', 60_000);
+      assert.deepEqual(said('sends'), [...new Set(said('sends'))]);
+      await until(async () => (await ask<WorkAnswer>('work')).schedules.total === 1, 'the page to show it');
+    } finally {
+      for (const { child } of nodes) child.kill('SIGKILL');
+      await Promise.all(nodes.map(({ ended }) => ended));
     }
   });
 }
