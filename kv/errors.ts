@@ -70,7 +70,10 @@ export function aborted(outcome: 'unknown' | 'not-applied'): StoreError {
 }
 
 export function noBucket(bucket: string): StoreError {
-  const remedy = `start it with Bucket.startLink({ bucket: '${bucket}' }), or name it in buckets of startQuorate`;
+  const remedy =
+    bucket === 'Paxtor'
+      ? 'locks, singletons and schedules need a node of startQuorate, without locks: false'
+      : `start it with Bucket.startLink({ bucket: '${bucket}' }), or name it in buckets of startQuorate`;
   const message = `this node does not run bucket ${bucket}, or stops: ${remedy}`;
   return new StoreError('no_bucket', 'not-applied', message);
 }

@@ -15,7 +15,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { streamKeys } from '../bucket/collect-keys.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
-import { aborted, noBucket, noQuorum, writeOnce } from '../errors.ts';
+import { aborted, noBucket, noQuorum, StoreError, writeOnce } from '../errors.ts';
 import { instanceStatus } from './instance-status.ts';
 import { fenced, lossOf } from '../operations/holding.ts';
 import { decodeValue, encodeKey, encodeValue } from '../key.ts';
@@ -121,7 +121,8 @@ function node<D = never>(
 /**
  * The keys of a bucket, asked of all its members that are connected; with `prefix` those that begin so, as for `watch`,
  * with `limit` so many at most. An empty list also when there is no quorum, unless `strict`: then the result says so.
- * Wrong options reject with `invalid_value`, with `strict` they are the result. Of very many keys use `scan`.
+ * Wrong options reject with `invalid_value`, and more keys than are listed within `timeoutMs`, if that is given, with
+ * `timeout`; with `strict` these are the result. Of very many keys use `scan`.
  */
 function keys(options?: KeysOptions & { readonly strict?: false }): Promise<unknown[]>;
 function keys(options: KeysOptions & { readonly strict: true }): Promise<KeysResult>;
@@ -130,19 +131,31 @@ async function keys(options: KeysOptions = {}): Promise<unknown[] | KeysResult> 
   if (!read.ok && isStrict(options)) return read;
   const { bucket, timeoutMs } = accepted('keys', read);
   const at = presentScheduler();
-  const all = await within(collectKeys(at, options), at.env, timeoutMs, options.signal);
+  const all = await collectKeys(at, options, timeoutMs);
+  if (all === 'late') {
+    const text = `keys: bucket ${bucket} has more than are listed in ${timeoutMs} ms: give it more time, or use scan`;
+    const late = new StoreError('timeout', 'not-applied', text);
+    if (isStrict(options)) return toFailed(late, false);
+    throw late;
+  }
   if (!isStrict(options)) return all ?? [];
   if (all !== null) return { ok: true, value: all };
   return toFailed(isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket), false);
 }
 
-async function collectKeys(at: Scheduler, options: ScanOptions): Promise<unknown[] | null> {
+/** Null: too few members answer. `late`: they do, and the time is up; unless it was given, each part has all of it. */
+async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: number): Promise<unknown[] | null | 'late'> {
+  const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
+  const parts = partsOf(at, options);
   const all: unknown[] = [];
-  for await (const part of partsOf(at, options)) {
-    if (part === null) return null;
-    all.push(...part);
+  for (let isFirst = true; ; isFirst = false) {
+    const leftMs = Math.max(0, Math.min(timeoutMs, deadlineMs - at.env.now()));
+    const next = await within(parts.next(), at.env, leftMs, options.signal);
+    if (next === null) return isFirst ? null : 'late';
+    if (next.done === true) return all;
+    if (next.value === null) return null;
+    for (const key of next.value) all.push(key);
   }
-  return all;
 }
 
 /**
@@ -174,6 +187,7 @@ async function* partsOf(at: Scheduler, options: ScanOptions): AsyncGenerator<rea
   const { bucket, selector, limit } = accepted('keys', readScanOptions(options));
   let left = limit;
   for await (const part of streamKeys(at, bucket, selector)) {
+    if (options.signal?.aborted === true) throw aborted('not-applied');
     if (part === null) return yield null;
     const some = part.filter((key) => !isOfVersions(key)).slice(0, left);
     left -= some.length;

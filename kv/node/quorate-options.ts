@@ -7,6 +7,7 @@ import { isAtom, type Atom } from '../../runtime/term/atom.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { RedisStorage } from '../bucket/redis/storage.ts';
 import type { BucketStorage } from '../bucket/shared.ts';
+import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { checkLockTimes, LOCK_TIMES, QUICK_LOCK_TIMES, type LockTimes } from '../locks/times.ts';
@@ -139,6 +140,10 @@ export function nodeBuckets(
   const named = given.map((one) => (typeof one === 'string' || isAtom(one) ? { bucket: one } : one));
   const all = named.map((one) => checkBucketOptions({ storage, ...one }));
   const twice = all.find(({ bucket }, i) => all.findIndex((other) => other.bucket === bucket) !== i);
+  if (twice?.bucket === LOCK_BUCKET)
+    throw new BadArgumentError(
+      `startQuorate: ${LOCK_BUCKET}, the bucket of locks and schedules, is not for buckets: it follows storage, and a schedule takes keptIn`,
+    );
   if (twice !== undefined) throw new BadArgumentError(`startQuorate: buckets has ${twice.bucket} twice`);
   if (!all.some(({ bucket }) => bucket === DEFAULT_BUCKET)) all.unshift({ bucket: DEFAULT_BUCKET, storage });
   const isOwn = (one: NodeBucket): one is BucketSpec => !(one.storage instanceof RedisStorage);

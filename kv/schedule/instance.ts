@@ -27,7 +27,7 @@ import {
   type Run,
   type ScheduleRecord,
 } from './record.ts';
-import { changeRecord, recordKeyOf } from './register.ts';
+import { changeRecord, findCopy, keepCopy, newerOf, recordKeyOf } from './register.ts';
 
 /**
  * An instance waits for a moment of its own before it asks for a tick: the first has it then, and the others need not
@@ -110,9 +110,12 @@ export class Instance {
         await this.#agree(own);
         this.#wanted.onAgreed();
         for await (const event of PaxosKV.watch<ScheduleRecord>({ key: recordKeyOf(name) }, { bucket: LOCK_BUCKET })) {
-          if (event.kind === 'value') this.#onRecord(event.value);
           // all members had lost it, or somebody removed it
-          else if (event.kind === 'erased') await this.#agree(own);
+          if (event.kind === 'erased') await this.#agree(own);
+          if (event.kind !== 'value') continue;
+          // the command, which pauses and resumes, cannot write the copy
+          if (event.value.isPaused !== this.#record?.isPaused) await keepCopy(own, event.value);
+          this.#onRecord(event.value);
         }
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
@@ -125,10 +128,12 @@ export class Instance {
   /** The plan of whoever came last holds for all. */
   async #agree(own: Self): Promise<void> {
     const { name, plan } = this.#wanted;
+    const copy = await findCopy(own, name, plan);
     const [nowMs, draw] = [this.#at.env.systemTime(), this.#at.env.random()];
-    await changeRecord(own, name, (record) =>
-      record !== null && equalTerms(record.plan, plan) ? record : agreeOn(record, name, plan, nowMs, draw),
-    );
+    await changeRecord(own, name, (present) => {
+      const record = newerOf(present, copy);
+      return record !== null && equalTerms(record.plan, plan) ? record : agreeOn(record, name, plan, nowMs, draw);
+    });
   }
 
   #onRecord(record: ScheduleRecord): void {
@@ -187,7 +192,8 @@ export class Instance {
         const [, ref] = this.#self.spawnMonitor(work);
         this.#begun.set(ref.key, { run, replace });
       }
-      if (record !== null) this.#onRecord(record);
+      // while its copy was written the watch may have brought a newer one
+      if (record !== null) this.#onRecord(newerOf(record, this.#record) ?? record);
       // all members had lost it: what is agreed on now comes by the watch
       else await this.#agree(this.#self);
     } catch (error) {

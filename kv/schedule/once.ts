@@ -1,6 +1,8 @@
 /** Work that is done once in the whole cluster, and whose result everybody gets. */
 import { nameAtom } from '../../runtime/term/atom.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
+import { StoreError } from '../errors.ts';
 import { encodeValue, encodeKey, invalid } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import type { Hold } from '../locks/hold.ts';
@@ -29,7 +31,8 @@ interface Done<T> {
  * When `fn` throws, this call rejects with that, and the next one runs it. The same when the node dies or is cut off:
  * then it may have been done in part, or wholly and not been told, so it must bear to be begun again. Its `signal`
  * aborts when somebody else may begin. The result, at most 1 MiB, is there as long as the cluster is: when all its
- * nodes were stopped the next call runs `fn` again.
+ * nodes were stopped the next call runs `fn` again, unless they have `storage: 'disk'`. A result that cannot be stored
+ * rejects with `invalid_value` and the outcome `applied`: the work counts as done, and others get null.
  *
  * Rejects as `Paxtor.withLock` does, with `timeout` and `aborted` while it waits for others. Without a quorum it waits.
  */
@@ -47,12 +50,15 @@ export async function once<T>(
   if (known !== null) return known.value;
   return runWithLocks(of, [tuple2(ONCE, name)], options, async (holds) => {
     const [hold] = holds as readonly [Hold];
-    const waiting = { bucket: LOCK_BUCKET, noQuorum: 'retry', signal: hold.signal } as const;
-    const before = await Register.get<Done<T>>(key, waiting);
+    const waiting = { bucket: LOCK_BUCKET, noQuorum: 'retry' } as const;
+    const before = await Register.get<Done<T>>(key, { ...waiting, signal: hold.signal });
     if (before !== null) return before.value;
     const value = (await fn(hold)) ?? (null as T);
-    accepted(of, encodeValue(value));
-    await untilKnown(() => Register.set(key, { value }, { ...waiting, holding: hold }));
-    return value;
+    const encoded = encodeValue({ value });
+    // it is done, whatever its result is; and without the signal, which also aborts when the node begins to stop
+    await untilKnown(() => Register.set(key, { value: encoded.ok ? value : null }, { ...waiting, holding: hold }));
+    if (encoded.ok) return value;
+    const text = `${of}: ${describeValue(name)} is done, but others get null for its result: ${encoded.message}`;
+    throw new StoreError('invalid_value', 'applied', text);
   });
 }

@@ -1,5 +1,5 @@
 /** Options of schedules: a wrong one is an `invalid_value` that names it, and nothing is scheduled. */
-import { invalid, type Checked } from '../key.ts';
+import { invalid, isName, type Checked } from '../key.ts';
 import { findUnknownOption } from '../errors.ts';
 import type { Plan } from './record.ts';
 import { faultOf } from './ticks.ts';
@@ -30,6 +30,12 @@ export interface ScheduleOptions {
   readonly timeoutMs?: number;
   /** All ticks begin later by the same time, drawn once from 0 to this: so not all schedules begin at the full hour. */
   readonly jitterMs?: number;
+  /**
+   * A bucket of this node that outlives the cluster, as one in Redis does. What is agreed about the schedule is written
+   * there too, before a job begins, and is found again when all nodes were stopped. While that bucket cannot be
+   * written, jobs wait. Not needed with `startQuorate({ storage: 'disk' })`.
+   */
+  readonly keptIn?: string;
   /** Ends this instance of the schedule, as `stop` does. */
   readonly signal?: AbortSignal;
 }
@@ -39,7 +45,7 @@ const CHOICES = {
   overlap: ['skip', 'queue', 'allow', 'replace'],
   onDeath: ['report', 'again'],
 } as const;
-const NAMES: readonly string[] = [...Object.keys(CHOICES), 'timeZone', 'timeoutMs', 'jitterMs', 'signal'];
+const NAMES: readonly string[] = [...Object.keys(CHOICES), 'timeZone', 'timeoutMs', 'jitterMs', 'keptIn', 'signal'];
 const INTERVAL_MS_MIN = 100;
 
 export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number): Checked<Plan> {
@@ -52,20 +58,19 @@ export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number)
     if (given !== undefined && !(choices as readonly string[]).includes(given))
       return invalid(`options.${name}`, `${name} must be one of ${choices.join(', ')}`);
   }
-  const { timeZone = 'UTC', timeoutMs = null, jitterMs = 0, signal } = options;
+  const { timeZone = 'UTC', timeoutMs = null, jitterMs = 0, keptIn, signal } = options;
   if (timeoutMs !== null && !(typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs < Infinity))
     return invalid('options.timeoutMs', 'timeoutMs must be a number of milliseconds above 0');
   if (typeof jitterMs !== 'number' || !(jitterMs >= 0 && jitterMs < Infinity))
     return invalid('options.jitterMs', 'jitterMs must be a number of milliseconds');
   if (signal !== undefined && !(signal instanceof AbortSignal))
     return invalid('options.signal', 'signal must be an AbortSignal');
+  if (keptIn !== undefined && !isName(keptIn)) return invalid('options.keptIn', 'keptIn must be the name of a bucket');
   const fault = faultOfWhen(when, timeZone, nowMs);
   if (fault !== null) return invalid('when', fault);
   const { missed = 'skip', overlap = 'skip', onDeath = 'report' } = options;
-  return {
-    ok: true,
-    value: { when: when as string | number, timeZone, missed, overlap, onDeath, timeoutMs, jitterMs },
-  };
+  const plan = { when: when as string | number, timeZone, missed, overlap, onDeath, timeoutMs, jitterMs };
+  return { ok: true, value: keptIn === undefined ? plan : { ...plan, keptIn } };
 }
 
 function faultOfWhen(when: unknown, timeZone: unknown, nowMs: number): string | null {

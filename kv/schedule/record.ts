@@ -16,6 +16,8 @@ export interface Plan {
   readonly jitterMs: number;
   /** Null: a run may take as long as it does. */
   readonly timeoutMs: number | null;
+  /** The bucket that has a copy of the record. */
+  readonly keptIn?: string;
 }
 
 /** One planned run. */
@@ -74,6 +76,8 @@ export interface ScheduleRecord extends Timing {
   /** What was planned up to there is given out, or never will be. */
   readonly decidedMs: number;
   readonly isPaused: boolean;
+  /** Grows with every change, also over a loss of the record: the time of the last one, about. */
+  readonly version: number;
   /** Whose turn is next comes first. */
   readonly due: readonly Tick[];
   readonly running: readonly Run[];
@@ -87,7 +91,7 @@ export const LATE_MS: number = 60_000;
 export const DUE_MAX = 100;
 const PAST_MAX = 20;
 
-/** The plan that was given last holds; what was planned before that moment, and not given out, is no more. */
+/** The plan that was given last holds. When it has other times, what was planned before and not given out is no more. */
 export function agreeOn(
   record: ScheduleRecord | null,
   name: string,
@@ -96,8 +100,9 @@ export function agreeOn(
   draw: number,
 ): ScheduleRecord {
   const fresh = { name, plan, sinceMs: nowMs, delayMs: Math.floor(draw * plan.jitterMs), decidedMs: nowMs };
-  if (record === null) return { ...fresh, isPaused: false, due: [], running: [], past: [] };
-  return { ...record, ...fresh };
+  if (record === null) return { ...fresh, isPaused: false, version: 0, due: [], running: [], past: [] };
+  const hasSameTimes = plan.when === record.plan.when && plan.timeZone === record.plan.timeZone;
+  return hasSameTimes ? { ...record, plan, delayMs: fresh.delayMs } : { ...record, ...fresh };
 }
 
 /** When this record is to be looked at again: the next tick, with its delay. Null: it never ticks again. */

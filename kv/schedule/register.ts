@@ -1,4 +1,9 @@
-/** Where the record of a schedule lies, and how it is changed. */
+/**
+ * Where the record of a schedule lies, and how it is changed. The cluster's register decides; a copy in a bucket that
+ * outlives the cluster (`keptIn`) only follows it, and is looked at by instances that begin.
+ */
+import { hasCode } from '../../runtime/errors.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
@@ -6,7 +11,7 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import type { Past, ScheduleRecord } from './record.ts';
+import type { Past, Plan, ScheduleRecord } from './record.ts';
 
 export const SCHEDULE: Atom = nameAtom('$schedule');
 const RUN: Atom = nameAtom('$run');
@@ -32,16 +37,54 @@ export type Step = (record: ScheduleRecord | null) => ScheduleRecord | null;
  */
 export async function changeRecord(self: Self, name: string, step: Step): Promise<ScheduleRecord | null> {
   let news: readonly Past[] = [];
+  const nowMs = innerOf(self).scheduler.env.systemTime();
   const change: Step = (before) => {
     const after = step(before);
-    const known = new Set(before?.past);
+    // what comes back from a copy was told in its time
+    const known = new Set((before ?? after)?.past);
     news = after?.past.filter((one) => !known.has(one)) ?? [];
-    return after;
+    return after === null || after === before ? after : { ...after, version: Math.max(after.version + 1, nowMs) };
   };
   const options = { bucket: LOCK_BUCKET, noQuorum: 'retry', signal: self.signal } as const;
   const record = await untilKnown(() => Register.change<ScheduleRecord>(recordKeyOf(name), change, options));
   for (const { level, text } of linesOf(news)) castTo(self, CLUSTER, { kind: 'said', level, text });
+  if (record !== null) await keepCopy(self, record);
   return record;
+}
+
+export function newerOf(one: ScheduleRecord | null, other: ScheduleRecord | null): ScheduleRecord | null {
+  return (other?.version ?? -1) > (one?.version ?? -1) ? other : one;
+}
+
+/** Resolves when the copy is as new as that, if there is to be one. */
+export async function keepCopy({ signal }: Self, record: ScheduleRecord): Promise<void> {
+  const { keptIn: bucket } = record.plan;
+  if (bucket === undefined) return;
+  const options = { bucket, noQuorum: 'retry', signal } as const;
+  await untilKnown(() =>
+    Register.change<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(copy, record), options),
+  ).catch(unlessElsewhere);
+}
+
+export async function findCopy(
+  { signal }: Self,
+  name: string,
+  { keptIn: bucket }: Plan,
+): Promise<ScheduleRecord | null> {
+  return bucket === undefined ? null : Register.get(recordKeyOf(name), { bucket, noQuorum: 'retry', signal });
+}
+
+/** With its copy. Resolves to whether there was one. */
+export async function removeRecord(name: string): Promise<boolean> {
+  const key = recordKeyOf(name);
+  const bucket = (await Register.get<ScheduleRecord>(key, { bucket: LOCK_BUCKET }))?.plan.keptIn;
+  if (bucket !== undefined) await Register.delete(key, { bucket }).catch(unlessElsewhere);
+  return Register.delete(key, { bucket: LOCK_BUCKET });
+}
+
+/** The command, and a former version of the program, do not run the bucket of the copy. */
+function unlessElsewhere(error: unknown): void {
+  if (!hasCode(error, 'no_bucket')) throw error;
 }
 
 interface Line {

@@ -21,7 +21,7 @@ import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { readPlan, type ScheduleOptions } from './options.ts';
 import { idByHand, pauseOrResume, runNow, type ScheduleRecord } from './record.ts';
-import { changeRecord, recordKeyOf, SCHEDULE } from './register.ts';
+import { changeRecord, recordKeyOf, removeRecord, SCHEDULE } from './register.ts';
 import { pastTickOf, statusOf, type PastTick, type ScheduleStatus } from './status.ts';
 
 interface Started {
@@ -75,6 +75,7 @@ function start(name: string, when: string | number, job: Job, options: ScheduleO
   const plan = accepted(of, readPlan(when, options, at.env.systemTime()));
   if (typeof job !== 'function') accepted(of, invalid('job', 'takes a function to run at each tick, after the times'));
   if (at.whereis(LOCK_SERVER) === undefined) throw noBucket(LOCK_BUCKET);
+  if (plan.keptIn !== undefined && !isBucketHere(at, plan.keptIn)) throw noBucket(plan.keptIn);
   const stopping = new AbortController();
   const { signal = stopping.signal } = options;
   const stop = AbortSignal.any([stopping.signal, signal]);
@@ -174,7 +175,7 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
  */
 function remove(name: string): Promise<boolean> {
   assertName('Schedule.remove', name);
-  return Register.delete(recordKeyOf(name), { bucket: LOCK_BUCKET });
+  return removeRecord(name);
 }
 
 /**

@@ -73,12 +73,18 @@ export function faultOf(when: string, timeZone: string, nowMs: number): string |
 
 const parsed: Map<string, Cron> = new Map();
 const PARSED_MAX = 1000;
+/** As node-cron takes them; the parser knows their first three letters. */
+const LONG_NAME =
+  /\b(?:(?:sun|mon|tues|wednes|thurs|fri|satur)day|january|february|march|april|june|july|august|september|october|november|december)\b/gi;
 
 function cronOf(when: string, timezone: string): Cron {
   const key = `${timezone} ${when}`;
   let cron = parsed.get(key);
   if (cron === undefined) {
-    cron = new Cron(when, { timezone });
+    cron = new Cron(
+      when.replace(LONG_NAME, (name) => name.slice(0, 3)),
+      { timezone },
+    );
     if (parsed.size >= PARSED_MAX) parsed.clear();
     parsed.set(key, cron);
   }

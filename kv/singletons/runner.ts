@@ -160,8 +160,7 @@ export class Runner {
       const message = await self.receive();
       if (isWhere(message)) replyTo(self, message[1] as From, tuple2(OK, singleton));
       else if (isEnd(message)) return { reason: message.reason, left: null };
-      else if (isStop(message))
-        return { reason: message.reason, left: await endHandingOver(self, singleton, this.#job) };
+      else if (isStop(message)) return { reason: message.reason, left: await this.#end(singleton, resting) };
       else if (resting !== null && isAnswerTo(resting, message)) {
         const left = readHandedOver(message);
         const { reason } = await self.receive(isEnd);
@@ -172,11 +171,20 @@ export class Runner {
         if (!isPossible) replyTo(self, message[1] as From, OK);
         else {
           self.send(self.pid, message); // answered when it is done
-          const left = await endHandingOver(self, singleton, this.#job);
+          const left = await this.#end(singleton, resting);
           return { reason: tuple2(MOVED, this.#job.key), left };
         }
       }
     }
+  }
+
+  /** It may have fallen asleep just now: then what it hands over is its answer to `resting`. */
+  async #end(singleton: Pid, resting: Ref | null): Promise<HandedOver | null> {
+    const left = await endHandingOver(this.#self, singleton, this.#job);
+    if (left !== null || resting === null) return left;
+    const isAnswer = (message: unknown): message is Tuple => isAnswerTo(resting, message);
+    const answer = await this.#self.receive(isAnswer, { timeoutMs: 0, otherwise: null });
+    return answer === null ? null : readHandedOver(answer);
   }
 
   /** One that a use starts again may sleep, if it is a server: others work without being asked. */

@@ -124,6 +124,12 @@ test('another plan holds from when it is agreed on, and changes nothing that run
   assert.deepEqual([changed.running, nextLookMs(changed)], [taken.running, 1.5 * 3_600_000 + 5000]);
 });
 
+test('a plan with the same times and other options still makes up for what was missed', () => {
+  const before = createRecord({ when: '0 * * * *', missed: 'all' });
+  const changed = agreeOn(before, 'job', { ...before.plan, timeoutMs: 5 }, 8_000_000, 0);
+  assert.deepEqual(due(decide(changed, 8_000_000)), [3_600_000, 7_200_000]);
+});
+
 /** Instances that take, finish, lose and give back in any order; every change may be made twice. */
 function live(seed: number, plan: Partial<Plan>): void {
   const draws = new Random(seed);

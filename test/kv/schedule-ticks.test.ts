@@ -64,3 +64,11 @@ test('an expression that cannot be, or never comes, is named with what is wrong'
   assert.match(faultOf('0 0 30 2 *', 'UTC', nowMs) ?? '', /never comes/);
   assert.match(faultOf('* * * * *', 'Mars/Phobos', nowMs) ?? '', /no time zone Mars\/Phobos/);
 });
+
+test('what node-cron takes can be said: whole names, and a day that is both of the month and of the week', () => {
+  const first = (when: string): number | null =>
+    tickAfter({ plan: { when, timeZone: 'UTC' }, sinceMs: 0 }, Date.UTC(2027, 0, 2));
+  assert.equal(first('0 6 * March,September Sunday'), Date.UTC(2027, 2, 7, 6));
+  assert.equal(first('0 6 1 * 1'), Date.UTC(2027, 0, 4, 6));
+  assert.equal(first('0 6 1 * +1'), Date.UTC(2027, 1, 1, 6));
+});

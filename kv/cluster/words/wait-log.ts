@@ -59,5 +59,5 @@ function overText(state: ClusterState, bucket: string): readonly string[] {
   const newest = newestOf(chainOf(state.record, bucket));
   if (newest === null) return [];
   const voting = votingMembers(state, bucket, newest).map((m) => m.name);
-  return [`bucket ${bucket}: nothing is waited for any more; ${list(voting)} vote`];
+  return [`bucket ${bucket}: nothing is waited for any more; ${list(voting)} ${voting.length > 1 ? 'vote' : 'votes'}`];
 }

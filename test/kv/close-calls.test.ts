@@ -1,0 +1,63 @@
+/** Two things that happen at nearly the same moment, which only simulated time brings about each time. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { once, PaxosKV, Paxtor } from '../../kv/index.ts';
+import { simulate } from '../../kv/testing/index.ts';
+import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../supervisors/index.ts';
+
+test('once: work that ends while its node stops is not done again', () =>
+  simulate({}, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    let runs = 0;
+    const migrate = (): Promise<number> => once('migration', () => sleep(1000, ++runs));
+    await n1.run(() => void migrate().catch(() => undefined));
+    await cluster.until(() => runs === 1);
+    await cluster.stop('n1');
+    assert.equal(await n2.run(migrate), 1);
+  }));
+
+test('once: work whose result cannot be stored is done all the same, and its caller is told so', () =>
+  simulate({}, async ({ nodes: [n1, n2] }) => {
+    const migrate = (): Promise<unknown> => once('migration', () => ({ close: () => undefined }));
+    await assert.rejects(n1.run(migrate), { code: 'invalid_value', outcome: 'applied', message: /is done.*close/ });
+    assert.equal(await n2.run(migrate), null);
+  }));
+
+class Visits extends GenServer<number, Call<'visit', number>> {
+  override init(_args: unknown, handed?: unknown): InitResult<number> {
+    return Next.ok((handed as number | undefined) ?? 0);
+  }
+
+  override handleCall(_visit: 'visit', _from: unknown, count: number): CallResult<number, number> {
+    return Next.reply(count + 1, count + 1);
+  }
+
+  override handOver(count: number): number {
+    return count;
+  }
+}
+
+test('a singleton that falls asleep while it is moved keeps its state', () => {
+  const program = () => Paxtor.name('visits', Visits, { idleMs: 20 });
+  return simulate({ program }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      const visits = program();
+      for (let count = 1; count <= 60; count++) {
+        assert.equal(await GenServer.call(visits, 'visit'), count);
+        await sleep(count % 20);
+        await Paxtor.move(visits);
+      }
+    }),
+  );
+});
+
+test('keys: more than are listed in time are not none', () =>
+  simulate({ latencyMs: [10, 10] }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await Promise.all(Array.from({ length: 5000 }, (_, key) => PaxosKV.put(key, 1)));
+      await assert.rejects(PaxosKV.keys({ timeoutMs: 50 }), { code: 'timeout', message: /use scan/ });
+      assert.equal((await PaxosKV.keys()).length, 5000);
+      await assert.rejects(PaxosKV.scan({ prefix: 'none', signal: AbortSignal.abort() }).next(), { code: 'aborted' });
+    }),
+  ));
