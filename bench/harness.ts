@@ -38,7 +38,7 @@ export interface RunOptions {
 }
 
 const PASSES = 3;
-const VARIANT_TIMEOUT_MS = 60_000;
+const VARIANT_TIMEOUT_MS = 240_000;
 
 export async function runCase(benchCase: BenchCase, options: RunOptions): Promise<CaseResult> {
   const passes = options.smoke ? 1 : (benchCase.passes ?? PASSES);

@@ -55,3 +55,11 @@ export function collectGarbage(): void {
   gc();
   gc();
 }
+
+/** All memory of this thread that is in use, heap and beyond. */
+export function usedBytes(): number {
+  collectGarbage();
+  collectGarbage(); // the memory of buffers is given back beside the first one
+  const { heapUsed, external } = process.memoryUsage();
+  return heapUsed + external;
+}

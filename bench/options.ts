@@ -1,7 +1,10 @@
 /** The command line: one table, from which both the parser and the usage come. */
 import { parseArgs } from 'node:util';
 
+const WITH_PEERS = ['kv/durable', 'kv/killed'];
+
 const OPTIONS = {
+  peers: { type: 'boolean', about: `the store beside etcd and Gryadka: ${WITH_PEERS.join(', ')}` },
   json: { type: 'boolean', about: 'print one JSON document instead of a table' },
   smoke: { type: 'boolean', about: 'tiny parameters: see that every case runs; the figures mean nothing' },
   compare: { type: 'string', about: 'FILE that --json printed before: show each ratio then and now' },
@@ -31,7 +34,7 @@ export function parseOptions(args: readonly string[], caseNames: readonly string
     );
   }
   return {
-    names: positionals,
+    names: values.peers === true ? [...positionals, ...WITH_PEERS] : positionals,
     json: values.json ?? false,
     smoke: values.smoke ?? false,
     list: values.list ?? false,
@@ -52,7 +55,7 @@ function parse(args: readonly string[]): ReturnType<typeof parseTable> {
 
 // The return type is made of the table; only this file uses it.
 function parseTable(args: readonly string[]): {
-  values: { json?: boolean; smoke?: boolean; compare?: string; list?: boolean; help?: boolean };
+  values: { peers?: boolean; json?: boolean; smoke?: boolean; compare?: string; list?: boolean; help?: boolean };
   positionals: string[];
 } {
   return parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true, strict: true });

@@ -4,6 +4,7 @@ import { callCases } from './call.bench.ts';
 import { codecCase } from './codec.bench.ts';
 import { exitsCase } from './exits.bench.ts';
 import { farCallCases } from './far-call.bench.ts';
+import { largeStoreCases } from './large-store.bench.ts';
 import { lockCases } from './locks.bench.ts';
 import { killedCase } from './killed.bench.ts';
 import { memoryCase, millionCase } from './memory.bench.ts';
@@ -30,5 +31,6 @@ export const benchCases: readonly BenchCase[] = [
   wireCase,
   ...storeCases,
   killedCase,
+  ...largeStoreCases,
   ...lockCases,
 ];

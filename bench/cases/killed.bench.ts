@@ -1,16 +1,7 @@
 /** What whoever writes notices when one of the three servers is killed. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { BenchCase, Samples, Size } from '../case.ts';
-import { missingEtcd } from '../load/etcd.ts';
-import { missingRedis } from '../load/redis.ts';
-import {
-  missingGryadka,
-  startEtcdStore,
-  startGryadka,
-  startOurStore,
-  startOurStoreInRedis,
-  type Store,
-} from '../load/stores.ts';
+import { otherStores, startOurStore, type Store } from '../load/stores.ts';
 
 const WRITERS = 16;
 const BEFORE_MS = 2000;
@@ -88,16 +79,7 @@ export const killedCase: BenchCase = {
     'one of three servers is killed (the leader, if there is one) while 16 write: the longest time without an answer, ' +
     'writes that were refused, and acknowledged ones that are gone',
   figures: { silence: 'us', errors: 'count', lost: 'count' },
-  variants: [
-    { name: 'quorate', run: (size) => driveKill(size, startOurStore) },
-    { name: 'quorate, on Redis', missing: missingRedis, run: (size) => driveKill(size, startOurStoreInRedis) },
-    { name: 'etcd', missing: missingEtcd, run: (size) => driveKill(size, startEtcdStore) },
-    {
-      name: 'gryadka',
-      missing: () => missingRedis() ?? missingGryadka(),
-      run: (size) => driveKill(size, startGryadka),
-    },
-  ],
+  variants: [{ name: 'quorate', run: (size) => driveKill(size, startOurStore) }, ...otherStores(driveKill)],
   goals: [
     { figure: 'lost', of: 'quorate', atMost: 0 },
     { figure: 'silence', of: 'quorate', to: 'etcd' },

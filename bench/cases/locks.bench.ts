@@ -14,6 +14,7 @@ const WARMUP_MS = 1800;
 /** Cycles go round over so many locks. */
 const KEYS = 1000;
 const HAND_OVERS = 50;
+const WARMUP_HAND_OVERS = 2000;
 const WAITERS = [5, 500];
 const HELD = 100_000;
 
@@ -31,6 +32,7 @@ async function driveCycles(size: Size, start: Start): Promise<Samples> {
 /** A killed holder takes its server with it: there is one of them in a run. */
 async function driveHandOver(size: Size, start: Start, ending: Ending): Promise<Samples> {
   const service = await start();
+  await service.warmUp?.(size.of(WARMUP_HAND_OVERS, 1));
   const times: number[] = [];
   const rounds = size.of(HAND_OVERS, 2);
   for (let i = 0; i < rounds; i++) times.push(await service.handOver(`lock ${i}`, 'released'));

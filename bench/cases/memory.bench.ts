@@ -2,17 +2,11 @@
 import { LocalNode, type Pid, type Self } from '../../runtime/index.ts';
 import { missingBeam, runOnBeam } from '../beam.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
-import { collectGarbage } from '../measure.ts';
+import { usedBytes } from '../measure.ts';
 
 const PROCESSES = 100_000;
 const MANY = 1_000_000;
 const TWO_GB = 2_000_000_000;
-
-function usedBytes(): number {
-  collectGarbage();
-  const { heapUsed, external } = process.memoryUsage();
-  return heapUsed + external;
-}
 
 const idle = async (self: Self): Promise<void> => void (await self.receive());
 

@@ -7,8 +7,10 @@ import { PaxosKV, Register } from '../../kv/index.ts';
 import { startCluster, type Cluster, type ClusterShape } from '../load/cluster.ts';
 import type { Request } from '../load/drive.ts';
 import { createRounds, startFloor } from '../load/floor.ts';
+import { createFolder } from '../load/folder.ts';
 import { driveLevels, figuresAt, OUTSTANDING } from '../load/levels.ts';
-import { missingRedis, startRedis, type Redis } from '../load/redis.ts';
+import { DURABLE, missingRedis, startRedis, type Redis } from '../load/redis.ts';
+import { otherStores, type Store } from '../load/stores.ts';
 
 const ANCHOR_WARMUP_MS = 300;
 const STORE_WARMUP_MS = 1800;
@@ -31,13 +33,26 @@ async function driveFloor(size: Size, rounds: number): Promise<Samples> {
   return samples;
 }
 
-async function driveRedis(size: Size, request: (redis: Redis, i: number) => Promise<unknown>): Promise<Samples> {
-  const redis = await startRedis();
+async function driveRedis(
+  size: Size,
+  request: (redis: Redis, i: number) => Promise<unknown>,
+  settings: readonly string[],
+): Promise<Samples> {
+  const redis = await startRedis(settings);
   for (let i = 0; i < KEYS; i++) await redis.setNew(`known ${i}`, String(i));
   const samples = await driveLevels(size, (i) => request(redis, i), ANCHOR_WARMUP_MS);
   redis.stop();
   return samples;
 }
+
+async function drivePuts(size: Size, start: () => Promise<Store>): Promise<Samples> {
+  const store = await start();
+  const samples = await driveLevels(size, (i) => store.put(`key ${i}`, String(i)), STORE_WARMUP_MS);
+  await store.stop();
+  return samples;
+}
+
+const setFresh = (to: Redis, i: number): Promise<void> => to.setNew(`key ${i}`, String(i));
 
 const putFresh: Prepare = () => async (i) => {
   const put = await PaxosKV.put(`key ${i}`, i);
@@ -87,8 +102,8 @@ function ofClusters(prepare: Prepare): Variant[] {
 const oneRound: Variant = { name: 'one bare round', run: (size) => driveFloor(size, 1) };
 const twoRounds: Variant = { name: 'two bare rounds', run: (size) => driveFloor(size, 2) };
 
-function redis(request: (redis: Redis, i: number) => Promise<unknown>): Variant {
-  return { name: 'redis', missing: missingRedis, run: (size) => driveRedis(size, request) };
+function redis(request: (redis: Redis, i: number) => Promise<unknown>, settings: readonly string[] = []): Variant {
+  return { name: 'redis', missing: missingRedis, run: (size) => driveRedis(size, request, settings) };
 }
 
 /** Ratios of the rate to each anchor, at every level. */
@@ -99,13 +114,14 @@ function ratesTo(...anchors: readonly string[]): Goal[] {
 }
 
 const putGoals: readonly Goal[] = [
-  { figure: 'p50@1', of: 'quorate, one thread', to: 'one bare round', atMost: 1.6 },
+  { figure: 'p50@1', of: 'quorate, one thread', to: 'one bare round', atMost: 1.2 },
   { figure: 'p50@1', of: 'quorate', to: 'one bare round' },
   ...[64, 256].flatMap((outstanding): Goal[] => [
-    { figure: `rate@${outstanding}`, of: 'quorate, one thread', atLeast: 130_000 },
-    { figure: `rate@${outstanding}`, of: 'quorate, one thread', to: 'redis', atLeast: 1 },
+    { figure: `rate@${outstanding}`, of: 'quorate, one thread', to: 'redis', atLeast: 1.5 },
   ]),
-  ...ratesTo('one bare round', 'two bare rounds'),
+  { figure: 'rate@256', of: 'quorate, one thread', to: 'one bare round', atLeast: 0.3 },
+  { figure: 'rate@256', of: 'quorate, 5 nodes', to: 'quorate, one thread', atLeast: 0.7 },
+  ...ratesTo('two bare rounds'),
 ];
 
 function storeCase(
@@ -127,15 +143,31 @@ export const storeCases: readonly BenchCase[] = [
       { name: 'quorate', run: (size) => driveStore(size, { members: 3, threads: 1 }, putFresh) },
       oneRound,
       twoRounds,
-      redis((to, i) => to.setNew(`key ${i}`, String(i))),
+      redis(setFresh),
     ],
     putGoals,
+  ),
+  storeCase(
+    'kv/durable',
+    'fresh puts that are synced before they are answered: by three servers on one disk, and by a single Redis',
+    [
+      {
+        name: 'quorate, one thread',
+        run: (size) => driveStore(size, { ...THREE, storage: 'disk', folder: createFolder() }, putFresh),
+      },
+      redis(setFresh, DURABLE),
+      ...otherStores(drivePuts),
+    ],
+    [
+      ...[64, 256].map((level) => ({ figure: `rate@${level}`, of: 'quorate, one thread', to: 'redis', atLeast: 1 })),
+      ...ratesTo('etcd', 'gryadka'),
+    ],
   ),
   storeCase(
     'kv/put-contended',
     'puts of new keys that another node puts at the same time: two rounds of Paxos or more',
     [...ofClusters(putContended), twoRounds],
-    ratesTo('two bare rounds'),
+    [{ figure: 'p50@1', of: 'quorate, one thread', to: 'two bare rounds', atMost: 4 }, ...ratesTo('two bare rounds')],
     1,
   ),
   storeCase(

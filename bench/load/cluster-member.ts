@@ -1,6 +1,6 @@
 /**
  * A further member of the cluster under load: `cluster-member.js NUMBER EPMD_PORT SHAPE`. Reports its port
- * when it has a quorum.
+ * when it votes.
  */
 import { startMember, type ClusterShape } from './cluster.ts';
 

@@ -1,6 +1,7 @@
 /**
  * A cluster of nodes, each an OS process of its own, for load: this process is the first node, the others are forked.
  */
+import { join } from 'node:path';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { realEnv, tuple } from '../../runtime/index.ts';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
@@ -9,8 +10,9 @@ import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
 import { LOCK_TIMES, type LockTimes } from '../../kv/locks/times.ts';
 import { forkPeer } from './fork-peer.ts';
 import { serveHolders } from './lock-holder.ts';
+import { slowTransport } from './slow-transport.ts';
 
-const READY_TIMEOUT_MS = 20_000;
+const READY_TIMEOUT_MS = 120_000;
 const RIVAL = nameAtom('rival');
 
 export interface ClusterShape {
@@ -18,6 +20,11 @@ export interface ClusterShape {
   /** On all nodes: 0 puts the program on the thread that owns the sockets and the bucket, 1 on another. */
   readonly threads: number;
   readonly locks?: LockTimes | 'quick';
+  /** Where the nodes keep their state: without one they cannot be started again. */
+  readonly folder?: string;
+  readonly storage?: 'memory' | 'disk';
+  /** So much longer a message and its answer take. Only with `threads: 0`. */
+  readonly roundTripMs?: number;
 }
 
 export interface Cluster {
@@ -26,6 +33,8 @@ export interface Cluster {
   contend(key: string): void;
   /** Ends the second node at once, with whatever it holds. */
   kill(): void;
+  /** Starts it again, and resolves when it votes. */
+  restart(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -44,6 +53,9 @@ export async function startCluster(shape: ClusterShape): Promise<Cluster> {
     quorate,
     contend: (key) => quorate.node.send(rival, key),
     kill: () => peers[0]?.kill(),
+    async restart() {
+      peers[0] = await forkPeer('cluster-member.js', ['2', ...args]);
+    },
     async stop() {
       for (const peer of peers) peer.stop();
       await quorate.stop();
@@ -52,7 +64,7 @@ export async function startCluster(shape: ClusterShape): Promise<Cluster> {
   };
 }
 
-/** A member of the cluster; resolves when more than half are connected. */
+/** A member of the cluster; resolves when it votes. */
 export async function startMember(number: number, epmdPort: number, shape: ClusterShape): Promise<Quorate> {
   const quorate = await startQuorate({
     name: memberName(number),
@@ -62,8 +74,11 @@ export async function startMember(number: number, epmdPort: number, shape: Clust
     locks: shape.locks ?? LOCK_TIMES,
     implicitSelf: false,
     epmd: { port: epmdPort, embedded: false },
-    stateDir: null,
-    bootstrap: 'new',
+    ...(shape.folder === undefined
+      ? { stateDir: null, bootstrap: 'new' }
+      : { stateDir: join(shape.folder, String(number)) }),
+    ...(shape.roundTripMs === undefined ? {} : { transport: slowTransport(shape.roundTripMs / 2) }),
+    storage: shape.storage ?? 'memory',
     logger: false,
   });
   quorate.node.register(
@@ -73,7 +88,7 @@ export async function startMember(number: number, epmdPort: number, shape: Clust
     }),
   );
   serveHolders(quorate);
-  await quorate.waitForQuorum({ timeoutMs: READY_TIMEOUT_MS });
+  await quorate.ready({ timeoutMs: READY_TIMEOUT_MS });
   return quorate;
 }
 

@@ -18,6 +18,8 @@ export interface LockService {
   cycle(key: string): Promise<unknown>;
   /** Microseconds from the end of a holder in another process until the one who waits here has the lock. */
   handOver(key: string, ending: Ending): Promise<number>;
+  /** Hands so many over without a pause, where the servers' code is compiled while it runs. */
+  warmUp?(count: number): Promise<void>;
   stop(): Promise<void> | void;
 }
 
@@ -31,23 +33,27 @@ const TTL_MS_MIN = 2000;
 export async function startOurs(locks: LockTimes | 'quick', takeover: HoldRequest['takeover']): Promise<LockService> {
   const cluster = await startCluster({ members: 3, threads: 0, locks });
   const { node } = cluster.quorate;
+  const handOver = (key: string, ending: Ending, queuedMs = QUEUED_MS): Promise<number> =>
+    node.run(async (self) => {
+      const request: HoldRequest = { key, takeover, from: self.pid };
+      self.send(tuple(HOLDER, nameAtom(memberName(2))), request);
+      const holder = (await self.receive()) as Pid;
+      const next = Paxtor.lock(key, { self });
+      await pause(queuedMs);
+      const startedMs = performance.now();
+      if (ending === 'killed') cluster.kill();
+      else self.send(holder, 'release');
+      const hold = await next;
+      const tookMs = performance.now() - startedMs;
+      await hold.release();
+      return tookMs * 1000;
+    });
   return {
     cycle: (key) => Paxtor.withLock(key, () => undefined),
-    handOver: (key, ending) =>
-      node.run(async (self) => {
-        const request: HoldRequest = { key, takeover, from: self.pid };
-        self.send(tuple(HOLDER, nameAtom(memberName(2))), request);
-        const holder = (await self.receive()) as Pid;
-        const next = Paxtor.lock(key, { self });
-        await pause(QUEUED_MS);
-        const startedMs = performance.now();
-        if (ending === 'killed') cluster.kill();
-        else self.send(holder, 'release');
-        const hold = await next;
-        const tookMs = performance.now() - startedMs;
-        await hold.release();
-        return tookMs * 1000;
-      }),
+    handOver,
+    async warmUp(count) {
+      for (let i = 0; i < count; i++) await handOver('warm', 'released', 0);
+    },
     stop: () => cluster.stop(),
   };
 }

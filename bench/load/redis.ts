@@ -4,11 +4,9 @@
  */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Redis as RedisClient } from 'ioredis';
+import { createFolder } from './folder.ts';
 
 const READY_TIMEOUT_MS = 10_000;
 
@@ -33,13 +31,10 @@ export const DURABLE: readonly string[] = ['--appendonly', 'yes', '--appendfsync
 
 export async function startRedis(settings: readonly string[] = []): Promise<Redis> {
   const port = await freePort();
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-bench-redis-'));
+  const folder = createFolder();
   const options = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', folder, ...settings];
   const server = spawn('redis-server', options, { stdio: ['ignore', 'pipe', 'ignore'] });
-  process.once('exit', () => {
-    server.kill('SIGKILL');
-    rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
-  });
+  process.prependOnceListener('exit', () => server.kill('SIGKILL'));
   await untilReady(server);
   const client = new RedisClient({ host: '127.0.0.1', port, autoResendUnfulfilledCommands: false });
   client.on('error', () => undefined); // its server may be killed

@@ -4,9 +4,10 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { Bucket, PaxosKV, redis, waitForBucket } from '../../kv/index.ts';
 import { LocalNode } from '../../runtime/index.ts';
+import type { Samples, Size, Variant } from '../case.ts';
 import { startCluster } from './cluster.ts';
-import { startEtcd } from './etcd.ts';
-import { DURABLE, startRedis, type Redis } from './redis.ts';
+import { missingEtcd, startEtcd } from './etcd.ts';
+import { DURABLE, missingRedis, startRedis, type Redis } from './redis.ts';
 
 export interface Store {
   /** Rejects when it is not known to be stored. */
@@ -38,7 +39,7 @@ function startServers(): Promise<Redis[]> {
 }
 
 /** The same, with three Redis as its members. */
-export async function startOurStoreInRedis(): Promise<Store> {
+async function startOurStoreInRedis(): Promise<Store> {
   const servers = await startServers();
   const node = await LocalNode.start({ threads: 0, logger: false });
   const storage = redis(servers.map(({ client }) => client));
@@ -56,7 +57,7 @@ export async function startOurStoreInRedis(): Promise<Store> {
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-export async function startEtcdStore(): Promise<Store> {
+async function startEtcdStore(): Promise<Store> {
   const etcd = await startEtcd();
   return {
     async put(key, value) {
@@ -90,7 +91,7 @@ interface Gryadka {
 const require = createRequire(import.meta.url);
 
 /** It is not installed with the others: what it depends on is from 2016. */
-export function missingGryadka(): string | null {
+function missingGryadka(): string | null {
   try {
     require.resolve('gryadka');
     return null;
@@ -100,7 +101,7 @@ export function missingGryadka(): string | null {
 }
 
 /** CASPaxos over three Redis, as ours above, by those who had the idea. */
-export async function startGryadka(): Promise<Store> {
+async function startGryadka(): Promise<Store> {
   const { AcceptorClient, Cache, Proposer } = require('gryadka') as Gryadka;
   const folder = dirname(require.resolve('gryadka'));
   const script = (name: string): string => readFileSync(join(folder, 'src', 'lua', `${name}.lua`), 'utf8');
@@ -135,4 +136,13 @@ export async function startGryadka(): Promise<Store> {
       for (const server of servers) server.stop();
     },
   };
+}
+
+/** The same work for each store whose servers are other programs. */
+export function otherStores(drive: (size: Size, start: () => Promise<Store>) => Promise<Samples>): Variant[] {
+  return [
+    { name: 'quorate, on Redis', missing: missingRedis, run: (size) => drive(size, startOurStoreInRedis) },
+    { name: 'etcd', missing: missingEtcd, run: (size) => drive(size, startEtcdStore) },
+    { name: 'gryadka', missing: () => missingRedis() ?? missingGryadka(), run: (size) => drive(size, startGryadka) },
+  ];
 }
