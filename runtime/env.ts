@@ -4,7 +4,7 @@
  * clock, timers or a random source (lint forbids them elsewhere).
  */
 import { randomFillSync } from 'node:crypto';
-import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
+import { monitorEventLoopDelay, performance, type IntervalHistogram } from 'node:perf_hooks';
 import type { Folder } from './files.ts';
 
 export interface TimerHandle {
@@ -54,6 +54,8 @@ export const TIMER_DELAY_MAX_MS: number = 2 ** 31 - 1;
 
 const LONG_DELAY_MS = 100;
 
+const atNextTick = (fn: () => void): void => process.nextTick(fn);
+
 export const realEnv: Env = {
   now: () => performance.now(),
   systemTime: () => Date.now(),
@@ -70,7 +72,7 @@ export const realEnv: Env = {
   defer: (fn) => queueMicrotask(fn),
   // A tick that is queued by a microtask runs when all microtasks are done; one queued outside of them would run
   // before.
-  endOfTurn: (fn) => queueMicrotask(() => process.nextTick(fn)),
+  endOfTurn: (fn) => void Promise.resolve(fn).then(atNextTick),
 };
 
 /** Runs `fn` again and again, which costs less than a new timer each time. Does not keep the program alive. */

@@ -47,17 +47,19 @@ export function readHolding(reader: FieldReader): Holding {
   return { acceptedAt, fast: (bits & FAST) !== 0, cell, chosen: (bits & CHOSEN) !== 0, acceptedEpoch, floorBefore };
 }
 
-/** In snapshots and on disks. Observations are never kept, nor handed on. */
-export function writeEntry(writer: TermWriter, key: string, entry: Holding & { readonly promised: Ballot }): void {
+/** An entry, or as a text one that is packed already. Observations are never kept, nor handed on. */
+type Standing = (Holding & { readonly promised: Ballot }) | string;
+
+/** In snapshots and on disks. */
+export function writeEntry(writer: TermWriter, key: string, entry: Standing): void {
   writeText(writer, key);
-  writeBallot(writer, entry.promised);
-  writeHolding(writer, entry);
+  writeStanding(writer, entry);
 }
 
-/** The same of an entry that is packed already. */
-export function writePacked(writer: TermWriter, key: string, packed: string): void {
-  writeText(writer, key);
-  writeBare(writer, packed);
+function writeStanding(writer: TermWriter, entry: Standing): void {
+  if (typeof entry === 'string') return writeBare(writer, entry);
+  writeBallot(writer, entry.promised);
+  writeHolding(writer, entry);
 }
 
 const NOTHING_SEEN: readonly Observation[] = [];
@@ -89,21 +91,19 @@ export function readEntries<T = KeyedEntry>(
 }
 
 const packing: TermWriter = new TermWriter(4096);
-const unpacking: TermWriter = new TermWriter(4096);
 
-/** An entry in as little room as there is, without its observations. It must not be bound to a process. */
-export function packEntry(entry: Entry): string {
+/**
+ * An entry in as little room as there is, without its observations; of a text, its bytes. They are there until the next
+ * call. It must not be bound to a process.
+ */
+export function packEntry(entry: Entry | string): TermWriter {
   packing.position = 0;
-  writeBallot(packing, entry.promised);
-  writeHolding(packing, entry);
-  return Buffer.prototype.latin1Slice.call(packing.buffer, 0, packing.position);
+  writeStanding(packing, entry);
+  return packing;
 }
 
 export function unpackEntry(packed: string): Entry {
-  unpacking.position = 0;
-  writeBare(unpacking, packed);
-  const reader = new FieldReader(unpacking.buffer, undefined, true);
-  return readStanding(reader);
+  return readStanding(new FieldReader(packEntry(packed).buffer, undefined, true));
 }
 
 function readStanding(reader: FieldReader): Entry {

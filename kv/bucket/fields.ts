@@ -7,13 +7,15 @@
  */
 import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import type { ByteWriter } from '../../runtime/codec/byte-writer.ts';
+import { readLatin1, writeLatin1 } from '../../runtime/codec/latin1.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { WireError } from '../../runtime/errors.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { VALUE_BYTES_MAX } from '../key.ts';
 import { isToken, isZero, ZERO } from '../paxos/ballot.ts';
-import type { Ballot, Bind, Cell, Guard, Lifetime, Observation, Ticket } from '../paxos/messages.ts';
+import { HISTORY_MAX, withLife } from '../paxos/change.ts';
+import type { Ballot, Cell, Guard, Lifetime, Observation, Ticket } from '../paxos/messages.ts';
 
 /** How far above the own clock a round may be. */
 export const ROUNDS_AHEAD_MAX: number = 2 ** 40;
@@ -71,7 +73,7 @@ export function writeCount(writer: ByteWriter, count: number): void {
   let at = writer.position;
   let rest = count;
   while (rest >= 2 ** 31) {
-    buffer[at++] = (rest % LOW_BITS) | LOW_BITS;
+    buffer[at++] = (rest & 0x7f) | LOW_BITS;
     rest = Math.floor(rest / LOW_BITS);
   }
   while (rest >= LOW_BITS) {
@@ -102,11 +104,6 @@ function readRound(reader: FieldReader): number {
   return round;
 }
 
-/** Above that many characters a call into the runtime beats copying by hand. */
-const BY_HAND_MAX = 24;
-type Latin1Write = (this: Uint8Array, text: string, offset: number, length: number) => number;
-const { latin1Write } = Buffer.prototype as unknown as { readonly latin1Write: Latin1Write };
-
 /** A text of characters up to U+00FF. */
 export function writeText(writer: ByteWriter, text: string): void {
   writeCount(writer, text.length);
@@ -117,8 +114,7 @@ export function writeText(writer: ByteWriter, text: string): void {
 export function writeBare(writer: ByteWriter, text: string): void {
   const { length } = text;
   writer.reserve(length);
-  if (length > BY_HAND_MAX) latin1Write.call(writer.buffer, text, writer.position, length);
-  else for (let i = 0; i < length; i++) writer.buffer[writer.position + i] = text.charCodeAt(i);
+  writeLatin1(writer.buffer, writer.position, text);
   writer.position += length;
 }
 
@@ -131,7 +127,7 @@ export function readText(reader: TermReader): string {
 
 /** What was read since that position, as it was. */
 export function textSince({ bytes, position }: TermReader, start: number): string {
-  return Buffer.prototype.latin1Slice.call(bytes, start, position);
+  return readLatin1(bytes, start, position);
 }
 
 export function writeFlag(writer: ByteWriter, flag: boolean): void {
@@ -153,7 +149,7 @@ export function writeBallot(writer: ByteWriter, { epoch, round, proposer }: Ball
   const at = writer.position;
   const high = Math.floor(proposer / 2 ** 32);
   writer.putU32(at, high * 2 ** 8);
-  writer.putU32(at + 3, proposer % 2 ** 32);
+  writer.putU32(at + 3, proposer >>> 0);
   writer.position = at + 7;
 }
 
@@ -208,7 +204,7 @@ export function writeCell(writer: TermWriter, cell: Cell): void {
   writeBallot(writer, cell.created);
   if (hasHistory) {
     writeBallot(writer, historyCut);
-    writeList(writer, history, writeBallot);
+    writeHistory(writer, history);
   }
   if (bind !== null) {
     writeLifetime(writer, bind);
@@ -218,6 +214,30 @@ export function writeCell(writer: TermWriter, cell: Cell): void {
   if (value !== null) writeText(writer, value);
 }
 
+/** Changes mostly come in runs of one proposer: of such a ballot it is only said how far below the one before it is. */
+function writeHistory(writer: ByteWriter, history: readonly Ballot[]): void {
+  writeCount(writer, history.length);
+  let newer = ZERO;
+  for (const b of history) {
+    const isOfRun = b.proposer === newer.proposer && b.epoch === newer.epoch && b.round < newer.round;
+    writeCount(writer, isOfRun ? newer.round - b.round : 0);
+    if (!isOfRun) writeBallot(writer, b);
+    newer = b;
+  }
+}
+
+function readHistory(reader: FieldReader): Ballot[] {
+  const length = readCount(reader);
+  if (length > HISTORY_MAX) throw malformed('a cell that remembers more changes than a cell does');
+  const history: Ballot[] = [];
+  for (let b = ZERO; history.length < length; history.push(b)) {
+    const below = readCount(reader);
+    if (below > b.round) throw malformed('a round below the first');
+    b = below === 0 ? readBallot(reader) : { epoch: b.epoch, round: b.round - below, proposer: b.proposer };
+  }
+  return history;
+}
+
 const NO_HISTORY: readonly Ballot[] = [];
 
 export function readCell(reader: FieldReader): Cell {
@@ -225,8 +245,8 @@ export function readCell(reader: FieldReader): Cell {
   if (bits > CELL_BITS || (bits & (LIVE | ONCE)) === ONCE) throw malformed('the kind of a cell');
   const created = readBallot(reader);
   const historyCut = (bits & HISTORY) === 0 ? ZERO : readBallot(reader);
-  const history = (bits & HISTORY) === 0 ? NO_HISTORY : readList(reader, readBallot);
-  const bind = (bits & BOUND) === 0 ? null : readBind(reader);
+  const history = (bits & HISTORY) === 0 ? NO_HISTORY : readHistory(reader);
+  const bind = (bits & BOUND) === 0 ? null : withLife(readLifetime(reader), readBallot(reader));
   const guard = (bits & GUARDED) === 0 ? null : readGuard(reader);
   const value = (bits & VALUE) === 0 ? null : readValue(reader);
   const cell: Cell = {
@@ -307,13 +327,8 @@ export function readLifetime(reader: FieldReader): Lifetime {
   const until = (bits & UNTIL) === 0 ? null : reader.term();
   if (until !== null && (typeof until !== 'number' || !Number.isFinite(until)))
     throw malformed('the time of a lifetime');
-  const lifetime = { pid, node, key, until };
-  return (bits & TICKETS) === 0 ? lifetime : { ...lifetime, tickets: readList(reader, readTicket) };
-}
-
-function readBind(reader: FieldReader): Bind {
-  const lifetime = readLifetime(reader);
-  return { ...lifetime, life: readBallot(reader) };
+  if ((bits & TICKETS) === 0) return { pid, node, key, until };
+  return { pid, node, key, until, tickets: readList(reader, readTicket) };
 }
 
 function readPid(reader: TermReader): Pid {
@@ -333,12 +348,10 @@ export function writeTicket(writer: TermWriter, ticket: Ticket): void {
 
 export function readTicket(reader: FieldReader): Ticket {
   const pid = readPid(reader);
-  const [id, permits, takeoverMs, sinceMs] = [1, 2, 3, 4].map(() => readCount(reader)) as [
-    number,
-    number,
-    number,
-    number,
-  ];
+  const id = readCount(reader);
+  const permits = readCount(reader);
+  const takeoverMs = readCount(reader);
+  const sinceMs = readCount(reader);
   const isFenced = readFlag(reader);
   const life = readBallot(reader);
   const token = readBallot(reader);

@@ -19,6 +19,7 @@ import { textOf } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
 import { floorAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
+import { withLife } from '../paxos/change.ts';
 import { hashText } from '../paxos/hash.ts';
 import type { Ballot, Cell, Incarnation, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
@@ -297,24 +298,41 @@ export function readReplies(
 
 function readReply(reader: FieldReader, batch: ReplyBatch, code: number, ballot: Ballot): RegisterReply {
   const { place: from, epoch, clock } = batch;
-  const answering = { from, epoch, ballot, clock };
   switch (code) {
     case TAKEN:
       return { kind: 'taken', from, epoch, ballot, clock };
-    case PROMISE:
-      return { kind: 'promise', ...answering, ...readHolding(reader), seen: readList(reader, readObservation) };
+    case PROMISE: {
+      const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = readHolding(reader);
+      const seen = readList(reader, readObservation);
+      return {
+        kind: 'promise',
+        from,
+        epoch,
+        ballot,
+        clock,
+        acceptedAt,
+        fast,
+        cell,
+        chosen,
+        acceptedEpoch,
+        floorBefore,
+        seen,
+      };
+    }
     case ACCEPTED:
       return { kind: 'accepted', from, epoch, ballot, clock };
     case NACK:
-      return { kind: 'nack', ...answering, promised: readBallot(reader), floor: readBallot(reader) };
-    case STATE:
-      return { kind: 'state', ...answering, ...readHolding(reader) };
+      return { kind: 'nack', from, epoch, ballot, clock, promised: readBallot(reader), floor: readBallot(reader) };
+    case STATE: {
+      const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = readHolding(reader);
+      return { kind: 'state', from, epoch, ballot, clock, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore };
+    }
     case OLD_EPOCH:
-      return { kind: 'oldEpoch', ...answering, config: readConfig(reader.term()) };
+      return { kind: 'oldEpoch', from, epoch, ballot, clock, config: readConfig(reader.term()) };
     case BEHIND:
-      return { kind: 'behind', ...answering };
+      return { kind: 'behind', from, epoch, ballot, clock };
     case INACTIVE:
-      return { kind: 'inactive', ...answering };
+      return { kind: 'inactive', from, epoch, ballot, clock };
     default:
       throw malformed('an unknown code of a reply');
   }
@@ -330,7 +348,7 @@ const NO_HISTORY: readonly Ballot[] = [];
 
 function readNewCell(reader: FieldReader, b: Ballot, isBound: boolean): Cell {
   const value = readText(reader);
-  const bind = isBound ? { ...readLifetime(reader), life: b } : null;
+  const bind = isBound ? withLife(readLifetime(reader), b) : null;
   return { live: true, once: true, value, created: b, bind, history: NO_HISTORY, historyCut: ZERO };
 }
 

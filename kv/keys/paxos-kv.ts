@@ -174,10 +174,14 @@ function scan(options: ScanOptions = {}): AsyncGenerator<unknown, void> {
 }
 
 async function* scanFrom(at: Scheduler, bucket: string, options: ScanOptions): AsyncGenerator<unknown, void> {
+  const assertWanted = (): void => {
+    if (options.signal?.aborted === true) throw aborted('not-applied');
+  };
   for await (const part of partsOf(at, options)) {
+    assertWanted();
     if (part === null) throw isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket);
     for (const key of part) {
-      if (options.signal?.aborted === true) throw aborted('not-applied');
+      assertWanted();
       yield key;
     }
   }
@@ -187,7 +191,6 @@ async function* partsOf(at: Scheduler, options: ScanOptions): AsyncGenerator<rea
   const { bucket, selector, limit } = accepted('keys', readScanOptions(options));
   let left = limit;
   for await (const part of streamKeys(at, bucket, selector)) {
-    if (options.signal?.aborted === true) throw aborted('not-applied');
     if (part === null) return yield null;
     const some = part.filter((key) => !isOfVersions(key)).slice(0, left);
     left -= some.length;

@@ -2,15 +2,13 @@
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Key } from '../paxos/messages.ts';
 import { addTo, removeFrom } from '../sets.ts';
-import { placeOf, type Entry } from './entry.ts';
-
-type Place = Parameters<typeof placeOf>[0];
+import type { Entry } from './entry.ts';
 
 const NONE: ReadonlySet<Entry> = new Set();
 
 export class Entries {
-  readonly #all: Map<string, Entry> = new Map();
-  readonly #byPid: Map<string, Set<Entry>> = new Map();
+  readonly #all: Set<Entry> = new Set();
+  readonly #byPid: Map<string, Map<number, Entry>> = new Map();
   readonly byKey: Map<Key, Set<Entry>> = new Map();
 
   get size(): number {
@@ -23,28 +21,31 @@ export class Entries {
 
   add(entry: Entry): void {
     const { wish } = entry;
-    this.#all.set(placeOf(wish), entry);
+    this.#all.add(entry);
     addTo(this.byKey, wish.key, entry);
-    addTo(this.#byPid, wish.pid.key, entry);
+    const own = this.#byPid.get(wish.pid.key) ?? new Map<number, Entry>();
+    this.#byPid.set(wish.pid.key, own.set(wish.id, entry));
   }
 
   delete(entry: Entry): void {
     const { wish } = entry;
-    this.#all.delete(placeOf(wish));
+    if (!this.#all.delete(entry)) return;
     removeFrom(this.byKey, wish.key, entry);
-    removeFrom(this.#byPid, wish.pid.key, entry);
+    const own = this.#byPid.get(wish.pid.key);
+    if (own?.size === 1) this.#byPid.delete(wish.pid.key);
+    else own?.delete(wish.id);
   }
 
-  get(which: Place): Entry | undefined {
-    return this.#all.get(placeOf(which));
+  get({ pid, id }: { readonly pid: Pid; readonly id: number }): Entry | undefined {
+    return this.#byPid.get(pid.key)?.get(id);
   }
 
   ofKey(key: Key): ReadonlySet<Entry> {
     return this.byKey.get(key) ?? NONE;
   }
 
-  ofPid(pid: Pid): ReadonlySet<Entry> {
-    return this.#byPid.get(pid.key) ?? NONE;
+  ofPid(pid: Pid): Iterable<Entry> {
+    return this.#byPid.get(pid.key)?.values() ?? NONE;
   }
 
   clear(): void {

@@ -1,5 +1,4 @@
 /** What a node knows of one ticket of its processes. */
-import type { Pid } from '../../runtime/term/pid.ts';
 import type { Settled } from '../bucket/requests.ts';
 import { describeBallot, isLower, sameBallot, tokenOf, ZERO } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
@@ -77,10 +76,6 @@ export function isNewsOf({ ticket, phase }: Entry, now: Ticket | undefined, cell
   const newest = newestChange(cell);
   if (isLower(newest, ticket.life)) return false; // older than the ticket
   return now !== undefined || isLower(ticket.token ?? ticket.life, newest);
-}
-
-export function placeOf({ pid, id }: { readonly pid: Pid; readonly id: number }): string {
-  return `${pid.key} ${id}`;
 }
 
 /** True when the ticket has a life that was not known: whoever watches that began after `startedMs`. */

@@ -31,7 +31,6 @@ import {
   isNewsOf,
   isSameTurn,
   newsOfLeft,
-  placeOf,
   refusalOf,
   takeTicket,
   ticketWish,
@@ -165,9 +164,9 @@ export class Holds implements LockDesk, Beaters {
   onLearned(key: Key, cell: Cell): void {
     const entries = this.#entries.ofKey(key);
     if (entries.size === 0) return;
-    const tickets = new Map(ticketsOf(cell).map((ticket) => [placeOf(ticket), ticket]));
+    const tickets = new Map(ticketsOf(cell).map((ticket) => [this.#entries.get(ticket), ticket]));
     for (const entry of entries) {
-      const ticket = tickets.get(placeOf(entry.wish));
+      const ticket = tickets.get(entry);
       if (!isNewsOf(entry, ticket, cell)) continue;
       if (ticket !== undefined) this.#grant(entry, ticket);
       else if (entry.phase === 'held') this.#lose(entry, 'stolen');

@@ -26,9 +26,11 @@ export function waitFor(
   key: unknown,
   ask: () => Asked,
 ): Promise<TicketHold | null> {
-  const name = describeValue(key);
+  if (signal === undefined && timeoutMs === Infinity) return new Promise((resolve) => resolve(ask().hold));
   const gaveUp = (): StoreError =>
-    new StoreError('aborted', 'not-applied', `${of}: waiting for ${name} was aborted`, { cause: signal?.reason });
+    new StoreError('aborted', 'not-applied', `${of}: waiting for ${describeValue(key)} was aborted`, {
+      cause: signal?.reason,
+    });
   if (signal?.aborted === true) return Promise.reject(gaveUp());
   return new Promise((resolve, reject) => {
     let isOver = false;
@@ -46,7 +48,11 @@ export function waitFor(
     };
     const late = (): void =>
       giveUp(
-        new StoreError('timeout', 'not-applied', `${of}: ${name} was not free in time, or there was no quorum to ask`),
+        new StoreError(
+          'timeout',
+          'not-applied',
+          `${of}: ${describeValue(key)} was not free in time, or there was no quorum to ask`,
+        ),
       );
     const asked = ask();
     const timer = timeoutMs === Infinity ? null : at.env.setTimer(timeoutMs, late);

@@ -5,7 +5,6 @@
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Entries } from './entries.ts';
-import { placeOf } from './entry.ts';
 import type { AcquireCast } from './messages.ts';
 
 /** So many of one node are in the queue of one lock. */
@@ -74,4 +73,8 @@ export class WaitingRoom {
     if (line?.size === 0) this.#byKey.delete(wish.key);
     return wish;
   }
+}
+
+function placeOf({ pid, id }: { readonly pid: Pid; readonly id: number }): string {
+  return `${pid.key} ${id}`;
 }

@@ -3,8 +3,8 @@
  * decision, the Accept, and how it ends: with an answer, or with a back-off before the next attempt. The invariants are
  * those of `proposer.ts`, which brings replies, time and connections here.
  */
-import { floorAbove } from './ballot.ts';
-import { isForgettable, makeCell, NOTHING_HELD } from './change.ts';
+import { floorAbove, ZERO } from './ballot.ts';
+import { isForgettable, makeCell } from './change.ts';
 import { countObservations, decide } from './decide.ts';
 import { countBits, resetAttempt } from './operation.ts';
 import { quorumSize } from './quorum.ts';
@@ -162,14 +162,15 @@ function carryOut(proposer: Proposer, operation: Operation, nowMs: number, out: 
 function promisesOf({ promises, okCount, fastCell, ballot: b }: Operation): readonly Report[] {
   if (okCount === 0) return promises;
   const taken: Report = {
-    ...NOTHING_HELD,
     acceptedAt: b,
     fast: true,
     cell: fastCell,
+    chosen: false,
     acceptedEpoch: b.epoch,
+    floorBefore: ZERO,
     seen: [],
   };
-  return [...promises, ...Array.from({ length: okCount }, () => taken)];
+  return [...promises, ...new Array<Report>(okCount).fill(taken)];
 }
 
 function write(
@@ -205,6 +206,7 @@ export function onAccepted(proposer: Proposer, operation: Operation, nowMs: numb
     if (next !== null) rememberPrepared(proposer, key, { next, cell: cell as Cell });
     answer(proposer, operation, operation.outcome as Outcome, out);
     if (!proposer.limits.forgets || next !== null || !isForgettable(cell)) return;
+    if (countBits(proposer.connected | operation.accepted) < config.members.length) return; // it would wait in vain
     operation.phase = 'collecting';
     proposer.running.set(b.round, operation);
   }

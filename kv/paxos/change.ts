@@ -155,7 +155,12 @@ export function historyOf(cell: Cell): readonly Ballot[] {
 
 /** Another lifetime is named by the ballot that sets it. */
 function bindAt(given: Bind | Lifetime | null, b: Ballot): Bind | null {
-  return given === null || 'life' in given ? given : { ...given, life: b };
+  return given === null || 'life' in given ? given : withLife(given, b);
+}
+
+/** Spelt out: on Node 20 a spread with a further field behind it takes as long as a whole vote. */
+export function withLife({ pid, node, key, until, tickets }: Lifetime, life: Ballot): Bind {
+  return tickets === undefined ? { pid, node, key, until, life } : { pid, node, key, until, tickets, life };
 }
 
 /** The cell that a draft becomes when it is proposed at `b`, and at that system time, over `before`. */

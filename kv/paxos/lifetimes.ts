@@ -38,15 +38,8 @@ export function eraseDelayMs(config: Config, place: number, key: Key, random: nu
   return (rankOf(config, place, key) + random) * ERASE_RANK_MS;
 }
 
-/** Place in the order of the members by hash of member and key; the same on all members. */
-export function rankOf(config: Config, place: number, key: Key): number {
-  const hashes = config.members.map((member) => hashText(`${member.name} ${key}`));
-  const own = hashes[place];
-  if (own === undefined) return config.members.length;
-  let rank = 0;
-  for (let other = 0; other < hashes.length; other++) {
-    const hash = hashes[other] as number;
-    if (hash < own || (hash === own && other < place)) rank += 1;
-  }
-  return rank;
+/** Place in the order of the members, which each key begins with another one; the same on all members. */
+export function rankOf({ members: { length } }: Config, place: number, key: Key): number {
+  // the low bits have chosen the partition
+  return place < 0 ? length : (place + (hashText(key) >>> 8)) % length;
 }

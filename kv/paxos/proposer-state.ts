@@ -55,7 +55,7 @@ export interface Proposer {
   /** Smoothed time until a quorum has answered. */
   roundTripMs: number;
   /** By the round of the present ballot or read id. */
-  readonly running: Map<number, Operation>;
+  running: Map<number, Operation>;
   readonly cache: Map<Key, Prepared>;
 }
 

@@ -3,6 +3,7 @@
  * have the same.
  */
 import { SOMEBODY, type DecodeOptions } from './byte-reader.ts';
+import { readLatin1 } from './latin1.ts';
 import { TermReader } from './term-reader.ts';
 import { TermWriter } from './term-writer.ts';
 
@@ -26,7 +27,7 @@ export function canonicalKey(value: unknown, asKey = false): string {
   writer.position = 0;
   writer.asKey = asKey;
   writer.term(value, 'key');
-  const key = Buffer.prototype.latin1Slice.call(writer.buffer, 0, writer.position);
+  const key = readLatin1(writer.buffer, 0, writer.position);
   if (writer.buffer.length <= BYTES_KEPT_MAX) scratch = writer;
   return key;
 }

@@ -2,6 +2,7 @@
 import type { Atom } from '../term/atom.ts';
 import { ATOM_CHARACTERS_MAX } from '../term/atom.ts';
 import { ByteCache, CACHED_BYTES_MAX, slotOf } from './byte-cache.ts';
+import { readLatin1 } from './latin1.ts';
 import * as Tag from './tags.ts';
 import type { ByteReader } from './byte-reader.ts';
 
@@ -16,7 +17,7 @@ export function readAtom(reader: ByteReader, tag: number): AtomValue {
   reader.need(length);
   const start = reader.position;
   if (tag === Tag.SMALL_ATOM_LATIN1 || tag === Tag.ATOM_LATIN1) {
-    return intern(reader, Buffer.prototype.latin1Slice.call(reader.bytes, start, start + length), length);
+    return intern(reader, readLatin1(reader.bytes, start, start + length), length);
   }
   if (length > CACHED_BYTES_MAX) return intern(reader, nameText(reader, start, length), length);
   const slot = slotOf(reader.bytes, start, length);

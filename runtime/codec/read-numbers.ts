@@ -1,5 +1,6 @@
 /** Integers that do not fit 32 bits, and floats. */
 import { Float } from '../term/opaque.ts';
+import { readLatin1 } from './latin1.ts';
 import * as Tag from './tags.ts';
 import type { ByteReader } from './byte-reader.ts';
 
@@ -17,7 +18,7 @@ export function readFloat(reader: ByteReader): number | Float {
 export function readFloatText(reader: ByteReader): number | Float {
   reader.need(31);
   const start = reader.position;
-  const text = Buffer.prototype.latin1Slice.call(reader.bytes, start, start + 31).replace(/\0.*$/s, '');
+  const text = readLatin1(reader.bytes, start, start + 31).replace(/\0.*$/s, '');
   if (!/^\s*[+-]?\d+\.\d+(?:e[+-]?\d+)?$/i.test(text)) reader.fail('a float is not a number in decimal');
   reader.position = start + 31;
   return finite(reader, Number(text));

@@ -1,6 +1,7 @@
 /** Whole terms with the version byte, as `term_to_binary` makes and `binary_to_term` takes them. */
 import { inflateSync } from 'node:zlib';
 import { WireError } from '../errors.ts';
+import { readLatin1, writeLatin1 } from './latin1.ts';
 import * as Tag from './tags.ts';
 import { SOMEBODY, type DecodeOptions } from './byte-reader.ts';
 import { TermReader } from './term-reader.ts';
@@ -36,7 +37,7 @@ export function termToText(value: unknown, root = 'term'): string {
   writing = null; // a getter in the value may come here again
   writer.position = 0;
   writer.term(value, root);
-  const text = Buffer.prototype.latin1Slice.call(writer.buffer, 0, writer.position);
+  const text = readLatin1(writer.buffer, 0, writer.position);
   if (writer.buffer.length <= TEXT_BYTES_KEPT_MAX) writing = writer;
   return text;
 }
@@ -49,7 +50,7 @@ export function termToText(value: unknown, root = 'term'): string {
 export function textToTerm(text: string): unknown {
   const { length } = text;
   const bytes = length <= reading.length ? reading : Buffer.allocUnsafeSlow(length);
-  bytes.write(text, 'latin1');
+  writeLatin1(bytes, 0, text);
   if (length <= TEXT_BYTES_KEPT_MAX) reading = bytes;
   const reader = new TermReader(bytes, 0, length);
   reader.giver = SOMEBODY;

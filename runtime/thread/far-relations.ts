@@ -8,6 +8,7 @@
  */
 import { OPERATION_AT, writeControl } from '../codec/control.ts';
 import * as Op from '../codec/control-ops.ts';
+import { readLatin1 } from '../codec/latin1.ts';
 import * as Tag from '../codec/tags.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
@@ -133,5 +134,5 @@ function headOf(size: number, operation: number): string {
 }
 
 function textOf(bytes: Uint8Array, start: number, end: number = bytes.length): string {
-  return Buffer.prototype.latin1Slice.call(bytes, start, end);
+  return readLatin1(bytes, start, end);
 }

@@ -12,6 +12,7 @@ import { receiveMessageOnPort, type MessagePort } from 'node:worker_threads';
 import { AtomBudget, CONNECTION_ATOMS_MAX } from '../codec/atom-budget.ts';
 import { completeSignal, readControl, readForeign, type PendingSignal } from '../codec/control.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
+import { readLatin1 } from '../codec/latin1.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
 import type { Env } from '../env.ts';
@@ -262,7 +263,7 @@ export class Mesh {
     }
     writer.position = 0;
     if (position <= TEXT_BYTES_MAX) {
-      port.postMessage(Buffer.prototype.latin1Slice.call(writer.buffer, 0, position));
+      port.postMessage(readLatin1(writer.buffer, 0, position));
       return;
     }
     // A Buffer's own slice would be a view of the writer's memory.

@@ -12,7 +12,7 @@
  * it, ended with it or its node. The answer is that of a start function: `{ok, Pid}`, `ignore`, `{error, Reason}`. A
  * start waits for init; starts do not wait for each other.
  */
-import { nameAtom, Atom } from '../../runtime/term/atom.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';

@@ -3,7 +3,7 @@
  * or it knows that it does not.
  */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { after, test } from 'node:test';
 import { AcceptorDisk } from '../../kv/bucket/disk/acceptor-disk.ts';
 import { tidy } from '../../kv/bucket/disk/log-files.ts';
 import { DamagedError, recover } from '../../kv/bucket/disk/recover.ts';
@@ -21,11 +21,14 @@ import { configOf } from './paxos/small-cluster.ts';
 const config = configOf(3);
 const [me] = config.members;
 assert.ok(me);
+/** A member that a failed test left with a full disk would try for ever. */
+let isOver = false;
+after(() => (isOver = true));
 /** Nobody waits here. */
 const env: Env = {
   ...realEnv,
   setTimer: (_delayMs, fn) => {
-    const timer = setImmediate(fn);
+    const timer = setImmediate(() => isOver || fn());
     return { cancel: () => clearImmediate(timer) };
   },
 };

@@ -1,8 +1,11 @@
 /** The table of a member with many keys is a Map, whatever sleeps in it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KeyTable } from '../../kv/bucket/acceptor/key-table.ts';
+import { KeyTable, SHARDS } from '../../kv/bucket/acceptor/key-table.ts';
+import { pageTerm } from '../../kv/bucket/acceptor/snapshots.ts';
+import { TextMap } from '../../kv/bucket/acceptor/text-map.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
+import { EMPTY } from '../../kv/paxos/change.ts';
 import { isSettled, PlainEntries, type Entries } from '../../kv/paxos/entries.ts';
 import type { Ballot, Entry, Key } from '../../kv/paxos/messages.ts';
 import { Random } from '../../kv/testing/random.ts';
@@ -78,4 +81,32 @@ test('however many entries cannot sleep, each step looks at few of them', () => 
     table.rest();
   }
   assert.ok(looks <= 4 * steps, `${looks} looks in ${steps} steps`);
+});
+
+test('pages that end by their bytes take each entry out of the table once', (t) => {
+  const random = new Random(1);
+  const table = new KeyTable();
+  for (let round = 1; round <= 2000; round++) {
+    const entry = entryOf(random, round);
+    table.set(`k${round}`, { ...entry, chosen: true, cell: { ...EMPTY, live: true, value: 'x'.repeat(2000) } });
+  }
+  const copy = { id: 1, state: { epoch: 1, floor: ZERO, clock: 0, entries: table.seal() }, starts: [0, 0] };
+  const walks = t.mock.method(TextMap.prototype, Symbol.iterator);
+  let pages = 0;
+  while (pageTerm({ me: { name: 'n1@h', id: 'r', boot: 1 } }, copy, pages) !== null) pages += 1;
+  assert.ok(pages > 20 && copy.starts.at(-1) === table.size, `${pages} pages`);
+  assert.ok(walks.mock.callCount() <= SHARDS, `${walks.mock.callCount()} walks through ${SHARDS} shards`);
+});
+
+test('large values go to sleep a few at a time', () => {
+  const table = new KeyTable();
+  const cell = { ...EMPTY, live: true, value: 'x'.repeat(500_000) };
+  for (let i = 0; i < 1100; i++) {
+    const entry = { ...entryOf(new Random(1), 1), chosen: false, cell };
+    table.set(`k${i}`, entry);
+    entry.chosen = true;
+  }
+  table.rest();
+  const asleep = table.size - [...table.awake()].length;
+  assert.ok(asleep > 0 && asleep < 10, `${asleep} at once`);
 });

@@ -10,7 +10,6 @@ import {
   Paxtor,
   redis,
   Register,
-  Schedule,
   startQuorate,
   Versions,
   waitForBucket,
@@ -18,8 +17,6 @@ import {
   type Quorate,
   type QuorateOptions,
   type RedisClient,
-  type Scheduled,
-  type ScheduledRun,
 } from '../../kv/index.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { LocalNode } from '../../runtime/index.ts';
@@ -383,34 +380,4 @@ test('control: one that forgets and does not know it loses the value', { skip },
     );
   });
   await until(async () => (await get()) === 'not_found');
-});
-
-test('a schedule that is kept there outlives a cluster in memory, until it is removed', { skip }, async (t) => {
-  const clients = await Promise.all((await startServers(t)).map((server) => server.connect()));
-  const ticks: number[] = [];
-  const job = ({ plannedAt }: ScheduledRun): number => ticks.push(plannedAt.getTime());
-  const live = async (fn: (schedule: Scheduled) => Promise<unknown>): Promise<void> => {
-    const quorate = await startCluster(t, { buckets: [{ bucket, storage: redis(clients) }] });
-    await quorate.ready();
-    const schedule = Schedule.start('report', 200, job, { keptIn: bucket, missed: 'all', overlap: 'queue' });
-    await fn(schedule);
-    await schedule.stop();
-    await quorate.stop();
-  };
-  const moreTicks = (wanted = ticks.length + 3): Promise<unknown> => until(() => ticks.length >= wanted);
-  await live(() => moreTicks());
-  await until(() => Date.now() > (ticks.at(-1) ?? 0) + 500, 'two ticks to be missed');
-  await live(() => moreTicks().then(() => Schedule.pause('report')));
-  assert.deepEqual(
-    ticks,
-    ticks.map((_, i) => (ticks[0] ?? 0) + 200 * i),
-    'none is missing, none ran twice',
-  );
-  await live(async (schedule) => {
-    await until(async () => (await Schedule.list())[0]?.isPaused === true, 'the pause to be known again');
-    await schedule.stop();
-    await Schedule.remove('report');
-    assert.deepEqual(await PaxosKV.keys({ bucket, strict: true }), { ok: true, value: [] });
-    assert.throws(() => Schedule.start('other', 200, job, { keptIn: 'nowhere' }), { code: 'no_bucket' });
-  });
 });

@@ -245,7 +245,7 @@ export class AcceptorEngine implements LocalAcceptor {
     if (this.#view !== null) this.#joining?.ask(this.#view, true);
     if (this.#joining !== null) this.tellActive(); // and how far it is
     this.#tellActive(); // a disk that can be written again, or not any more
-    this.#lifetimes.sweep(this.#effects);
+    this.#lifetimes.sweep(this.#effects, this.upkeep);
     this.#tickets.sweep(this.#effects);
     this.#carryOut(null);
     this.upkeep.sweep();

@@ -14,127 +14,128 @@ import { TextMap } from './text-map.ts';
 
 export const SHARDS = 256;
 /** As many stay as objects, so that a key that was just put, or is changed all the time, is not packed in between. */
-const AWAKE_MAX = 1024;
-/** How many are looked at for each that woke, or came: more than one, so that there can never be more and more of them. */
-const LOOKS_EACH = 3;
+const RECENT_MAX = 1024;
+/** So much is packed at a time, about. */
+const REST_BYTES = 2 * 1024 * 1024;
 
 export class KeyTable implements Entries {
-  /** An entry here counts, and not the one that sleeps. */
-  readonly #awake: Map<Key, Entry> = new Map();
+  /**
+   * What was set or asked for lately, and so may have changed. An entry here counts before all others. The Map is
+   * replaced as a whole: one that grows old keeps what passed through it from being collected early.
+   */
+  #recent: Map<Key, Entry> = new Map();
+  /** Those that cannot sleep, by shard. An entry here counts, and not the one that sleeps. */
+  readonly #awake: Map<number, Map<Key, Entry>> = new Map();
   #shards: TextMap[] = createShards();
   /** Shards that a sealed state has too. */
   readonly #shared: Set<number> = new Set();
   #size = 0;
-  #resting: IterableIterator<[Key, Entry]> | null = null;
-  /** How many `rest` may still look at: its work is in proportion to what happened, however many cannot sleep yet. */
-  #looks = 0;
+  /** The last one that was not found: a step asks for a new key several times. */
+  #absent: Key | null = null;
 
   get size(): number {
     return this.#size;
   }
 
   has(key: Key): boolean {
-    return this.#awake.has(key) || this.#shardOf(key).has(key);
+    if (key === this.#absent) return false;
+    if (this.#recent.has(key) || this.#awakeOf(key)?.has(key) === true || this.#shardOf(key).has(key)) return true;
+    this.#absent = key;
+    return false;
   }
 
   get(key: Key): Entry | undefined {
-    const awake = this.#awake.get(key);
-    if (awake !== undefined) return awake;
-    const packed = this.#shardOf(key).get(key);
-    if (packed === undefined) return undefined;
-    const entry = unpackEntry(packed);
-    this.#wake(key, entry);
+    if (key === this.#absent) return undefined;
+    const recent = this.#recent.get(key);
+    if (recent !== undefined) return recent;
+    const found = this.#awakeOf(key)?.get(key) ?? this.#shardOf(key).get(key);
+    const entry = typeof found === 'string' ? unpackEntry(found) : found;
+    if (entry === undefined) this.#absent = key;
+    else this.#recent.set(key, entry);
     return entry;
   }
 
   /** To be looked at only: it sleeps on. */
   peek(key: Key): Entry | undefined {
-    return look(this.#awake.get(key) ?? this.#shardOf(key).get(key));
+    return look(this.#recent.get(key) ?? this.#awakeOf(key)?.get(key) ?? this.#shardOf(key).get(key));
   }
 
-  /** One that is settled, as those of a merge are, sleeps at once. */
-  set(key: Key, entry: Entry): void {
+  /** One that is settled, as those of a merge are, sleeps at once; so does one that is given packed. */
+  set(key: Key, entry: Entry | string): void {
     if (!this.has(key)) this.#size += 1;
-    if (!isSettled(entry)) return this.#wake(key, entry);
-    this.#putToSleep(key, packEntry(entry));
+    this.#absent = null;
+    if (typeof entry !== 'string' && !isSettled(entry)) return void this.#recent.set(key, entry);
+    this.#recent.delete(key);
+    this.#putToSleep(key, entry);
   }
 
   /** As `set`, for one that comes packed. */
   receive(key: Key, packed: string, canSleep: boolean): void {
-    if (!canSleep) return this.set(key, unpackEntry(packed));
-    if (!this.has(key)) this.#size += 1;
-    this.#putToSleep(key, packed);
+    this.set(key, canSleep ? packed : unpackEntry(packed));
+    this.rest();
   }
 
   delete(key: Key): boolean {
-    const wasThere = this.#awake.delete(key);
-    const at = shardAt(key);
-    const slept = this.#shardOf(key).has(key) && this.#own(at).delete(key);
-    if (wasThere || slept) this.#size -= 1;
-    return wasThere || slept;
+    if (!this.has(key)) return false;
+    this.#recent.delete(key);
+    this.#awakeOf(key)?.delete(key);
+    if (this.#shardOf(key).has(key)) this.#own(shardAt(key)).delete(key);
+    this.#size -= 1;
+    return true;
   }
 
   clear(): void {
+    this.#recent.clear();
     this.#awake.clear();
     this.#shards = createShards();
     this.#shared.clear();
     this.#size = 0;
-    this.#resting = null;
   }
 
   /** The entries of whole shards from that one on, until there are so many; and which shard comes after them. */
   from(start: number, entriesMax: number): { readonly next: number; readonly entries: readonly KeyedEntry[] } {
-    const awake = new Map<number, KeyedEntry[]>();
-    for (const one of this.#awake) {
-      const at = shardAt(one[0]);
-      if (at < start) continue;
-      const others = awake.get(at);
-      if (others === undefined) awake.set(at, [one]);
-      else others.push(one);
-    }
+    this.#gather();
     const entries: KeyedEntry[] = [];
     let next = start;
     for (; next < SHARDS && entries.length < entriesMax; next++) {
-      for (const one of awake.get(next) ?? []) entries.push(one);
-      for (const one of this.#shards[next] ?? []) if (!this.#awake.has(one[0])) entries.push(unpacked(one));
+      for (const one of this.#awake.get(next) ?? []) entries.push(one);
+      for (const one of this.#asleep(next)) entries.push(one);
     }
     return { next, entries };
   }
 
-  awake(): IterableIterator<[Key, Entry]> {
-    return this.#awake.entries();
+  *awake(): IterableIterator<[Key, Entry]> {
+    this.#gather();
+    for (const some of this.#awake.values()) yield* some;
   }
 
-  /** Between two steps, when nobody holds an entry: settled ones that were not asked for lately go to sleep. */
+  /** Between two steps, when nobody holds an entry: when enough have come together, the settled ones go to sleep. */
   rest(): void {
-    for (; this.#looks > 0 && this.#awake.size > AWAKE_MAX; this.#looks--) {
-      this.#resting ??= this.#awake.entries();
-      const { done, value } = this.#resting.next();
-      if (done === true) {
-        this.#resting = null;
-        return;
-      }
-      const [key, entry] = value;
-      if (isSettled(entry)) this.#putToSleep(key, packEntry(entry));
+    const recent = this.#recent;
+    if (recent.size <= RECENT_MAX) return;
+    this.#recent = new Map();
+    let bytes = 0;
+    for (const [key, entry] of recent) {
+      if (!isSettled(entry)) this.#keepAwake(key, entry);
+      else if (bytes < REST_BYTES) bytes += this.#putToSleep(key, entry);
+      else this.#recent.set(key, entry);
     }
-    if (this.#awake.size <= AWAKE_MAX) this.#looks = 0;
   }
 
   seal(): SealedEntries {
     for (let at = 0; at < SHARDS; at++) this.#shared.add(at);
     const awake = new Map<Key, Entry>();
-    for (const [key, entry] of this.#awake) awake.set(key, { ...entry, seen: [] });
+    for (const [key, entry] of this.awake()) awake.set(key, { ...entry, seen: [] });
     return new Sealed(awake, [...this.#shards], true);
   }
 
   /** As `seal`, of a table that nobody else uses any more: its memory is free as soon as a part is dropped. */
   give(): SealedEntries {
-    return new Sealed(this.#awake, this.#shards, false);
+    return new Sealed(new Map(this.awake()), this.#shards, false);
   }
 
   *keys(): IterableIterator<Key> {
-    yield* this.#awake.keys();
-    for (const shard of this.#shards) for (const key of shard.keys()) if (!this.#awake.has(key)) yield key;
+    for (const [key] of this) yield key;
   }
 
   *values(): IterableIterator<Entry> {
@@ -142,19 +143,35 @@ export class KeyTable implements Entries {
   }
 
   *[Symbol.iterator](): IterableIterator<[Key, Entry]> {
-    yield* this.#awake;
-    for (const shard of this.#shards)
-      for (const [key, packed] of shard) if (!this.#awake.has(key)) yield [key, look(packed)];
+    yield* this.awake();
+    for (let at = 0; at < SHARDS; at++) if (this.#shards[at]?.size !== 0) yield* this.#asleep(at);
   }
 
-  #wake(key: Key, entry: Entry): void {
-    this.#awake.set(key, entry);
-    this.#looks += LOOKS_EACH;
+  *#asleep(at: number): Generator<[Key, Entry]> {
+    const awake = this.#awake.get(at);
+    for (const [key, packed] of this.#shards[at] ?? []) if (awake?.has(key) !== true) yield [key, look(packed)];
   }
 
-  #putToSleep(key: Key, packed: string): void {
+  /** For who goes through all: the recent ones are among those that are awake too. */
+  #gather(): void {
+    for (const [key, entry] of this.#recent) this.#keepAwake(key, entry);
+  }
+
+  #keepAwake(key: Key, entry: Entry): void {
+    this.#awake.set(shardAt(key), (this.#awakeOf(key) ?? new Map<Key, Entry>()).set(key, entry));
+  }
+
+  /** How many bytes it takes. */
+  #putToSleep(key: Key, entry: Entry | string): number {
+    const packed = packEntry(entry);
     this.#own(shardAt(key)).set(key, packed);
-    this.#awake.delete(key);
+    const awake = this.#awakeOf(key);
+    if (awake?.delete(key) === true && awake.size === 0) this.#awake.delete(shardAt(key));
+    return packed.position;
+  }
+
+  #awakeOf(key: Key): Map<Key, Entry> | undefined {
+    return this.#awake.get(shardAt(key));
   }
 
   #shardOf(key: Key): TextMap {
@@ -249,9 +266,9 @@ class Sealed implements SealedEntries, Parts {
 
 type Raw = readonly [Key, Entry | string];
 
-/** Those that sleep as they lie: whoever hands them on need not wake them. */
-export function sliceAsKept(entries: SealedEntries, start: number, end: number): readonly Raw[] {
-  return entries instanceof Sealed ? entries.asKept(start, end) : entries.slice(start, end);
+/** One that sleeps as it lies: whoever hands it on need not wake it. Quick for one after the other. */
+export function keptAt(entries: SealedEntries, at: number): Raw {
+  return (entries instanceof Sealed ? entries.asKept(at, at + 1) : entries.slice(at, at + 1))[0] as Raw;
 }
 
 function unpacked([key, entry]: Raw): KeyedEntry {

@@ -117,8 +117,9 @@ export class Lifetimes {
   }
 
   /** Repeats erases that did not go through, and looks again at keys bound to keys (a hint may have been lost). */
-  sweep(effects: AcceptorEffect[]): void {
-    for (const watch of [...this.#over]) {
+  sweep(effects: AcceptorEffect[], upkeep: { willErase(key: Key): boolean }): void {
+    for (const watch of this.#over) {
+      if (upkeep.willErase(watch.key)) continue;
       const cell = this.#acceptor.keys.get(watch.key)?.cell ?? null;
       if (hasLife(cell, watch.life)) effects.push({ kind: 'eraseSoon', key: watch.key, life: watch.life });
       else this.#drop(watch);

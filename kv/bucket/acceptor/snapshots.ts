@@ -13,8 +13,8 @@ import type { Config, Snapshot } from '../../paxos/messages.ts';
 import { serveSnapshot } from '../../paxos/transfer.ts';
 import { assertVersion } from '../wire.ts';
 import { isCount, readConfig, readFields, readIncarnation } from '../config-terms.ts';
-import { readEntries, readPacked, writeEntry, writePacked, type PackedEntry } from '../entry-fields.ts';
-import { sliceAsKept } from './key-table.ts';
+import { readEntries, readPacked, writeEntry, type PackedEntry } from '../entry-fields.ts';
+import { keptAt } from './key-table.ts';
 import { fieldsOf, malformed, readAll, readBallot, roundMaxOf, writeBallot } from '../fields.ts';
 
 const SNAPSHOT_ASK: Atom = nameAtom('snapshotAsk');
@@ -97,13 +97,10 @@ export function pageTerm(
   let end = start;
   const bytes = fieldsOf((writer) => {
     writeBallot(writer, floor);
-    // at least one entry is in a page, however large
-    for (const [key, entry] of page === 0 ? [] : sliceAsKept(state.entries, start, start + entriesMax)) {
-      if (writer.position >= PAGE_BYTES) break;
-      if (typeof entry === 'string') writePacked(writer, key, entry);
-      else writeEntry(writer, key, entry);
-      end += 1;
-    }
+    const last = page === 0 ? start : Math.min(size, start + entriesMax);
+    // One at a time, and at least one however large: to go back to one that was taken in vain is to walk there from the
+    // first.
+    for (; end < last && writer.position < PAGE_BYTES; end++) writeEntry(writer, ...keptAt(state.entries, end));
   });
   starts[page + 1] ??= end;
   const head = { from: me, epoch, clock, page, last: end >= size, copy: id, size, count: end - start };

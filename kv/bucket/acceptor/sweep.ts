@@ -33,7 +33,7 @@ export class Sweep {
   readonly #chores: SweepChores;
   #suspects: Map<Key, Suspect> = new Map();
   #found: Map<Key, Suspect> = new Map();
-  /** Where the present look is; new entries come at the end, so it sees them too. */
+  /** Where the present look is. */
   #at: IterableIterator<[Key, Entry]> | null = null;
   #timer: TimerHandle | null = null;
   #tombstones = 0;
@@ -62,9 +62,8 @@ export class Sweep {
     const nowMs = this.#shared.env.now();
     const canForget = this.#shared.proposer?.isWhole() === true;
     let left = PIECE;
-    // a loop that is left goes on where it was: iterators of maps do not end by that, and only a loop makes no garbage
-    // of every entry
-    for (const [key, entry] of this.#at ?? []) {
+    for (let next = this.#at?.next(); next?.done === false; next = this.#at?.next()) {
+      const [key, entry] = next.value;
       if (entry.cell?.live !== true) this.#tombstones += 1;
       const isOpen = entry.cell !== null && !entry.chosen;
       const collects = canForget && isForgettable(entry.cell);

@@ -6,9 +6,12 @@
  * Texts have one byte a character. Open addressing with linear probing (Knuth, The Art of Computer Programming,
  * volume 3, section 6.4).
  */
+import type { ByteWriter } from '../../../runtime/codec/byte-writer.ts';
+import { readLatin1, writeLatin1 } from '../../../runtime/codec/latin1.ts';
 import { realEnv } from '../../../runtime/env.ts';
 
-const { latin1Slice, latin1Write } = Buffer.prototype;
+/** The bytes of a text, as a writer has them. */
+export type Written = Pick<ByteWriter, 'buffer' | 'position'>;
 
 /** Records, each at a multiple of four bytes. */
 interface Block {
@@ -30,12 +33,15 @@ const WORD_BITS = 14;
 const BLOCK_WORDS = 2 ** WORD_BITS;
 const WORD_MASK = BLOCK_WORDS - 1;
 const FIRST_WORDS = 128;
-/** In the slots: nothing was ever there; something was. Else a place, plus one. */
+/**
+ * A slot is two words: a place plus one, or one of these (nothing was ever there; something was); and the hash, so that
+ * who passes it need not fetch the record from memory.
+ */
 const FREE = 0;
 const LEFT = 0xffffffff;
-const SLOTS_MIN = 16;
+const SLOT_WORDS_MIN = 16;
 /** Shorter texts are faster copied and compared here than by a call. */
-const BY_HAND_MAX = 48;
+const BY_HAND_MAX = 64;
 
 /** Not to be guessed, so that nobody can choose keys that all want the same slot. Nothing else depends on it. */
 const seed = Math.floor(realEnv.random() * 2 ** 32);
@@ -49,7 +55,7 @@ export class TextMap {
   readonly #free: number[] = [];
   /** Of blocks that are to go. */
   readonly #spent: number[] = [];
-  #slots: Uint32Array = new Uint32Array(SLOTS_MIN);
+  #slots: Uint32Array = new Uint32Array(SLOT_WORDS_MIN);
   /** How many slots are not free. */
   #taken = 0;
   readonly #fullness: number;
@@ -74,12 +80,12 @@ export class TextMap {
     return valueAt(this.#blockAt(place), place & WORD_MASK);
   }
 
-  set(key: string, value: string): void {
+  set(key: string, value: Written): void {
     const hash = hashOf(key);
     const slot = this.#find(key, hash);
     if (slot >= 0 && this.#overwrite((this.#slots[slot] as number) - 1, key, value)) return;
     if (slot >= 0) this.#remove(slot);
-    if (this.#taken + 1 > this.#slots.length * this.#fullness) this.#grow();
+    if (2 * (this.#taken + 1) > this.#slots.length * this.#fullness) this.#grow();
     this.#take(hash, this.#add(key, value, hash));
     this.#size += 1;
     this.#clear();
@@ -107,33 +113,24 @@ export class TextMap {
     return copy;
   }
 
-  *keys(): IterableIterator<string> {
-    for (const [block, at] of this.#records()) yield keyAt(block, at);
-  }
-
   /** What changes meanwhile may be missing, there as it was, or there twice. */
   *[Symbol.iterator](): IterableIterator<[string, string]> {
-    for (const [block, at] of this.#records()) yield [keyAt(block, at), valueAt(block, at)];
-  }
-
-  *#records(): IterableIterator<readonly [Block, number]> {
     for (const block of [...this.#blocks]) {
       if (block === undefined) continue;
-      for (let at = 0; at < block.used; at += wordsAt(block, at)) if (!isOver(block, at)) yield [block, at];
+      for (let at = 0; at < block.used; at += wordsAt(block, at))
+        if (!isOver(block, at)) yield [keyAt(block, at), valueAt(block, at)];
     }
   }
 
   /** The slot of a text, or -1. */
   #find(key: string, hash: number): number {
     const slots = this.#slots;
-    const mask = slots.length - 1;
-    for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
+    const mask = slots.length - 2;
+    for (let slot = hash & mask; ; slot = (slot + 2) & mask) {
       const found = slots[slot] as number;
       if (found === FREE) return -1;
-      if (found === LEFT) continue;
-      const block = this.#blockAt(found - 1);
-      const at = (found - 1) & WORD_MASK;
-      if (block.words[at] === hash && isKey(block, at, key)) return slot;
+      if (slots[slot + 1] !== hash || found === LEFT) continue;
+      if (isKey(this.#blockAt(found - 1), (found - 1) & WORD_MASK, key)) return slot;
     }
   }
 
@@ -152,42 +149,43 @@ export class TextMap {
   }
 
   /** When it takes as much room as what was there. */
-  #overwrite(place: number, key: string, value: string): boolean {
+  #overwrite(place: number, key: string, value: Written): boolean {
     const at = place & WORD_MASK;
-    if (this.#blockAt(place).words[at + 2] !== value.length) return false;
+    if (this.#blockAt(place).words[at + 2] !== value.position) return false;
     write(this.#own(place >>> WORD_BITS), (at + HEAD_WORDS) * 4 + key.length, value);
     return true;
   }
 
   #take(hash: number, place: number): void {
-    const mask = this.#slots.length - 1;
+    const mask = this.#slots.length - 2;
     let slot = hash & mask;
-    while (this.#slots[slot] !== FREE) slot = (slot + 1) & mask;
+    while (this.#slots[slot] !== FREE) slot = (slot + 2) & mask;
     this.#slots[slot] = place + 1;
+    this.#slots[slot + 1] = hash;
     this.#taken += 1;
   }
 
   /** Slots for what is there, and as much again. */
   #grow(): void {
     const before = this.#slots;
-    let length = SLOTS_MIN;
-    while (length < this.#size * 2) length *= 2;
+    let length = SLOT_WORDS_MIN;
+    while (length < this.#size * 4) length *= 2;
     this.#slots = new Uint32Array(length);
     this.#taken = 0;
-    for (const found of before) {
-      if (found === FREE || found === LEFT) continue;
-      this.#take(this.#blockAt(found - 1).words[(found - 1) & WORD_MASK] as number, found - 1);
+    for (let slot = 0; slot < before.length; slot += 2) {
+      const found = before[slot] as number;
+      if (found !== FREE && found !== LEFT) this.#take(before[slot + 1] as number, found - 1);
     }
   }
 
-  #add(key: string, value: string, hash: number): number {
-    const block = this.#withRoom(HEAD_WORDS + Math.ceil((key.length + value.length) / 4));
+  #add(key: string, value: Written, hash: number): number {
+    const block = this.#withRoom(HEAD_WORDS + Math.ceil((key.length + value.position) / 4));
     const at = block.used;
     block.words[at] = hash;
     block.words[at + 1] = key.length;
-    block.words[at + 2] = value.length;
+    block.words[at + 2] = value.position;
     const start = (at + HEAD_WORDS) * 4;
-    write(block, start, key);
+    writeLatin1(block.bytes, start, key);
     write(block, start + key.length, value);
     block.used += wordsAt(block, at);
     return this.#open * BLOCK_WORDS + at;
@@ -241,9 +239,9 @@ export class TextMap {
 
   #move(from: Block, place: number, words: number): void {
     const at = place & WORD_MASK;
-    const mask = this.#slots.length - 1;
+    const mask = this.#slots.length - 2;
     let slot = (from.words[at] as number) & mask;
-    while (this.#slots[slot] !== place + 1) slot = (slot + 1) & mask;
+    while (this.#slots[slot] !== place + 1) slot = (slot + 2) & mask;
     const to = this.#withRoom(words);
     for (let i = 0; i < words; i++) to.words[to.used + i] = from.words[at + i] as number;
     this.#slots[slot] = this.#open * BLOCK_WORDS + to.used + 1;
@@ -263,12 +261,12 @@ function wordsAt({ words }: Block, at: number): number {
 
 function keyAt({ words, bytes }: Block, at: number): string {
   const start = (at + HEAD_WORDS) * 4;
-  return latin1Slice.call(bytes, start, start + (words[at + 1] as number));
+  return readLatin1(bytes, start, start + (words[at + 1] as number));
 }
 
 function valueAt({ words, bytes }: Block, at: number): string {
   const start = (at + HEAD_WORDS) * 4 + (words[at + 1] as number);
-  return latin1Slice.call(bytes, start, start + (words[at + 2] as number));
+  return readLatin1(bytes, start, start + (words[at + 2] as number));
 }
 
 function isKey(block: Block, at: number, key: string): boolean {
@@ -280,10 +278,9 @@ function isKey(block: Block, at: number, key: string): boolean {
   return true;
 }
 
-function write({ bytes }: Block, start: number, text: string): void {
-  const { length } = text;
-  if (length > BY_HAND_MAX) latin1Write.call(bytes, text, start, length);
-  else for (let i = 0; i < length; i++) bytes[start + i] = text.charCodeAt(i);
+function write({ bytes }: Block, start: number, { buffer, position }: Written): void {
+  if (position > BY_HAND_MAX) bytes.set(buffer.subarray(0, position), start);
+  else for (let i = 0; i < position; i++) bytes[start + i] = buffer[i] as number;
 }
 
 /** FNV-1a from a start of its own, and mixed at the end (murmur3's fmix32), since the low bits choose the slot. */
@@ -292,5 +289,5 @@ function hashOf(text: string): number {
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return (hash ^ (hash >>> 16)) >>> 0;
+  return (hash ^ (hash >>> 16)) >>> 2;
 }

@@ -10,7 +10,7 @@ import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
-import { eraseDelayMs } from '../../paxos/lifetimes.ts';
+import { ERASE_RANK_MS, eraseDelayMs } from '../../paxos/lifetimes.ts';
 import { ticketsOf } from '../../paxos/tickets.ts';
 import { createCollect, createErase, createSettle, type Operation } from '../../paxos/operation.ts';
 import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
@@ -18,11 +18,13 @@ import type { Settle, Settled } from '../requests.ts';
 import { Sweep } from './sweep.ts';
 import type { LocalUpkeep, Needs } from '../shared.ts';
 
-const AT_ONCE = 128;
+const AT_ONCE = 192;
 /** What is due at about the same time is done together. */
 const SLOT_MS = 5;
 /** Somebody waits for a lock whose holder has ended: its erase waits for so small a part of the usual time. */
 const OF_TICKETS = 0.05;
+/** For each that waits the ranks are so much further apart, or all members would get to the same keys together. */
+const ERASE_MS = 0.01;
 const DEADLINE_MS = 5000;
 /** Promises that an attempt left on a key are collected after up to this time. */
 const LITTER_MS = 400;
@@ -70,11 +72,17 @@ export class Upkeep implements LocalUpkeep {
     return this.#sweep.tombstones;
   }
 
+  willErase(key: Key): boolean {
+    return this.#wanted.get(key)?.kind === 'erase';
+  }
+
   eraseSoon(key: Key, life: Ballot): void {
+    if (this.willErase(key)) return;
     const isLock = ticketsOf(this.#acceptor.keys.get(key)?.cell ?? null).length > 0;
     const delayMs = this.#rankDelayMs(key);
+    const rank = Math.floor(delayMs / ERASE_RANK_MS);
     if (isLock) this.#want({ kind: 'erase', key, life }, delayMs * OF_TICKETS, 1);
-    else this.#want({ kind: 'erase', key, life }, delayMs);
+    else this.#want({ kind: 'erase', key, life }, delayMs + rank * this.#wanted.size * ERASE_MS);
   }
 
   /**

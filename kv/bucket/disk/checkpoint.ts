@@ -3,6 +3,7 @@ import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import type { Ballot } from '../../paxos/messages.ts';
+import { keptAt } from '../acceptor/key-table.ts';
 import { writeRecord } from './records.ts';
 
 /** As much goes into one write of a checkpoint, and then others have their turn. */
@@ -18,7 +19,9 @@ export function* slicesOf({ acceptor, doubts }: Kept): Generator<Uint8Array> {
   const writer = new TermWriter(2 * SLICE_BYTES);
   writeRecord(writer, { kind: 'head', acceptor });
   for (const [node, { lives }] of doubts) for (const life of lives) writeRecord(writer, { kind: 'doubt', node, life });
-  for (const [key, entry] of acceptor.keys.seal()) {
+  const entries = acceptor.keys.seal();
+  for (let at = 0; at < entries.length; at++) {
+    const [key, entry] = keptAt(entries, at);
     writeRecord(writer, { kind: 'entry', key, entry });
     if (writer.position >= SLICE_BYTES) yield writer.take();
   }

@@ -33,6 +33,8 @@ export class Mark {
   readonly #folder: Folder;
   readonly #env: Env;
   #end: LogEnd = NO_LOG;
+  /** What it was last moved to. */
+  #name = '';
   #timer: TimerHandle | null = null;
   #moving: Promise<void> = Promise.resolve();
 
@@ -43,7 +45,7 @@ export class Mark {
 
   /** Sees that there is one. Later it is only renamed, which brings back no folder that was removed. */
   async place(): Promise<void> {
-    await this.#moving;
+    if (this.#end !== NO_LOG) return;
     if (marksOf(await this.#folder.list()).length === 0) await (await this.#folder.create(nameOf(NO_LOG))).close();
   }
 
@@ -63,7 +65,9 @@ export class Mark {
 
   async #move(): Promise<void> {
     const name = nameOf(this.#end);
+    if (name === this.#name) return;
     for (const former of marksOf(await this.#folder.list()).map(nameOf))
       if (former !== name) await this.#folder.rename(former, name);
+    this.#name = name;
   }
 }

@@ -20,7 +20,7 @@ import {
 } from '../fields.ts';
 import { createAcceptor, setConfig, type Acceptor, type StoredRecord } from '../../paxos/acceptor.ts';
 import { maxBallot } from '../../paxos/ballot.ts';
-import type { Ballot, Key } from '../../paxos/messages.ts';
+import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
 import { sealState } from '../../paxos/transfer.ts';
 
 const HEAD = 1;
@@ -34,6 +34,8 @@ const AFTER = 7;
 /** Each of them says how something stands from then on. */
 export type DiskRecord =
   | StoredRecord
+  /** Also as it lies while it sleeps. */
+  | { readonly kind: 'entry'; readonly key: Key; readonly entry: Entry | string }
   /** Who it is and where it stands: its configuration, and whether it votes in it or has a state that others merge. */
   | { readonly kind: 'head'; readonly acceptor: Acceptor }
   /** A hint that saves settling every key after a restart: it may be lost. */
@@ -103,7 +105,6 @@ export class Recovery {
   end(): Acceptor | null {
     const { acceptor } = this;
     if (acceptor === null) return null;
-    for (const { promised } of acceptor.keys.values()) acceptor.clock = Math.max(acceptor.clock, promised.round);
     // nothing changes while it does not vote: what it holds is what it held when it was sealed
     if (this.#isSealed) acceptor.sealed = sealState(acceptor);
     return acceptor;
@@ -118,6 +119,7 @@ export class Recovery {
       case ENTRY: {
         const [key, entry] = readEntry(reader);
         acceptor.keys.set(key, entry);
+        acceptor.clock = Math.max(acceptor.clock, entry.promised.round);
         return;
       }
       case FORGOTTEN:

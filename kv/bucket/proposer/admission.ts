@@ -51,8 +51,8 @@ export class Admission {
   }
 
   next(): Operation | null {
-    const [first] = this.#waiting.size > 0 && this.#hasRoom() ? this.#waiting : [];
-    if (first === undefined) return null;
+    if (this.#waiting.size === 0 || !this.#hasRoom()) return null;
+    const first = this.#waiting.values().next().value as Operation;
     this.#waiting.delete(first);
     this.#admit(first);
     return first;

@@ -1,31 +1,64 @@
-/** What a proposer has ready for the other members: one message for each of them and turn. */
+/** What a proposer has ready for the other members. All of them are told the same: it is encoded once. */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { RemoteName, Self } from '../../../runtime/process/self.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
-import type { Config } from '../../paxos/messages.ts';
+import type { Config, RegisterRequest } from '../../paxos/messages.ts';
 import type { Needs } from '../shared.ts';
-import { createTicket, sealOf, type Addressee } from '../wire.ts';
+import { createTicket, pushRequest, requestTerm, sealOf, type Addressee, type ReplyBatch } from '../wire.ts';
 
-/** What is to go to one member. */
-export interface Batch extends Addressee {
+interface Member extends Addressee {
+  readonly place: number;
   readonly to: RemoteName;
-  readonly writer: TermWriter;
-  /** Hints wait for company, at most until the next tick. */
-  isUrgent: boolean;
 }
 
-/** By place; null for the node's own member, which is called directly. */
-export function createBatches(
-  shared: Needs<'bucket' | 'partition' | 'env'>,
-  self: Self,
-  { cluster, members }: Config,
-): (Batch | null)[] {
-  const name = nameAtom(acceptorName(shared.bucket, shared.partition));
-  return members.map((member) => {
-    if (member.name === self.nodeName.name) return null;
-    const addressee = { seal: sealOf(cluster, shared, member), ticket: createTicket(shared.env) };
-    return { ...addressee, to: tuple2(name, nameAtom(member.name)), writer: new TermWriter(), isUrgent: false };
-  });
+/** Of one epoch. */
+export class Batches {
+  readonly #self: Self;
+  readonly #epoch: number;
+  readonly #proposer: number;
+  /** Without the node's own, which is called directly. */
+  readonly #members: readonly Member[];
+  readonly #writer: TermWriter = new TermWriter(64 * 1024);
+  /** Whom that is for, a bit for each place. */
+  #places = 0;
+
+  constructor(shared: Needs<'bucket' | 'partition' | 'env'>, self: Self, config: Config, proposer: number) {
+    this.#self = self;
+    this.#epoch = config.epoch;
+    this.#proposer = proposer;
+    const name = nameAtom(acceptorName(shared.bucket, shared.partition));
+    this.#members = config.members.flatMap((member, place) => {
+      if (member.name === self.nodeName.name) return [];
+      const to = tuple2(name, nameAtom(member.name));
+      return [{ place, to, seal: sealOf(config.cluster, shared, member), ticket: createTicket(shared.env) }];
+    });
+  }
+
+  add(places: number, message: RegisterRequest): void {
+    if (this.#members.length === 0) return;
+    if (places !== this.#places) this.post();
+    this.#places = places;
+    pushRequest(this.#writer, message);
+  }
+
+  /** One message to each. */
+  post(): void {
+    if (this.#writer.position === 0) return;
+    const bytes = this.#writer.take();
+    for (const member of this.#members) {
+      if ((this.#places & (1 << member.place)) === 0) continue;
+      this.#self.send(member.to, requestTerm(this.#self.pid, member, this.#epoch, this.#proposer, bytes));
+    }
+  }
+
+  /**
+   * Only who was asked has the ticket, and he speaks for his own place. In another epoch he may have another place, or
+   * none.
+   */
+  isAsked({ ticket, place, epoch }: ReplyBatch): boolean {
+    const asked = this.#members.find((member) => member.ticket === ticket);
+    return asked !== undefined && (place === asked.place || place < 0 || epoch !== this.#epoch);
+  }
 }

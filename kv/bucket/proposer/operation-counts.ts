@@ -18,14 +18,13 @@ export interface OperationCount {
 }
 
 export class OperationCounts {
-  readonly #byName: Map<string, OperationCount> = new Map();
+  readonly #counts: OperationCount[] = [];
 
   add({ kind, attempts }: Operation, outcome: Settled['kind'], tookMs: number): void {
-    const name = `${kind} ${outcome}`;
-    let known = this.#byName.get(name);
+    let known = this.#counts.find((one) => one.kind === kind && one.outcome === outcome);
     if (known === undefined) {
       known = { kind, outcome, count: 0, attempts: 0, totalMs: 0, durations: DURATIONS_MS.map(() => 0).concat(0) };
-      this.#byName.set(name, known);
+      this.#counts.push(known);
     }
     known.count += 1;
     known.attempts += attempts;
@@ -35,6 +34,6 @@ export class OperationCounts {
   }
 
   list(): readonly OperationCount[] {
-    return [...this.#byName.values()];
+    return this.#counts;
   }
 }

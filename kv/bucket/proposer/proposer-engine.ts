@@ -26,8 +26,8 @@ import {
 import type { Proposer, ProposerEffect } from '../../paxos/proposer-state.ts';
 import type { Chosen, Forget, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
-import { Admission } from './admission.ts';
-import { createBatches, type Batch } from './batches.ts';
+import { Admission, AT_ONCE } from './admission.ts';
+import { Batches } from './batches.ts';
 import { ChangeQueue } from './change-queue.ts';
 import { Forgetting } from './forgetting.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
@@ -36,7 +36,7 @@ import { OperationCounts } from './operation-counts.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
 import type { LocalProposer, Needs } from '../shared.ts';
 import { maskOf, type BucketView } from '../../cluster/messages/view.ts';
-import { pushRequest, readReplies, requestTerm, type ReplyBatch } from '../wire.ts';
+import { readReplies, type ReplyBatch } from '../wire.ts';
 
 const TICK_MS = 2;
 /** ... and while all that runs only waits. Those that wait for their turn are told so much later that it is too late. */
@@ -59,7 +59,7 @@ export class ProposerEngine implements LocalProposer {
   readonly #admission: Admission = new Admission(() => this.hasQuorum());
   #isPumping = false;
   #nowMs = 0;
-  #batches: (Batch | null)[] = [];
+  #batches: Batches | null = null;
   #ownPlace = -1;
   #flushArmed = false;
   #tick: TimerHandle | null = null;
@@ -104,7 +104,7 @@ export class ProposerEngine implements LocalProposer {
   }
 
   onReplies(batch: ReplyBatch): void {
-    if (!this.#isAsked(batch)) return;
+    if (this.#batches?.isAsked(batch) !== true) return;
     const now = this.#look();
     stepClock(this.core, batch.clock);
     readReplies(batch, this.core.running, (reply) => {
@@ -117,15 +117,6 @@ export class ProposerEngine implements LocalProposer {
     if (this.#isClosed) return;
     stepReply(this.core, reply, this.#look(), this.#effects);
     this.#pump();
-  }
-
-  /**
-   * Only who was asked has the ticket, and he speaks for his own place. In another epoch he may have another place, or
-   * none.
-   */
-  #isAsked({ ticket, place, epoch }: ReplyBatch): boolean {
-    const asked = this.#batches.findIndex((batch) => batch?.ticket === ticket);
-    return asked >= 0 && (place === asked || place < 0 || epoch !== this.core.config?.epoch);
   }
 
   onView(view: BucketView): void {
@@ -141,7 +132,7 @@ export class ProposerEngine implements LocalProposer {
     const now = this.#look();
     if (config.epoch !== this.core.config?.epoch) {
       this.#flush();
-      this.#batches = createBatches(this.#shared, this.#self, config);
+      this.#batches = new Batches(this.#shared, this.#self, config, this.core.number);
       stepConfig(this.core, config, connected, now, this.#effects);
     } else {
       for (let place = 0; place < config.members.length; place++) {
@@ -203,8 +194,8 @@ export class ProposerEngine implements LocalProposer {
     const own = this.#shared.table.core;
     if (own !== null) {
       if (own.clock > core.clock) core.clock = own.clock;
-      const { next = null } = core.cache.get(operation.key) ?? {};
-      const promised = own.keys.get(operation.key)?.promised;
+      const next = core.cache.get(operation.key)?.next ?? null;
+      const promised = next === null ? undefined : own.keys.get(operation.key)?.promised;
       if (next !== null && promised !== undefined && isLower(next, promised)) core.cache.delete(operation.key);
     }
     startOperation(core, operation, this.#nowMs, this.#effects);
@@ -262,27 +253,14 @@ export class ProposerEngine implements LocalProposer {
   }
 
   #send(places: number, message: RegisterRequest): void {
-    this.#push(places, message, true);
+    this.#push(places, message);
     this.#armFlush();
     if (this.#ownPlace >= 0 && (places & (1 << this.#ownPlace)) !== 0) this.#sendLocal(message);
   }
 
-  /** Every member is told the same: it is encoded once. */
-  #push(places: number, message: RegisterRequest, isUrgent: boolean): void {
-    if (this.#shared.foreign !== null) return this.#shared.foreign.send(places, message);
-    const batches = this.#batches;
-    let encoded: Uint8Array | null = null;
-    for (let place = 0; place < batches.length; place++) {
-      const batch = batches[place];
-      if (!batch || (places & (1 << place)) === 0) continue;
-      batch.isUrgent ||= isUrgent;
-      const { writer } = batch;
-      if (encoded === null) {
-        const start = writer.position;
-        pushRequest(writer, message);
-        encoded = writer.buffer.subarray(start, writer.position);
-      } else writer.bytes(encoded);
-    }
+  #push(places: number, message: RegisterRequest): void {
+    if (this.#shared.foreign !== null) this.#shared.foreign.send(places, message);
+    else this.#batches?.add(places, message);
   }
 
   #sendLocal(message: RegisterRequest): void {
@@ -294,7 +272,7 @@ export class ProposerEngine implements LocalProposer {
     if (reply !== null) stepReply(this.core, reply, this.#nowMs, this.#effects);
   }
 
-  /** Everybody may know that it is chosen; nobody waits for it. */
+  /** Everybody may know that it is chosen; nobody waits for it, so it waits for company until the next tick. */
   #hint(message: Chosen | Forget): void {
     if (message.kind === 'forget') return this.#forgetting.add(message);
     this.#tellAll(message);
@@ -302,7 +280,7 @@ export class ProposerEngine implements LocalProposer {
   }
 
   #tellAll(message: RegisterRequest): void {
-    this.#push(this.core.connected, message, false);
+    this.#push(this.core.connected, message);
     if (this.#ownPlace >= 0) this.#shared.acceptor?.local(message);
   }
 
@@ -326,25 +304,13 @@ export class ProposerEngine implements LocalProposer {
     if (this.#flushArmed) return;
     this.#flushArmed = true;
     // answers that came together lead to puts that leave together
-    this.#shared.env.endOfTurn(this.#flushUrgent);
+    this.#shared.env.endOfTurn(this.#flush);
   }
 
-  readonly #flushUrgent = (): void => {
+  readonly #flush = (): void => {
     this.#flushArmed = false;
-    if (this.#isClosed) return;
-    for (const batch of this.#batches) if (batch?.isUrgent === true) this.#post(batch);
+    if (!this.#isClosed) this.#batches?.post();
   };
-
-  #flush(): void {
-    for (const batch of this.#batches) if (batch !== null && batch.writer.position > 0) this.#post(batch);
-  }
-
-  #post(batch: Batch): void {
-    const bytes = batch.writer.take();
-    batch.isUrgent = false;
-    const { config, number: p } = this.core;
-    if (config !== null) this.#self.send(batch.to, requestTerm(this.#self.pid, batch, config.epoch, p, bytes));
-  }
 
   #armTick(afterMs: number = TICK_MS): void {
     const atMs = this.#nowMs + afterMs;
@@ -357,6 +323,8 @@ export class ProposerEngine implements LocalProposer {
   readonly #onTick = (): void => {
     this.#tick = null;
     if (this.#isClosed) return;
+    // a Map that has grown old keeps all that passes through it from being collected early
+    if (this.core.running.size <= AT_ONCE) this.core.running = new Map(this.core.running);
     stepTime(this.core, this.#look(), this.#effects);
     for (const operation of this.#changes.late(this.#nowMs)) this.cancel(operation);
     for (const operation of this.#admission.late(this.#nowMs)) this.cancel(operation);

@@ -1,0 +1,21 @@
+/** Bytes as texts with one character (U+0000 to U+00FF) each. For a few of them a call into Node costs more than they do. */
+
+const READ_BY_HAND_MAX = 12;
+const WRITE_BY_HAND_MAX = 24;
+
+const { latin1Slice, latin1Write } = Buffer.prototype;
+const codesOfLength = Array.from({ length: READ_BY_HAND_MAX + 1 }, (_, length) => Array.from({ length }, () => 0));
+
+export function readLatin1(bytes: Uint8Array, start: number, end: number): string {
+  if (end - start > READ_BY_HAND_MAX) return latin1Slice.call(bytes, start, end);
+  const codes = codesOfLength[end - start] as number[];
+  for (let i = 0; i < codes.length; i++) codes[i] = bytes[start + i] as number;
+  return String.fromCharCode.apply(null, codes);
+}
+
+/** There has to be room for it. */
+export function writeLatin1(bytes: Uint8Array, start: number, text: string): void {
+  const { length } = text;
+  if (length > WRITE_BY_HAND_MAX) latin1Write.call(bytes, text, start, length);
+  else for (let i = 0; i < length; i++) bytes[start + i] = text.charCodeAt(i);
+}
