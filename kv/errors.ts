@@ -1,23 +1,7 @@
 /**
  * Errors of the store, by code. `PaxosKV` gives them as results, everything else rejects with a StoreError. `outcome`
  * says whether the operation took effect: only what was certainly not done is safe to repeat blindly.
- *
- * | code            | outcome              | when, and what helps                                                                        |
- * | --------------- | -------------------- | ------------------------------------------------------------------------------------------- |
- * | `no_quorum`     | not-applied          | too few members are connected: repeat it, or wait with `noQuorum: 'retry'`                  |
- * | `timeout`       | not-applied          | time is up and nothing was done; the message says what was awaited                          |
- * | `unknown`       | unknown              | time is up, or the proposer ended, and the operation may take effect: look before repeating |
- * | `aborted`       | not-applied, unknown | `signal` was aborted                                                                        |
- * | `write_once`    | not-applied          | the key was made by `PaxosKV.put` and never changes, or `put` met a register                |
- * | `invalid_value` | not-applied          | a key, a value or an option cannot be; the message names the place                          |
- * | `query_failed`  | applied              | the query of a change threw (`cause`); the change itself is done                            |
- * | `fenced`        | not-applied          | a later holder of the lock has written the key, or fenced it: this one must stop            |
- * | `lock_lost`     | not-applied, unknown | a lock was lost while it was held: somebody else may have it, see `Hold`                    |
- * | `overloaded`    | not-applied          | too many wait for a singleton that is being started: repeat it later                        |
- * | `stopped`       | not-applied, unknown | the bucket, or its node, was stopped while the operation was under way                      |
- * | `no_bucket`     | not-applied          | this node does not run the bucket                                                           |
- * | `no_node`       | not-applied          | no node runs in this thread                                                                 |
- * | `no_process`    | not-applied          | only a process can have what was asked for                                                  |
+ * The table of the codes is in docs/errors.md.
  *
  * What a change function throws rejects as it is: nothing was written.
  */
@@ -41,10 +25,12 @@ export type StoreErrorCode =
 
 export type OutcomeOfFailure = 'unknown' | 'applied' | 'not-applied';
 
-/** `code` and `outcome`: see the table above. */
+/** `code` and `outcome`: see docs/errors.md. */
 export class StoreError extends QuorateError {
   declare readonly code: StoreErrorCode;
   readonly outcome: OutcomeOfFailure;
+  /** Printed with the error: where its code is explained. */
+  readonly see: string = 'node_modules/quorate/docs/errors.md';
   constructor(code: StoreErrorCode, outcome: OutcomeOfFailure, message: string, options: QuorateErrorOptions = {}) {
     super(code, message, { ...options, details: { ...options.details, outcome } });
     this.name = 'StoreError';
@@ -52,7 +38,10 @@ export class StoreError extends QuorateError {
   }
 }
 
-/** A boot record, or values on the disk, that cannot be used. `code`: `state_in_use`, `state_damaged`, `state_foreign`, `state_unusable`. */
+/**
+ * A boot record, or values on the disk, that cannot be used. `code`: `state_in_use`, `state_damaged`, `state_foreign`,
+ * `state_unusable`.
+ */
 export class StateError extends QuorateError {
   constructor(
     code: 'state_in_use' | 'state_damaged' | 'state_foreign' | 'state_unusable',

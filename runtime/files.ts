@@ -17,7 +17,9 @@ export interface ReadableFile {
   readonly size: number;
   /** So many bytes from there; fewer where the file ends. */
   read(position: number, length: number): Promise<Uint8Array>;
-  /** Makes sure that what was read is there after a loss of power too: its writer may have been killed before it was. */
+  /**
+   * Makes sure that what was read is there after a loss of power too: its writer may have been killed before it was.
+   */
   sync(): Promise<void>;
   close(): Promise<void>;
 }

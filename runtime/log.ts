@@ -20,7 +20,9 @@ export interface LogMethods {
  */
 export type Logger = ((level: LogLevel, text: string, fields: object) => void) | LogMethods;
 
-/** A logger that throws or rejects, as one whose file was closed, is told of by a warning of Node's, and ends nothing. */
+/**
+ * A logger that throws or rejects, as one whose file was closed, is told of by a warning of Node's, and ends nothing.
+ */
 export function writeLog(logger: Logger | false, level: LogLevel, text: string, fields: object = {}): void {
   if (logger === false) return;
   const warn = (error: unknown): void =>

@@ -10,7 +10,9 @@ import { Paxtor, type Quorate } from 'quorate';
 import { GenServer, Next, type Call, type CallResult, type From, type InitResult } from 'quorate/supervisors';
 import { onThreeNodes } from '../three-nodes.ts';
 
-/** Kubernetes and Docker kill what has not ended in time: after 30 seconds and after 10, unless they are told another. */
+/**
+ * Kubernetes and Docker kill what has not ended in time: after 30 seconds and after 10, unless they are told another.
+ */
 const LIMIT_MS = 9000;
 
 class Visits extends GenServer<number, Call<'visit', number>> {

@@ -1,4 +1,6 @@
-/** What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps. */
+/**
+ * What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps.
+ */
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { isZero, ZERO } from '../paxos/ballot.ts';
 import type { Ballot, Entry, Holding, Key, KeyedEntry, Observation } from '../paxos/messages.ts';

@@ -70,7 +70,9 @@ export function isSameTurn({ phase, ticket }: Entry, { life, token }: Ticket): b
   return phase === 'waiting' ? sameBallot(ticket.life, life) : sameBallot(ticket.token ?? ZERO, token ?? ZERO);
 }
 
-/** Does a chosen cell tell anything of the entry's ticket? `now` is that ticket in it; undefined: others took it out. */
+/**
+ * Does a chosen cell tell anything of the entry's ticket? `now` is that ticket in it; undefined: others took it out.
+ */
 export function isNewsOf({ ticket, phase }: Entry, now: Ticket | undefined, cell: Cell): boolean {
   if (ticket === null || phase === 'ending' || phase === 'asking') return false;
   const newest = newestChange(cell);

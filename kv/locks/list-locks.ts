@@ -15,7 +15,9 @@ import { SHARED } from './lock-options.ts';
 import { LOCK_BUCKET } from './messages.ts';
 
 export interface LockQueryOptions extends WaitOptions {
-  /** Only locks whose keys begin so: a string, or the first elements of an array or a tuple, as `PaxosKV.watch` has it. */
+  /**
+   * Only locks whose keys begin so: a string, or the first elements of an array or a tuple, as `PaxosKV.watch` has it.
+   */
   readonly prefix?: unknown;
 }
 

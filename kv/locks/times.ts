@@ -37,7 +37,9 @@ export function leastLeftMs(times: LockTimes): number {
   return times.fenceMs - doubtAfterMs(times) - times.beatMs;
 }
 
-/** After so many beats that nobody heard the next one is let in where tokens are checked: no clock has to be awaited. */
+/**
+ * After so many beats that nobody heard the next one is let in where tokens are checked: no clock has to be awaited.
+ */
 const BEATS_FENCED = 4;
 
 export function fencedTakeoverMs({ beatMs }: LockTimes): number {

@@ -184,7 +184,10 @@ export function makeCell(draft: Draft, before: Cell | null, b: Ballot, systemMs 
   return isGuarded ? { ...cell, guard } : cell;
 }
 
-/** The oldest change whose proposer has a newer one here, if there is any: the newest of each is what its retry looks for. */
+/**
+ * The oldest change whose proposer has a newer one here, if there is any: the newest of each is what its retry looks
+ * for.
+ */
 function dropOldest(history: Ballot[]): Ballot {
   const at = history.findLastIndex(({ proposer }, i) => history.findIndex((h) => h.proposer === proposer) < i);
   return history.splice(at, 1)[0] ?? ZERO;

@@ -27,7 +27,7 @@ import {
   type Run,
   type ScheduleRecord,
 } from './record.ts';
-import { changeRecord, findCopy, keepCopy, newerOf, recordKeyOf } from './register.ts';
+import { changeRecord, dropCopy, findCopy, keepCopy, newerOf, recordKeyOf, unlessOfStore } from './register.ts';
 
 /**
  * An instance waits for a moment of its own before it asks for a tick: the first has it then, and the others need not
@@ -110,15 +110,12 @@ export class Instance {
         await this.#agree(own);
         this.#wanted.onAgreed();
         for await (const event of PaxosKV.watch<ScheduleRecord>({ key: recordKeyOf(name) }, { bucket: LOCK_BUCKET })) {
+          if (event.kind === 'value') this.#onRecord(event.value);
           // all members had lost it, or somebody removed it
-          if (event.kind === 'erased') await this.#agree(own);
-          if (event.kind !== 'value') continue;
-          // the command, which pauses and resumes, cannot write the copy
-          if (event.value.isPaused !== this.#record?.isPaused) await keepCopy(own, event.value);
-          this.#onRecord(event.value);
+          else if (event.kind === 'erased') await this.#agree(own);
         }
       } catch (error) {
-        if (!(error instanceof StoreError)) throw error;
+        unlessOfStore(error);
       }
       // the store of this node ended, and is being started again
       await pause(this.#at.env, AGAIN_MS, own.signal);
@@ -136,7 +133,16 @@ export class Instance {
     });
   }
 
+  /** Runs write the copy themselves. The command, which pauses and resumes, cannot; nor can a version without it. */
+  #tendCopy(before: ScheduleRecord | null, record: ScheduleRecord): void {
+    const former = before?.plan.keptIn;
+    const isMoved = former !== record.plan.keptIn;
+    if (isMoved && former !== undefined) void dropCopy(this.#self, record.name, former);
+    if (isMoved || record.isPaused !== before?.isPaused) void keepCopy(this.#self, record, Infinity);
+  }
+
   #onRecord(record: ScheduleRecord): void {
+    if (record.version >= (this.#record?.version ?? 0)) this.#tendCopy(this.#record, record);
     this.#record = record;
     const others = record.running.filter(({ runner }) => !samePid(runner, this.#self.pid));
     for (const { runner } of others)
@@ -192,13 +198,12 @@ export class Instance {
         const [, ref] = this.#self.spawnMonitor(work);
         this.#begun.set(ref.key, { run, replace });
       }
-      // while its copy was written the watch may have brought a newer one
-      if (record !== null) this.#onRecord(newerOf(record, this.#record) ?? record);
+      if (record !== null) this.#onRecord(record);
       // all members had lost it: what is agreed on now comes by the watch
       else await this.#agree(this.#self);
     } catch (error) {
       // the store ended, and with it the watch, which begins again with what is there then
-      if (!(error instanceof StoreError)) throw error;
+      unlessOfStore(error);
     } finally {
       this.#isAsking = false;
       this.#lookWhetherOver();

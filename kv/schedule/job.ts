@@ -6,9 +6,10 @@ import { describeValue } from '../../runtime/term/describe-value.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import { runWithLocks } from '../locks/with-locks.ts';
-import { onAbort, presentScheduler } from '../operations/run-request.ts';
+import { onAbort, pause, presentScheduler } from '../operations/run-request.ts';
+import { castTo, CLUSTER } from '../server/cast.ts';
 import { end, giveBack, runOf, type Outcome, type Run, type ScheduleRecord } from './record.ts';
-import { changeRecord, lockKeyOf } from './register.ts';
+import { changeRecord, COPY_MS, keepCopy, lockKeyOf, unlessOfStore } from './register.ts';
 
 /** What a job gets. */
 export interface ScheduledRun {
@@ -50,8 +51,12 @@ const END_MS = 10_000;
 export async function runJob(self: Self, name: string, run: Run, job: Job, told: AbortController): Promise<void> {
   const change = (step: (record: ScheduleRecord) => ScheduleRecord): Promise<ScheduleRecord | null> =>
     changeRecord(self, name, (record) => record && step(record));
-  const ended = (outcome: Outcome, error: string | null = null): Promise<ScheduleRecord | null> =>
-    change((record) => end(record, run, outcome, error, presentScheduler().env.systemTime()));
+  const ended = async (outcome: Outcome, error: string | null = null): Promise<void> => {
+    await keepCopy(
+      self,
+      await change((record) => end(record, run, outcome, error, presentScheduler().env.systemTime())),
+    );
+  };
   const failures: unknown[] = [];
   let hasBegun = false;
   try {
@@ -59,6 +64,8 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
       // whoever had the lock before may have taken this run for dead
       const record = await change((same) => same);
       if (record === null || runOf(record, run) === undefined) return;
+      // under the lock, for which a node that stops waits
+      if (!(await isCopied(self, record, run))) return void (await change((taken) => giveBack(taken, run)));
       hasBegun = true;
       const [lock] = holds as readonly [Hold];
       const { timeoutMs } = record.plan;
@@ -80,12 +87,23 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
       }
     });
   } catch (error) {
-    if (!(error instanceof StoreError)) throw error;
+    unlessOfStore(error);
     // the lock was lost, or not to be had since the node stops
-    if (hasBegun) await ended('died');
-    else await change((record) => giveBack(record, run));
+    await (hasBegun ? ended('died') : change((record) => giveBack(record, run))).catch(unlessOfStore);
   }
   if (failures.length > 0) throw failures[0];
+}
+
+/** A run that the copy does not know of would be begun again when all nodes were lost. */
+async function isCopied(self: Self, record: ScheduleRecord, { id }: Run): Promise<boolean> {
+  const { env } = presentScheduler();
+  const againMs = env.now() + COPY_MS;
+  const failure = await keepCopy(self, record);
+  if (failure === null) return true;
+  const text = `${id} waits, since this node cannot write where it is kept: ${failure.message}`;
+  castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
+  await pause(env, Math.max(0, againMs - env.now()), self.signal);
+  return false;
 }
 
 /** What has become of a job that was told to end, and did. */
@@ -131,6 +149,6 @@ export async function takeForDead(self: Self, name: string, run: Run): Promise<v
     );
   } catch (error) {
     // this node stops: the others do it
-    if (!(error instanceof StoreError)) throw error;
+    unlessOfStore(error);
   }
 }

@@ -51,6 +51,8 @@ export async function once<T>(
   return runWithLocks(of, [tuple2(ONCE, name)], options, async (holds) => {
     const [hold] = holds as readonly [Hold];
     const waiting = { bucket: LOCK_BUCKET, noQuorum: 'retry' } as const;
+    // who had the lock before, and was cut off, may still try to say that it is done
+    await untilKnown(() => hold.fence(key, { ...waiting, signal: hold.signal }));
     const before = await Register.get<Done<T>>(key, { ...waiting, signal: hold.signal });
     if (before !== null) return before.value;
     const value = (await fn(hold)) ?? (null as T);

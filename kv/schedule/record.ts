@@ -91,7 +91,9 @@ export const LATE_MS: number = 60_000;
 export const DUE_MAX = 100;
 const PAST_MAX = 20;
 
-/** The plan that was given last holds. When it has other times, what was planned before and not given out is no more. */
+/**
+ * The plan that was given last holds. When it has other times, what was planned before and not given out is no more.
+ */
 export function agreeOn(
   record: ScheduleRecord | null,
   name: string,

@@ -2,11 +2,11 @@
  * Where the record of a schedule lies, and how it is changed. The cluster's register decides; a copy in a bucket that
  * outlives the cluster (`keptIn`) only follows it, and is looked at by instances that begin.
  */
-import { hasCode } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import { StoreError } from '../errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
@@ -14,6 +14,8 @@ import { castTo, CLUSTER } from '../server/cast.ts';
 import type { Past, Plan, ScheduleRecord } from './record.ts';
 
 export const SCHEDULE: Atom = nameAtom('$schedule');
+/** So long a run waits for the copy, before another instance may try. */
+export const COPY_MS = 3000;
 const RUN: Atom = nameAtom('$run');
 
 export function recordKeyOf(name: string): unknown {
@@ -48,7 +50,6 @@ export async function changeRecord(self: Self, name: string, step: Step): Promis
   const options = { bucket: LOCK_BUCKET, noQuorum: 'retry', signal: self.signal } as const;
   const record = await untilKnown(() => Register.change<ScheduleRecord>(recordKeyOf(name), change, options));
   for (const { level, text } of linesOf(news)) castTo(self, CLUSTER, { kind: 'said', level, text });
-  if (record !== null) await keepCopy(self, record);
   return record;
 }
 
@@ -56,14 +57,22 @@ export function newerOf(one: ScheduleRecord | null, other: ScheduleRecord | null
   return (other?.version ?? -1) > (one?.version ?? -1) ? other : one;
 }
 
-/** Resolves when the copy is as new as that, if there is to be one. */
-export async function keepCopy({ signal }: Self, record: ScheduleRecord): Promise<void> {
-  const { keptIn: bucket } = record.plan;
-  if (bucket === undefined) return;
-  const options = { bucket, noQuorum: 'retry', signal } as const;
-  await untilKnown(() =>
-    Register.change<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(copy, record), options),
-  ).catch(unlessElsewhere);
+/** Makes the copy as new as that, if there is to be one. Resolves to why it could not, or null. */
+export async function keepCopy(
+  { signal }: Self,
+  record: ScheduleRecord | null,
+  timeoutMs: number = COPY_MS,
+): Promise<StoreError | null> {
+  const bucket = record?.plan.keptIn;
+  if (record === null || bucket === undefined) return null;
+  const options = { bucket, noQuorum: 'retry', signal, timeoutMs } as const;
+  try {
+    await Register.change<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(copy, record), options);
+    return null;
+  } catch (error) {
+    if (error instanceof StoreError) return error;
+    throw error;
+  }
 }
 
 export async function findCopy(
@@ -75,16 +84,21 @@ export async function findCopy(
 }
 
 /** With its copy. Resolves to whether there was one. */
-export async function removeRecord(name: string): Promise<boolean> {
+export async function removeRecord(name: string, keptIn: string | undefined): Promise<boolean> {
   const key = recordKeyOf(name);
-  const bucket = (await Register.get<ScheduleRecord>(key, { bucket: LOCK_BUCKET }))?.plan.keptIn;
-  if (bucket !== undefined) await Register.delete(key, { bucket }).catch(unlessElsewhere);
-  return Register.delete(key, { bucket: LOCK_BUCKET });
+  const bucket = keptIn ?? (await Register.get<ScheduleRecord>(key, { bucket: LOCK_BUCKET }))?.plan.keptIn;
+  const wasKept = bucket !== undefined && (await Register.delete(key, { bucket }));
+  return (await Register.delete(key, { bucket: LOCK_BUCKET })) || wasKept;
 }
 
-/** The command, and a former version of the program, do not run the bucket of the copy. */
-function unlessElsewhere(error: unknown): void {
-  if (!hasCode(error, 'no_bucket')) throw error;
+/** One that nobody keeps up any more must not be believed later. */
+export async function dropCopy({ signal }: Self, name: string, bucket: string): Promise<void> {
+  await Register.delete(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }).catch(unlessOfStore);
+}
+
+/** For work that others do when the store of this node has ended. */
+export function unlessOfStore(error: unknown): void {
+  if (!(error instanceof StoreError)) throw error;
 }
 
 interface Line {

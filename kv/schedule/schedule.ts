@@ -15,13 +15,13 @@ import { LOCK_BUCKET, LOCK_SERVER } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { Register } from '../keys/register.ts';
-import { presentScheduler } from '../operations/run-request.ts';
+import { onAbort, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { readPlan, type ScheduleOptions } from './options.ts';
 import { idByHand, pauseOrResume, runNow, type ScheduleRecord } from './record.ts';
-import { changeRecord, recordKeyOf, removeRecord, SCHEDULE } from './register.ts';
+import { changeRecord, keepCopy, recordKeyOf, removeRecord, SCHEDULE } from './register.ts';
 import { pastTickOf, statusOf, type PastTick, type ScheduleStatus } from './status.ts';
 
 interface Started {
@@ -33,7 +33,7 @@ interface Started {
 const started: WeakMap<Scheduler, Map<string, Started>> = new WeakMap();
 
 /** Those of this thread that are not agreed on yet: whoever has just started one can speak of it. */
-const beginning: Set<Promise<void>> = new Set();
+const beginning: Map<Promise<void>, string> = new Map();
 
 /** The part that this instance has in a schedule. */
 export interface Scheduled {
@@ -88,7 +88,7 @@ function start(name: string, when: string | number, job: Job, options: ScheduleO
         return new Instance(self, at, wanted).live();
       });
     });
-    beginning.add(begun);
+    beginning.set(begun, name);
     void begun.then(() => beginning.delete(begun));
   });
   const end = (): Promise<void> => {
@@ -113,12 +113,22 @@ function replaceFormer(at: Scheduler, name: string, next: Started): void {
 /**
  * No ticks until `resume`, on any instance; a run that goes on is not touched. What is planned meanwhile is not missed.
  * Rejects with `invalid_value` when there is no such schedule, else as `Register.change` does.
+ *
+ * ```ts
+ * await Schedule.pause('report');
+ * ```
  */
 async function pause(name: string): Promise<void> {
   await changed('Schedule.pause', name, (record, nowMs) => pauseOrResume(record, true, nowMs));
 }
 
-/** Rejects as `pause` does. */
+/**
+ * Goes on with the next tick. Rejects as `pause` does.
+ *
+ * ```ts
+ * await Schedule.resume('report');
+ * ```
+ */
 async function resume(name: string): Promise<void> {
   await changed('Schedule.resume', name, (record, nowMs) => pauseOrResume(record, false, nowMs));
 }
@@ -146,8 +156,14 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
   const unknown = findUnknownOption(options, ['signal']);
   if (unknown !== null) throw refuseOption(of, unknown.name, unknown.text);
   const nowMs = presentScheduler().env.systemTime();
+  if (options.signal?.aborted) throw aborted('not-applied');
   // an instance may have it already when the change is known to be done
-  const { plan: agreed } = await changed(of, name, (record) => runNow(record, nowMs));
+  const { plan: agreed } = await new Promise<ScheduleRecord>((resolve, reject) => {
+    const unlisten = onAbort(options.signal, () => reject(aborted('unknown')));
+    void changed(of, name, (record) => runNow(record, nowMs))
+      .then(resolve, reject)
+      .finally(unlisten);
+  });
   if (isInRunOf(name) && agreed.overlap !== 'allow')
     throw new StoreError(
       'unknown',
@@ -166,16 +182,23 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
     const ended = past.findLast((one) => one.id === id);
     if (ended !== undefined && !(ended.outcome === 'died' && plan.onDeath === 'again')) return pastTickOf(ended);
   }
-  throw options.signal?.aborted === true ? aborted('unknown') : stopped(LOCK_BUCKET, 'unknown');
+  throw options.signal?.aborted ? aborted('unknown') : stopped(LOCK_BUCKET, 'unknown');
 }
 
 /**
  * Forgets a schedule that no instance starts any more. Where one still does it is made anew, without its past. Resolves
- * to whether there was one.
+ * to whether there was one; rejects with `no_bucket` on a node that does not run the bucket of its `keptIn`. That
+ * has to be given when the cluster has begun anew since the schedule was last started.
+ *
+ * ```ts
+ * await Schedule.remove('report');
+ * ```
  */
-function remove(name: string): Promise<boolean> {
+function remove(name: string, options: Pick<ScheduleOptions, 'keptIn'> = {}): Promise<boolean> {
   assertName('Schedule.remove', name);
-  return removeRecord(name);
+  const unknown = findUnknownOption(options, ['keptIn']);
+  if (unknown !== null) throw refuseOption('Schedule.remove', unknown.name, unknown.text);
+  return removeRecord(name, options.keptIn);
 }
 
 /**
@@ -216,11 +239,13 @@ async function changed(
   step: (record: ScheduleRecord, nowMs: number) => ScheduleRecord,
 ): Promise<ScheduleRecord> {
   assertName(of, name);
-  await Promise.all(beginning);
+  for (const [begun, its] of [...beginning]) if (its === name) await begun;
   const nowMs = presentScheduler().env.systemTime();
-  const record = await inProcess(undefined, of, {}, (self) =>
-    changeRecord(self, name, (before) => before && step(before, nowMs)),
-  );
+  const record = await inProcess(undefined, of, {}, async (self) => {
+    const after = await changeRecord(self, name, (before) => before && step(before, nowMs));
+    await keepCopy(self, after); // else the instances see to it
+    return after;
+  });
   return record ?? accepted(of, invalid('name', `there is no schedule ${name}`));
 }
 

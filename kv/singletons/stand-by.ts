@@ -37,7 +37,9 @@ export async function standBy(self: Self, job: Job): Promise<void> {
   }
 }
 
-/** As `standBy` outside of a supervision tree: what fails again and again ends nothing, and is tried ever more seldom. */
+/**
+ * As `standBy` outside of a supervision tree: what fails again and again ends nothing, and is tried ever more seldom.
+ */
 export async function standByForEver(self: Self, job: Job): Promise<void> {
   self.trapExit(true);
   guard(self, 'who stands by for a singleton');

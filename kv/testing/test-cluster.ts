@@ -227,7 +227,9 @@ export class TestCluster {
     return this.close();
   }
 
-  /** A runner that gave a test up, since it took too long, has left its cluster open: the next test is not to suffer. */
+  /**
+   * A runner that gave a test up, since it took too long, has left its cluster open: the next test is not to suffer.
+   */
   #giveWay(): Promise<void> {
     const what = 'another simulated cluster was started in this process';
     this.#waits.reject(new QuorateError('closed', `${what}: there is one at a time, so run such tests one by one`));

@@ -10,7 +10,7 @@ import type { Quorate, startQuorate } from '../node/quorate.ts';
 import { Clockwork } from './clockwork.ts';
 import { Journal } from './journal.ts';
 import { Life, type Machine } from './life.ts';
-import { SimulatedNetwork } from './network.ts';
+import { SimulatedNetwork } from './simulated-network.ts';
 import { Random } from './random.ts';
 
 /** After that long a program is started again that could not start because the disk was full. */

@@ -1,4 +1,7 @@
-/** Bytes as texts with one character (U+0000 to U+00FF) each. For a few of them a call into Node costs more than they do. */
+/**
+ * Bytes as texts with one character (U+0000 to U+00FF) each. For a few of them a call into Node costs more than they
+ * do.
+ */
 
 const READ_BY_HAND_MAX = 12;
 const WRITE_BY_HAND_MAX = 24;

@@ -18,7 +18,9 @@ import { bundled } from './bundled.ts';
 /** Says to each thread, in every copy of this library there, that a node has started it. */
 const OF_NODE = { isOfQuorate: true } as const;
 
-/** @throws `badarg` in a thread of a node: a module of the program was loaded there, and would start everything again */
+/**
+ * @throws `badarg` in a thread of a node: a module of the program was loaded there, and would start everything again
+ */
 export function assertOwnThread(): void {
   if ((workerData as Partial<typeof OF_NODE> | null)?.isOfQuorate !== true) return;
   throw new BadArgumentError(

@@ -52,7 +52,10 @@ export function createDeadError(what: string): QuorateError {
   return new QuorateError('noproc', `${what}: this process has ended; nothing can be done in its name any more`);
 }
 
-/** What was thrown, or an error that describes it where it cannot be read: its getters may throw, its message be no text. */
+/**
+ * What was thrown, or an error that describes it where it cannot be read: its getters may throw, its message be no
+ * text.
+ */
 export function readable(thrown: unknown): unknown {
   try {
     if (!(thrown instanceof Error) || thrown instanceof ProcessExit) return thrown;

@@ -21,7 +21,9 @@ export class Pid {
   readonly creation: number;
   /** The live process of this thread that the pid names, or null; set by its scheduler. @internal */
   target: object | null = null;
-  /** The other node that named the process to this one, or null: what is done by way of this pid is its doing. @internal */
+  /**
+   * The other node that named the process to this one, or null: what is done by way of this pid is its doing. @internal
+   */
   giver: Atom | null = null;
   #key: string | undefined;
 

@@ -1,4 +1,7 @@
-/** Every code block of the README and of docs does what it says; and a text that promised something else would be found out. */
+/**
+ * Every code block of the README and of docs does what it says; and a text that promised something else would be found
+ * out.
+ */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';

@@ -24,6 +24,21 @@ test('once: work whose result cannot be stored is done all the same, and its cal
     assert.equal(await n2.run(migrate), null);
   }));
 
+test('once: what a node that was cut off says late is the result of nobody', () =>
+  simulate({}, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    let runs = 0;
+    const migrate = (ms: number): Promise<number> => once('migration', () => sleep(ms, ++runs));
+    await n1.run(() => void migrate(100).catch(() => undefined));
+    await cluster.until(() => runs === 1);
+    cluster.cut('n1');
+    await n2.run(() => void migrate(30_000));
+    await cluster.until(() => runs === 2);
+    cluster.heal();
+    await cluster.advance(10_000);
+    assert.equal(await n3.run(() => migrate(0)), 2);
+  }));
+
 class Visits extends GenServer<number, Call<'visit', number>> {
   override init(_args: unknown, handed?: unknown): InitResult<number> {
     return Next.ok((handed as number | undefined) ?? 0);

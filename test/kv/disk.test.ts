@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { AcceptorDisk } from '../../kv/bucket/disk/acceptor-disk.ts';
+import { bucketFolder } from '../../kv/bucket/disk/kept-table.ts';
 import { tidy } from '../../kv/bucket/disk/log-files.ts';
 import { DamagedError, recover } from '../../kv/bucket/disk/recover.ts';
 import { createAcceptor, stepAcceptor, type Acceptor, type AcceptorEffect } from '../../kv/paxos/acceptor.ts';
@@ -362,4 +363,10 @@ test('a member whose disk was full needs no room for its whole table, and has le
     await member.start();
     assert.ok(!disk.names().some((name) => name.endsWith('.new')), 'what was half written is removed');
   }
+});
+
+test('whatever a bucket is called, it has a folder of its own among the others', () => {
+  const folders = ['.', '..', '../..', '%2E', 'a/b', 'a'].map((bucket) => bucketFolder('/state', bucket));
+  assert.equal(new Set(folders).size, folders.length);
+  for (const folder of folders) assert.match(folder, /^\/state\/buckets\/[^/]+$/);
 });

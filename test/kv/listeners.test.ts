@@ -7,7 +7,10 @@ import { freePort } from '../kit/ports.ts';
 const KV = new URL('../../kv/index.js', import.meta.url).href;
 const RUNTIME = new URL('../../runtime/index.js', import.meta.url).href;
 
-/** Each listener throws, as the logger does in its way; then the node has to know that it is alone, and its store has to answer. */
+/**
+ * Each listener throws, as the logger does in its way; then the node has to know that it is alone, and its store has to
+ * answer.
+ */
 const program = (port: number, logger: string): string => `
   import { startQuorate } from '${KV}';
   import { LocalNode } from '${RUNTIME}';

@@ -1,7 +1,18 @@
-/** Schedules of nodes without disks, kept in real Redis servers. */
+/** Schedules that outlive all nodes: in real Redis servers, and on simulated disks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PaxosKV, redis, Schedule, startQuorate, type Scheduled, type ScheduledRun } from '../../kv/index.ts';
+import {
+  Bucket,
+  PaxosKV,
+  redis,
+  Schedule,
+  startQuorate,
+  waitForBucket,
+  type Scheduled,
+  type ScheduledRun,
+} from '../../kv/index.ts';
+import { simulate } from '../../kv/testing/index.ts';
+import { Supervisor } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
@@ -41,3 +52,77 @@ test('a schedule that is kept in Redis outlives a cluster in memory, until it is
     assert.throws(() => Schedule.start('other', 200, job, { keptIn: 'nowhere' }), { code: 'no_bucket' });
   });
 });
+
+const onDisk = { bucket, storage: 'disk' } as const;
+const places = [
+  ['with the whole store on disk', { storage: 'disk' }, {}],
+  ['kept in a bucket on disk', { buckets: [onDisk] }, { keptIn: bucket }],
+] as const;
+for (const [where, node, options] of places) {
+  test(`a schedule ${where} runs each tick once, although all nodes lose power`, () => {
+    const ticks: number[] = [];
+    const job = ({ plannedAt }: ScheduledRun): number => ticks.push(plannedAt.getTime());
+    const program = () => Schedule.start('report', 30_000, job, { missed: 'all', overlap: 'queue', ...options });
+    return simulate({ ...node, program }, async (cluster) => {
+      await cluster.until(() => ticks.length === 2);
+      for (const { name } of cluster.nodes) cluster.crash(name);
+      await cluster.advance(100_000);
+      await Promise.all(cluster.nodes.map(({ name }) => cluster.restart(name)));
+      await cluster.until(() => ticks.length === 6);
+      assert.deepEqual(
+        ticks,
+        ticks.map((_, i) => (ticks[0] ?? 0) + 30_000 * i),
+      );
+    });
+  });
+}
+
+test('an instance that cannot write the copy runs nothing, and holds up neither the others nor its own end', () =>
+  simulate({}, async (cluster) => {
+    const ran: string[] = [];
+    const started = await Promise.all(
+      cluster.nodes.map((node) =>
+        node.run(async (self) => {
+          const pid = await Bucket.startLink(onDisk, { self });
+          await waitForBucket(bucket);
+          return { pid, schedule: Schedule.start('report', 10_000, () => ran.push(node.name), { keptIn: bucket }) };
+        }),
+      ),
+    );
+    const [[n1], [first]] = [cluster.nodes, started];
+    assert.ok(first);
+    await cluster.advance(1000);
+    await n1.run(() => Supervisor.stop(first.pid));
+    await cluster.until(() => ran.length >= 10);
+    assert.ok(!ran.includes('n1'), ran.join());
+    assert.match(cluster.story.join('\n'), /waits, since this node cannot write where it is kept/);
+    await n1.run(() => first.schedule.stop(), { withinMs: 5000 });
+  }));
+
+test('a copy goes when a newer version keeps none, and by its name when the cluster has forgotten it', () =>
+  simulate({ buckets: [onDisk] }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    const copies = async (): Promise<number> => {
+      await cluster.advance(1000);
+      return (await n1.run(() => PaxosKV.keys({ bucket }))).length;
+    };
+    await n1.run(() => ['one', 'other'].map((name) => Schedule.start(name, '@daily', () => 0, { keptIn: bucket })));
+    assert.equal(await copies(), 2);
+    await n2.run(() => Schedule.start('one', '@daily', () => 0));
+    assert.equal(await copies(), 1);
+    for (const { name } of cluster.nodes) cluster.crash(name);
+    await Promise.all(cluster.nodes.map(({ name }) => cluster.restart(name)));
+    assert.equal(await n1.run(() => Schedule.remove('other', { keptIn: bucket })), true);
+    assert.equal(await copies(), 0);
+  }));
+
+test('one that waits for its bucket holds up no other, and who asks for its run can give up', () =>
+  simulate({}, ({ nodes: [n1] }) =>
+    n1.run(async (self) => {
+      await Bucket.startLink(onDisk, { self }); // on one of three: there is no quorum
+      Schedule.start('waiting', '@daily', () => 0, { keptIn: bucket });
+      Schedule.start('plain', '@daily', () => 0);
+      assert.equal((await Schedule.run('plain')).outcome, 'done');
+      await assert.rejects(Schedule.run('waiting', { signal: AbortSignal.timeout(500) }), { code: 'aborted' });
+    }),
+  ));

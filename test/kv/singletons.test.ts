@@ -1,4 +1,6 @@
-/** Singletons on three nodes: started by the first use, on one of them, once; found from all; started again when lost. */
+/**
+ * Singletons on three nodes: started by the first use, on one of them, once; found from all; started again when lost.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, type Hold } from '../../kv/index.ts';

@@ -13,6 +13,7 @@ import type {
   TreesAnswer,
   WorkAnswer,
 } from '../../kv/observe/answers.ts';
+import { Collector } from '../../kv/observe/collect.ts';
 import { OBSERVER } from '../../kv/observe/reporter.ts';
 import type { Pid } from '../../runtime/index.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
@@ -267,3 +268,28 @@ test('strangers who say nothing keep nobody from the page, and what is not there
       for (const socket of strangers) socket.destroy();
     }
   }));
+
+test('it moves a singleton to another node', () =>
+  withPage(
+    async (nodes, ask, url) => {
+      await Promise.all(nodes.map(({ node }) => node.run(() => Paxtor.whereis(Paxtor.name('mailer', Mailer)))));
+      const shown = async () => (await ask<WorkAnswer>('work')).singletons.shown[0];
+      const before = await shown();
+      const answer = (await (await post(url, { kind: 'move', id: before?.id })).json()) as { ok: boolean };
+      assert.equal(answer.ok, true);
+      await eventually(async () => ![undefined, before?.holders[0]?.node].includes((await shown())?.holders[0]?.node));
+    },
+    { actions: true },
+  ));
+
+test('nothing is looked at but for a browser that asks', (t) => {
+  const { mock } = t.mock.method(Collector.prototype, 'look');
+  return withPage(async ([first], ask) => {
+    const ticks: unknown[] = [];
+    await first?.node.run(() => void Schedule.start('meanwhile', 500, ({ tick }) => ticks.push(tick)));
+    assert.equal(mock.callCount(), 0);
+    await ask('cluster');
+    await eventually(() => ticks.length >= 5);
+    assert.equal(mock.callCount(), 1);
+  });
+});

@@ -89,7 +89,7 @@ const RULES: readonly Rule[] = [
     name: 'comment-length',
     applies: isCode,
     check: (line) =>
-      line.length > COMMENT_CHARACTERS_MAX && /^\s*(?:\/\/|\/?\*) (?!\|)/.test(line)
+      line.length > COMMENT_CHARACTERS_MAX && /^\s*(?:\/\/|\/\*\*?|\*) (?!\|)/.test(line)
         ? `${line.length} characters`
         : undefined,
   },

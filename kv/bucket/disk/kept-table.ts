@@ -14,7 +14,8 @@ import { DamagedError, ownerOf, recover, type Recovered } from './recover.ts';
 
 /** Where a node keeps what it has of a bucket, below the folder of its boot record. */
 export function bucketFolder(stateDir: string, bucket: string): string {
-  return join(stateDir, BUCKETS_FOLDER, encodeURIComponent(bucket));
+  // '.' and '..' are names of buckets too
+  return join(stateDir, BUCKETS_FOLDER, encodeURIComponent(bucket).replace(/^\./, '%2E'));
 }
 
 export function partitionFolder(env: Env, stateDir: string, bucket: string, partition: number): Folder {

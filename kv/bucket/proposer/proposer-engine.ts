@@ -39,7 +39,9 @@ import { maskOf, type BucketView } from '../../cluster/messages/view.ts';
 import { readReplies, type ReplyBatch } from '../wire.ts';
 
 const TICK_MS = 2;
-/** ... and while all that runs only waits. Those that wait for their turn are told so much later that it is too late. */
+/**
+ * ... and while all that runs only waits. Those that wait for their turn are told so much later that it is too late.
+ */
 const QUIET_MS = 20;
 const EFFECTS_KEPT = 64;
 /** Nothing was done: the successor of this proposer may be asked. */

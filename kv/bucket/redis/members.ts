@@ -19,7 +19,7 @@ import { hashOf, RedisServer, type RedisClient, type Reply } from './client.ts';
 import { Lives } from './lives.ts';
 import { agreedOn, namesAfter, type Holders } from './listing.ts';
 import { mergeInto, readHeld, type Source } from './merging.ts';
-import { Outbox, type Listener } from './outbox.ts';
+import { StepQueue, type Listener } from './step-queue.ts';
 import { planStep, type Step } from './plan.ts';
 import { OWN } from './scripts.ts';
 import { RedisUpkeep, type Swept } from './upkeep.ts';
@@ -40,7 +40,7 @@ export class RedisMembers implements ForeignMembers {
   readonly #bucket: string;
   readonly #env: Env;
   readonly #servers: readonly RedisServer[];
-  readonly #outboxes: readonly Outbox[];
+  readonly #queues: readonly StepQueue[];
   readonly #name: string;
   readonly #sweepMs: number;
   #proposer: LocalProposer | null = null;
@@ -60,7 +60,7 @@ export class RedisMembers implements ForeignMembers {
     this.#bucket = bucket;
     this.#env = env;
     this.#servers = clients.map((client) => new RedisServer(client, bucket, env));
-    this.#outboxes = this.#servers.map((server) => new Outbox(server, env, this.#listenerOf(server)));
+    this.#queues = this.#servers.map((server) => new StepQueue(server, env, this.#listenerOf(server)));
     this.#sweepMs = SWEEPS * sweepTimes.settleAfterMs;
     this.#name = Buffer.from(env.randomBytes(8)).toString('hex');
   }
@@ -136,7 +136,7 @@ export class RedisMembers implements ForeignMembers {
     if (epoch !== message.epoch) return;
     for (const [place, { id }] of members.entries()) {
       const at = (places & (1 << place)) === 0 ? -1 : this.#servers.findIndex((server) => isHolder(server, id));
-      this.#outboxes[at]?.push({ id, place, epoch }, message);
+      this.#queues[at]?.push({ id, place, epoch }, message);
     }
   }
 

@@ -1,4 +1,6 @@
-/** What happened on all nodes, as one story: what several say of one thing, or one says again and again, is one line. */
+/**
+ * What happened on all nodes, as one story: what several say of one thing, or one says again and again, is one line.
+ */
 import type { Happening, ObservedNode } from '../answers.ts';
 
 export interface Told extends Happening {

@@ -1,4 +1,6 @@
-/** What a key remembers of the lock that guards it, and what it refuses then: the changes by themselves, without time. */
+/**
+ * What a key remembers of the lock that guards it, and what it refuses then: the changes by themselves, without time.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { stepAcceptor, type Acceptor, type AcceptorEffect } from '../../../kv/paxos/acceptor.ts';

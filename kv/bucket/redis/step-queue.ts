@@ -26,7 +26,7 @@ export interface Listener {
   lose(why: string): void;
 }
 
-export class Outbox {
+export class StepQueue {
   readonly #server: RedisServer;
   readonly #env: Env;
   readonly #listener: Listener;
