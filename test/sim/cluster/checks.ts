@@ -48,8 +48,12 @@ export class Checks {
   canSpare(site: Site): boolean {
     if (this.#world.parameters.storage === 'disk') return true;
     const isSpare = (config: Config, bucket: string): boolean => {
-      if (!config.members.some(({ name }) => name === site.name)) return true;
       const others = this.#world.sites.filter((other) => other !== site && this.#holds(other, bucket, config));
+      if (!config.members.some(({ name }) => name === site.name)) {
+        // it may be taking a vacant seat, with a vote that is on no disk yet: then a merge needs one more
+        const { members, seats, mergeSize } = config;
+        return members.length === seats || others.length >= Math.min(members.length, mergeSize + 1);
+      }
       return others.length >= Math.max(config.mergeSize, config.prev?.mergeSize ?? 0);
     };
     for (const [bucket, newest] of this.#newest) if (!isSpare(newest, bucket)) return false;
