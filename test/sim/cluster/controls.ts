@@ -92,7 +92,9 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     rule: 'only who was asked can answer a proposer',
     scenario: 'cluster/forging',
     seedsMax: 20,
-    replacements: [{ module: 'kv/bucket/proposer/proposer-engine', from: '!this.#isAsked(batch)', to: 'false' }],
+    replacements: [
+      { module: 'kv/bucket/proposer/proposer-engine', from: 'this.#batches?.isAsked(batch) !== true', to: 'false' },
+    ],
   },
   {
     name: 'promises-forgotten',

@@ -54,7 +54,7 @@ function Runs({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; read
         rows={[...past].reverse()}
         keyOf={({ tick, endedAtMs }) => `${tick} ${endedAtMs}`}
         columns={[
-          { title: 'Planned for', look: 'mono', cell: ({ tick }) => tick.slice(name.length + 1) },
+          { title: 'Planned for', cell: ({ tick }) => <span class="mono">{tick.slice(name.length + 1)}</span> },
           { title: 'What became of it', cell: (tick) => <Outcome tick={tick} nowAtMs={nowAtMs} /> },
           { title: 'Error', look: 'wide', cell: ({ error }) => <span class="bad mono">{error}</span> },
         ]}
