@@ -47,6 +47,8 @@ interface Owner {
 interface Peer {
   readonly isOwn: boolean;
   heardMs: number;
+  /** The shortest takeover time that a ticket of it has had: after less silence none of them need be looked at. */
+  leastMs: number;
   readonly owners: Set<Owner>;
 }
 
@@ -157,6 +159,7 @@ export class TicketWatch {
     this.#tick();
     const watched: Watched = { key, ticket, owner, sinceMs: this.#clockMs, isOver: owner.hasEnded };
     owner.tickets.add(watched);
+    owner.peer.leastMs = Math.min(owner.peer.leastMs, ticket.takeoverMs);
     this.#monitor(owner);
     if (!owner.peer.isOwn) this.#timer ??= this.#shared.env.setTimer(LOOK_MS, this.#onTime, true);
     return watched;
@@ -180,7 +183,7 @@ export class TicketWatch {
     const at = placeOf(pid);
     let peer = this.#peers.get(at);
     if (peer === undefined) {
-      peer = { isOwn: pid.node === this.#self.nodeName, heardMs: -Infinity, owners: new Set() };
+      peer = { isOwn: pid.node === this.#self.nodeName, heardMs: -Infinity, leastMs: Infinity, owners: new Set() };
       this.#peers.set(at, peer);
     }
     const owner: Owner = { pid, peer, tickets: new Set(), ref: null, hasEnded: false };
@@ -201,10 +204,10 @@ export class TicketWatch {
     this.#tick();
     const effects: AcceptorEffect[] = [];
     let isWatching = false;
-    for (const { isOwn, heardMs, owners } of this.#peers.values()) {
+    for (const { isOwn, heardMs, leastMs, owners } of this.#peers.values()) {
       if (isOwn) continue;
       isWatching = true;
-      if (this.#clockMs - heardMs < LOOK_MS_MAX) continue;
+      if (this.#clockMs - heardMs < Math.max(LOOK_MS_MAX, leastMs)) continue;
       for (const { tickets } of owners) {
         for (const one of tickets) {
           const silentMs = this.#clockMs - Math.max(heardMs, one.sinceMs);
