@@ -5,7 +5,7 @@
 import { canonicalKey, decodeCanonicalKey } from '../runtime/codec/canonical.ts';
 import { termToText, textToTerm } from '../runtime/codec/terms.ts';
 import { hasCode, type NotSendableError } from '../runtime/errors.ts';
-import { nameAtom } from '../runtime/term/atom.ts';
+import { isAtomName } from '../runtime/term/atom.ts';
 
 /** Largest encoded value. */
 export const VALUE_BYTES_MAX: number = 1024 * 1024;
@@ -57,14 +57,7 @@ export function decodeValue(encoded: unknown): unknown {
 
 /** Can there be an atom, and so a node or a bucket, of that name? */
 export function isName(name: unknown): name is string {
-  if (typeof name !== 'string' || name === '') return false;
-  try {
-    nameAtom(name);
-    return true;
-  } catch (error) {
-    if (!hasCode(error, 'badarg')) throw error;
-    return false;
-  }
+  return typeof name === 'string' && name !== '' && isAtomName(name);
 }
 
 function checked<T>(root: string, check: () => Checked<T>): Checked<T> {

@@ -12,6 +12,7 @@ import { pingPongCase } from './ping-pong.bench.ts';
 import { restartCase } from './restart.bench.ts';
 import { scalingCase } from './scaling.bench.ts';
 import { spawnCase } from './spawn.bench.ts';
+import { startCase } from './start.bench.ts';
 import { storeCases } from './store.bench.ts';
 import { threadCase } from './thread.bench.ts';
 import { wireCase } from './wire.bench.ts';
@@ -29,6 +30,7 @@ export const benchCases: readonly BenchCase[] = [
   scalingCase,
   threadCase,
   wireCase,
+  startCase,
   ...storeCases,
   killedCase,
   ...largeStoreCases,

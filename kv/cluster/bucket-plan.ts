@@ -42,7 +42,7 @@ import { chainOf, newestOf, type ChainName } from './record/record.ts';
 import type { ClusterState, Plan } from './state.ts';
 
 /** A founding waits a little, so that nodes that are started together are founders together. */
-export const FOUNDING_DELAY_MS = 60;
+const FOUNDING_DELAY_MS = 60;
 /** ... and longer for a node that is connected and has not started the bucket yet. */
 const PATIENCE_MS = 500;
 /** Until what is left of a bucket is all that there is: whoever holds a lock has lost it by then. */
@@ -57,6 +57,10 @@ const BEGUN_MS = 4000;
 /** Whoever is to take a seat over does it first. */
 const HEIR_MS = 3000;
 
+export function foundingDelayMs(nodes: number): number {
+  return nodes === 1 ? 0 : FOUNDING_DELAY_MS;
+}
+
 /** The plan for a bucket that runs here; null when there is nothing to do, or nothing that could be done. */
 export function planForBucket(state: ClusterState, own: Config, bucket: string): Plan | null {
   const newest = newestOf(chainOf(state.record, bucket));
@@ -65,7 +69,7 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
   const runners = bucketRunners(state, own, bucket);
   const turn = runners.filter((m) => m.name < state.record.name).length * TURN_MS;
   const isWorthWaiting = runners.length < reachableMembers(state, own).length;
-  const delayMs = (isWorthWaiting ? PATIENCE_MS : FOUNDING_DELAY_MS) + turn;
+  const delayMs = (isWorthWaiting ? PATIENCE_MS : foundingDelayMs(own.seats)) + turn;
   const members = runners.slice(0, own.seats);
   if (newest === null) {
     return members.length >= quorumSize(own.seats)
@@ -193,8 +197,8 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
     for (const name of names) wished.push({ step: { kind: 'shrink', name }, afterMs: TURN_MS });
   }
   if (newest.seats < own.seats) wished.push({ step: { kind: 'grow', member: null }, afterMs: TURN_MS });
-  const vacateMs = hasHeir(state, own, newest) ? HEIR_MS : OTHERS_MS;
-  for (const name of departed) wished.push({ step: { kind: 'vacate', name }, afterMs: vacateMs });
+  const vacateMs = (): number => (hasHeir(state, own, newest) ? HEIR_MS : OTHERS_MS);
+  for (const name of departed) wished.push({ step: { kind: 'vacate', name }, afterMs: vacateMs() });
   const keepsSeats = isKept(state, bucket);
   for (const member of newest.members) {
     const there = bucketThere(state, bucket, member);
@@ -206,7 +210,7 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
       continue;
     }
     if (there.leaving && !keepsSeats && helloOf(state, member.name)?.stopping !== true)
-      wished.push({ step, afterMs: vacateMs });
+      wished.push({ step, afterMs: vacateMs() });
     else if (!there.running && there.boot > member.boot) wished.push({ step, afterMs: BACK_SOON_MS });
   }
   return wished;

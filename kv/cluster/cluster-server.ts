@@ -4,11 +4,11 @@
  * the node goes on with the record that it has, and promises nothing until it can be saved again. Buckets and others on
  * the node subscribe to what they need.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { GEN_CAST, isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { plainText } from '../../runtime/plain-text.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { equalTerms } from '../../runtime/term/equal.ts';
 import { samePid, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
@@ -42,7 +42,7 @@ import { copyState, type ClusterEffect, type ClusterInput, type ClusterState, ty
 import { statusLine, type Sight } from './words/status-line.ts';
 import { statusOf, type ClusterStatus } from './status.ts';
 import { isSystemTerm, readSystemTerm, systemTerm, type SystemMessage } from './messages/system-messages.ts';
-import { ToldViews, viewOf } from './view-of.ts';
+import { viewOf } from './view-of.ts';
 import { WaitLog } from './words/wait-log.ts';
 import { acceptorName, type BucketView, type ClusterCast } from './messages/view.ts';
 
@@ -80,7 +80,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   readonly #monitored: Set<NodeName> = new Set();
   /** Errors of messages that could not be read; each is logged once. */
   readonly #misunderstood: Set<string> = new Set();
-  readonly #views: ToldViews = new ToldViews();
+  /** What subscribers were told last of each bucket. */
+  readonly #views: Map<string, BucketView> = new Map();
   readonly #waits: WaitLog = new WaitLog();
   /** Who waits for the answer to a request. */
   readonly #asking: Map<number, { readonly from: From; readonly token: string | null }> = new Map();
@@ -89,7 +90,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #reserved = '';
   /** Buckets that wait for the number of their boot, which cannot be saved. */
   readonly #unnumbered: Map<string, { readonly request: BucketUp; readonly from: From }> = new Map();
-  #told = '';
+  #told: ClusterStatus | null = null;
   /** The status at which all were told last what there is to see; null: somebody came since. */
   #status: ClusterStatus | null = null;
   #timer: { readonly ref: Ref; readonly afterMs: number } | null = null;
@@ -99,8 +100,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   protected override async begin(args: ClusterArgs): Promise<InitResult<null>> {
     this.#args = args;
-    // A peer that does not read is lost after its tick time; until then it must not hold up the agreement of the
-    // others.
+    // a peer that does not read is lost after its tick time; until then it must not hold up the others
     this.self.setAsyncDist(true);
     const { env, options, storage } = args;
     const name = this.self.nodeName.name;
@@ -202,7 +202,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     this.#reserved = list;
     const { outside } = innerOf(this.self).scheduler;
     const reasons = new Map(await outside.reserveNames(names.map(nameAtom)));
-    if (isDeepStrictEqual(reasons, this.#state.unreachable)) return;
+    if (equalTerms([...reasons], [...this.#state.unreachable])) return;
     await this.#step({ kind: 'unreachable', reasons });
   }
 
@@ -289,7 +289,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const isSaved = record === this.#keeper.saved;
     for (const text of this.#waits.lines(this.#state, this.#args.env.now())) this.#log('info', text);
     // most ticks find nothing to do: nobody needs to be told the same again
-    if (input.kind === 'tick' && effects.length === 0 && isSaved && this.#told !== '') return;
+    if (input.kind === 'tick' && effects.length === 0 && isSaved && this.#told !== null) return;
     if (unsaved === null && !isSaved) {
       const why = await this.#keeper.save(record);
       if (why !== null) {
@@ -346,10 +346,11 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   /** Every subscriber of a bucket gets its view when it changed. */
   #tellViews(): void {
-    const buckets = new Set([...this.#subscribers.values()].flatMap((s) => (s.bucket === null ? [] : [s.bucket])));
-    for (const bucket of buckets) {
-      const view = this.#views.next(this.#state, bucket);
-      if (view === null) continue;
+    for (const bucket of new Set([...this.#subscribers.values()].map((one) => one.bucket))) {
+      if (bucket === null) continue;
+      const view = viewOf(this.#state, bucket);
+      if (equalTerms(view, this.#views.get(bucket))) continue;
+      this.#views.set(bucket, view);
       for (const { pid, bucket: wanted } of this.#subscribers.values()) {
         if (wanted === bucket) this.self.send(pid, tuple2(GEN_CAST, { kind: 'view', view }));
       }
@@ -357,9 +358,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   }
 
   #tellStatus(status: ClusterStatus): void {
-    const text = JSON.stringify(status);
-    if (text === this.#told) return;
-    this.#told = text;
+    if (equalTerms(status, this.#told)) return;
+    this.#told = status;
     const sight = { status, stuck: explainStuck(this.#state) };
     const line = statusLine(this.#sight, sight);
     if (line !== null) {

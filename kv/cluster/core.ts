@@ -25,6 +25,7 @@ import type { BootRecord } from './record/record.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { isSalvaged } from './config.ts';
 import {
+  helloFor,
   helloRefusal,
   mergedOf,
   sizeDifference,
@@ -323,17 +324,18 @@ function tellChanges(state: ClusterState, effects: ClusterEffect[]): void {
 
 function sayHello(state: ClusterState, peer: Peer, ask: boolean, effects: ClusterEffect[]): void {
   peer.told = summaryOf(state);
-  effects.push({ kind: 'send', to: peer.name, message: { kind: 'hello', hello: ownHello(state), ask } });
+  effects.push({
+    kind: 'send',
+    to: peer.name,
+    message: { kind: 'hello', hello: helloFor(ownHello(state), peer.hello), ask },
+  });
 }
 
 const summaryOf: (state: ClusterState) => string = remembered((state) => {
   const { record } = state;
-  const buckets = Object.entries(record.buckets).map(([bucket, chain]) => [
-    bucket,
-    epochOf(chain),
-    completeSince(chain),
-  ]);
-  const running = [...state.running].map(([bucket, here]) => [bucket, here.boot, here.activeIn, mergedOf(here)]);
-  const rest = [state.isStopping, ...state.leaving, resizingTo(state)];
-  return JSON.stringify([record.id, epochOf(record.system), record.active, buckets, running, rest]);
+  let text = `${record.id} ${epochOf(record.system)} ${record.active} ${state.isStopping} ${resizingTo(state)}`;
+  for (const [bucket, chain] of Object.entries(record.buckets))
+    text += `, ${bucket} ${epochOf(chain)} ${completeSince(chain)}`;
+  for (const [bucket, here] of state.running) text += `; ${bucket} ${here.boot} ${here.activeIn} ${mergedOf(here)}`;
+  return `${text}: ${[...state.leaving].join()}`;
 });

@@ -8,6 +8,7 @@ import { quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { hasMember, hasRecord, memberNamed } from './config.ts';
 import { describeSelf, isGuest, saidOf, type BucketHello, type Hello } from './messages/hello.ts';
 import { chainOf, completeSince, idleBoot, newestOf, systemMember } from './record/record.ts';
+import { remembered } from './remembered.ts';
 import type { ClusterState } from './state.ts';
 
 /** The Hello of a node that is connected and fits, or null. */
@@ -17,10 +18,10 @@ export function helloOf(state: ClusterState, name: NodeName): Hello | null {
 }
 
 /** The Hello of this node as it stands. */
-export function ownHello(state: ClusterState): Hello {
+export const ownHello: (state: ClusterState) => Hello = remembered((state) => {
   const known = [...state.peers.values()].filter((p) => p.hello !== null).map((p) => p.name);
   return describeSelf(state.record, state.settings, { ...state, resizing: resizingTo(state) }, known);
-}
+});
 
 /** How many seats this node was asked to make of them, if it is at that. */
 export function resizingTo({ requests }: ClusterState): number | null {
@@ -45,7 +46,7 @@ export function reachableMembers(state: ClusterState, config: Config): readonly 
 /** Founders without a configuration that are here or connected. */
 export function reachableFounders(state: ClusterState): readonly NodeName[] {
   const { founders } = state.settings;
-  return founders.filter((name) => name === state.record.name || helloOf(state, name)?.configs.length === 0);
+  return founders.filter((name) => name === state.record.name || helloOf(state, name)?.cluster === null);
 }
 
 /**
@@ -85,8 +86,8 @@ export function hasMergedQuorum(state: ClusterState, own: Config): boolean {
 }
 
 /** Did the node say that it is a member of that very configuration, and votes on buckets? */
-export function isMergedInto(own: Config, { name, id, active, configs }: Hello): boolean {
-  return active && configs.at(-1)?.epoch === own.epoch && memberNamed(own, name)?.id === id;
+export function isMergedInto(own: Config, { name, id, active, epoch }: Hello): boolean {
+  return active && epoch === own.epoch && memberNamed(own, name)?.id === id;
 }
 
 /**
@@ -147,7 +148,7 @@ export function votingMembers(state: ClusterState, bucket: string, config: Confi
   return presentMembers(state, bucket, config).filter((m) => {
     if (m.name === state.record.name) return state.running.get(bucket)?.activeIn === config.epoch;
     const there = bucketThere(state, bucket, m);
-    return there?.active === true && there.configs.at(-1)?.epoch === config.epoch;
+    return there?.active === true && there.epoch === config.epoch;
   });
 }
 
@@ -188,7 +189,7 @@ export function isRemoved(state: ClusterState, bucket: string, boot: Incarnation
  * newer boot: then nobody has any state of them, and only then a fresh start loses nothing more.
  */
 export function everyStateIsGone(state: ClusterState, own: Config, bucket: string): boolean {
-  return stateHolders(state, own, bucket).length === 0;
+  return formerMembers(state, bucket).every((member) => isGone(state, own, bucket, member));
 }
 
 /**
@@ -197,20 +198,24 @@ export function everyStateIsGone(state: ClusterState, own: Config, bucket: strin
  */
 export function isHalfForgotten(state: ClusterState, own: Config, bucket: string, newest: Config): boolean {
   const kept = newest.members.filter((member) => !isGone(state, own, bucket, member));
+  if (kept.length >= newest.mergeSize) return false;
   const here = bucketRunners(state, own, bucket).map(({ name }) => name);
-  return kept.length < newest.mergeSize && stateHolders(state, own, bucket).every((name) => here.includes(name));
+  return stateHolders(state, own, bucket).every((name) => here.includes(name));
 }
 
 /** Members that hold state of the bucket's present chain, or may: they have not answered from a newer boot. */
 export function stateHolders(state: ClusterState, own: Config, bucket: string): readonly NodeName[] {
-  const holders = new Set<NodeName>();
+  const holders = formerMembers(state, bucket).filter((member) => !isGone(state, own, bucket, member));
+  return [...new Set(holders.map(({ name }) => name))].sort();
+}
+
+/** Of all configurations back to the newest complete one. */
+function formerMembers(state: ClusterState, bucket: string): readonly Incarnation[] {
   const chain = chainOf(state.record, bucket);
   const since = completeSince(chain);
-  for (const config of chain.configs) {
-    if (config.epoch < since) continue;
-    for (const member of config.members) if (!isGone(state, own, bucket, member)) holders.add(member.name);
-  }
-  return [...holders].sort();
+  const members: Incarnation[] = [];
+  for (const config of chain.configs) if (config.epoch >= since) members.push(...config.members);
+  return members;
 }
 
 /** Has the member's node answered from a newer boot? Then the state of this one is lost. */

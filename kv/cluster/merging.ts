@@ -22,11 +22,11 @@ export function mergingMembers(state: ClusterState, own: Config, bucket: string)
   const newest = newestOf(chainOf(state.record, bucket));
   if (newest === null) return [];
   const voting = votingMembers(state, bucket, newest);
-  return bucketRunners(state, own, bucket).flatMap((member) => {
-    if (voting.some((m) => sameIncarnation(m, member))) return [];
+  const merging = bucketRunners(state, own, bucket).filter((member) => !voting.some((m) => sameIncarnation(m, member)));
+  return merging.map((member) => {
     const here = member.name === state.record.name ? state.running.get(bucket) : undefined;
     const merged = here === undefined ? bucketThere(state, bucket, member)?.merged : mergedOf(here);
-    return [{ name: member.name, merged: merged ?? 0 }];
+    return { name: member.name, merged: merged ?? 0 };
   });
 }
 

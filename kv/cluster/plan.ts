@@ -5,7 +5,7 @@
  */
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
-import { BACK_SOON_MS, begunPlan, FOUNDING_DELAY_MS, planForBucket, soonerOf, type StepPlan } from './bucket-plan.ts';
+import { BACK_SOON_MS, begunPlan, foundingDelayMs, planForBucket, soonerOf, type StepPlan } from './bucket-plan.ts';
 import {
   ConfigStepError,
   foundConfig,
@@ -50,13 +50,15 @@ function hasTakenLeave({ isStopping, requests }: ClusterState): boolean {
 
 function foundingPlan(state: ClusterState): Plan {
   const turn = reachableFounders(state).filter((name) => name < state.record.name).length;
-  return { chain: CLUSTER_CHAIN, step: { kind: 'found', members: [] }, delayMs: FOUNDING_DELAY_MS + turn * TURN_MS };
+  // whoever it was told of may have a cluster already
+  const delayMs = foundingDelayMs(state.settings.clusterSize + state.peers.size) + turn * TURN_MS;
+  return { chain: CLUSTER_CHAIN, step: { kind: 'found', members: [] }, delayMs };
 }
 
 function mayFoundNow(state: ClusterState): boolean {
   const { founders, clusterSize } = state.settings;
   if (!state.mayFound || !founders.includes(state.record.name)) return false;
-  if (connectedHellos(state).some((h) => h.configs.length > 0)) return false;
+  if (connectedHellos(state).some((h) => h.cluster !== null)) return false;
   const needed = quorumSize(clusterSize);
   if (founders.length === 1) return connectedHellos(state).length + 1 >= needed;
   return reachableFounders(state).length >= Math.max(needed, quorumSize(founders.length));
@@ -165,7 +167,7 @@ export function proposal(state: ClusterState, round: Round, newId: () => string)
 
 function foundingProposal(state: ClusterState, round: Round, newId: () => string): Config | null {
   const { founders, clusterSize } = state.settings;
-  const blank = connectedHellos(state).filter((h) => h.configs.length === 0);
+  const blank = connectedHellos(state).filter((h) => h.cluster === null);
   const joined: Incarnation[] =
     founders.length === 1
       ? [systemMember(state.record), ...blank.map((h) => ({ name: h.name, id: h.id, boot: 0 }))]

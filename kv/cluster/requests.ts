@@ -85,12 +85,17 @@ export function withdrawRequest(state: ClusterState, id: number): void {
 export function settleRequests(state: ClusterState, context: StepContext, effects: ClusterEffect[]): void {
   for (const open of [...state.requests]) {
     const patienceMs = isHandingOver(state, open) ? HAND_OVER_MS : 0;
-    if (open.request.kind === 'leave' && context.now < open.sinceMs + GOODBYE_MS) continue;
+    if (isGoodbye(state, open) && context.now < open.sinceMs + GOODBYE_MS) continue;
     const answer = outcomeOf(state, open) ?? (context.now >= open.until + patienceMs ? tooLate(state, open) : null);
     if (answer === null) continue;
     state.requests.splice(state.requests.indexOf(open), 1);
     effects.push({ kind: 'answer', id: open.id, answer });
   }
+}
+
+/** A node that stops says it once for all its buckets, and one that knows no others need not. */
+function isGoodbye({ isStopping, peers }: ClusterState, { request }: OpenRequest): boolean {
+  return request.kind === 'leave' && peers.size > 0 && (request.bucket === null || !isStopping);
 }
 
 /** The next step for the oldest request of an operator; null when there is none, or it cannot be taken now. */
@@ -318,7 +323,7 @@ function force(
 function connected(state: ClusterState, own: Config, name: NodeName): Incarnation | null {
   if (name === state.record.name) return { name, id: state.record.id, boot: 0 };
   const hello = helloOf(state, name);
-  return hello?.configs.at(-1)?.cluster === own.cluster ? { name, id: hello.id, boot: 0 } : null;
+  return hello?.cluster === own.cluster ? { name, id: hello.id, boot: 0 } : null;
 }
 
 function refusal(code: string, message: string): RequestAnswer {

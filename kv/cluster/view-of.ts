@@ -31,23 +31,6 @@ export function viewOf(state: ClusterState, bucket: string): BucketView {
   };
 }
 
-/** What subscribers were told last of each bucket. */
-export class ToldViews {
-  readonly #told: Map<string, { readonly configs: BucketView['configs']; readonly rest: string }> = new Map();
-
-  /** Null when it is as they were told. */
-  next(state: ClusterState, bucket: string): BucketView | null {
-    const view = viewOf(state, bucket);
-    const { configs } = view;
-    const rest = JSON.stringify({ ...view, configs: null });
-    const told = this.#told.get(bucket);
-    // a record replaces the list when it changes: there is no need to look into it at every step
-    if (told?.configs === configs && told.rest === rest) return null;
-    this.#told.set(bucket, { configs, rest });
-    return view;
-  }
-}
-
 /**
  * Every member of the cluster that runs a bucket gets a seat in it; only who has none in the cluster, and gets none,
  * stays a client.

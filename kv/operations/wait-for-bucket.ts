@@ -8,6 +8,7 @@ import type { Style } from './results.ts';
 import { pause, presentScheduler, RETRY_MS, runRequest } from './run-request.ts';
 
 const PROBE_MS = 500;
+const FIRST_PAUSE_MS = 2;
 const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
 
 /**
@@ -28,7 +29,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
   let at = presentScheduler();
   const { env } = at;
   const deadline = env.now() + timeoutMs;
-  for (;;) {
+  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(RETRY_MS, 1.5 * pauseMs)) {
     if (signal?.aborted === true) throw aborted('not-applied');
     const state = await readiness(at, name);
     const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(PROBE_MS, deadline - env.now());
@@ -37,7 +38,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
       const why = state.waits ?? 'a quorum of its members is not connected';
       throw new StoreError('timeout', 'not-applied', `bucket ${name} was not up in time: ${why}`);
     }
-    await pause(env, RETRY_MS, signal);
+    await pause(env, pauseMs, signal);
     at = presentScheduler(); // a node that was stopped meanwhile has nothing to wait for
   }
 }

@@ -14,8 +14,8 @@ export const isWait: Shape = (value) => typeof value === 'number' && value >= 0;
 export { isName, isPid };
 
 export function object(fields: Readonly<Record<string, Shape>>): Shape {
-  const checks = Object.entries(fields);
-  return (value) => isObject(value) && checks.every(([name, is]) => is(value[name]));
+  const checks = Object.entries(fields).map(([name, is]) => ({ name, is }));
+  return (value) => isObject(value) && checks.every(({ name, is }) => is(value[name]));
 }
 
 /** One of these kinds, each with its other fields. */

@@ -8,6 +8,9 @@ import type { ByteReader } from './byte-reader.ts';
 
 /** Up to this many bytes a string is built by hand, which is quicker than a call into the runtime. */
 const BY_HAND_MAX = 24;
+/** Up to this many it is decoded at once, and looked at closer only if a character may have been replaced. */
+const TRIED_MAX = 256;
+const REPLACEMENT = '\uFFFD';
 const KEY_BYTES_MAX = 32;
 /** What an array of bytes takes besides them, about. */
 const BYTES_OBJECT_BYTES = 200;
@@ -43,6 +46,10 @@ export function readUtf8(bytes: Uint8Array, start: number, length: number): stri
   if (length <= BY_HAND_MAX) {
     const text = readShortAscii(bytes, start, length);
     if (text !== null) return text;
+  }
+  if (length <= TRIED_MAX) {
+    const text = Buffer.prototype.utf8Slice.call(bytes, start, start + length) as string;
+    if (!text.includes(REPLACEMENT)) return text;
   }
   if (!isUtf8(bytes.subarray(start, start + length))) return null;
   return Buffer.prototype.utf8Slice.call(bytes, start, start + length);

@@ -42,6 +42,8 @@ export type AtomOf<N extends string> = N extends 'true'
         ? null
         : Atom<N>;
 
+const OWN_VALUES: readonly string[] = ['true', 'false', 'undefined', 'nil'];
+
 const interned = new Map<string, WeakRef<Atom>>();
 const finished = new FinalizationRegistry<string>((name) => {
   if (interned.get(name)?.deref() === undefined) interned.delete(name);
@@ -81,6 +83,11 @@ export function nameAtom<const N extends string>(name: N): Atom<N> {
   return made as Atom<N>;
 }
 
+/** Would `nameAtom` take it? No atom is made. */
+export function isAtomName(name: string): boolean {
+  return !OWN_VALUES.includes(name) && refusalOf(name) === null;
+}
+
 /** How many names are held now; the decoder bounds what a peer may add. */
 export function internedAtomCount(): number {
   return interned.size;
@@ -103,12 +110,16 @@ export function describeAtomName(name: string): string {
   return `'${name.replace(/[\\']/g, (c) => `\\${c}`)}'`;
 }
 
+function refusalOf(name: string): string | null {
+  if (typeof name !== 'string') return `an atom's name must be a string, not ${typeof name}`;
+  if (name.length > ATOM_CHARACTERS_MAX && [...name].length > ATOM_CHARACTERS_MAX)
+    return `an atom has at most ${ATOM_CHARACTERS_MAX} characters, this has ${[...name].length}`;
+  return /\p{Surrogate}/u.test(name) ? 'an atom must be well-formed Unicode' : null;
+}
+
 function internAtom(name: string): Atom {
-  if (typeof name !== 'string') throw new BadArgumentError(`an atom's name must be a string, not ${typeof name}`);
-  if (name.length > ATOM_CHARACTERS_MAX && [...name].length > ATOM_CHARACTERS_MAX) {
-    throw new BadArgumentError(`an atom has at most ${ATOM_CHARACTERS_MAX} characters, this has ${[...name].length}`);
-  }
-  if (/\p{Surrogate}/u.test(name)) throw new BadArgumentError('an atom must be well-formed Unicode');
+  const refusal = refusalOf(name);
+  if (refusal !== null) throw new BadArgumentError(refusal);
   const made = new Atom(name);
   interned.set(name, new WeakRef(made));
   finished.register(made, name);

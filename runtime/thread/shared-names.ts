@@ -99,9 +99,10 @@ export class SharedNames implements NameTable {
 
   nameOf(pid: Pid): Atom | undefined {
     return this.#locked(() => {
-      for (let slot = 0; slot < SLOTS; slot++) {
-        const at = HEADER_INTS + slot * SLOT_INTS;
-        if (this.#ints[at + 2] !== (pid.id | 0) || this.#ints[at + 3] !== (pid.serial | 0)) continue;
+      const directory = this.#ints.subarray(HEADER_INTS, NAMES_AT / 4);
+      for (let at = directory.indexOf(pid.id | 0); at >= 0; at = directory.indexOf(pid.id | 0, at + 1)) {
+        if (at % SLOT_INTS !== 2 || directory[at + 1] !== (pid.serial | 0)) continue;
+        const slot = Math.floor(at / SLOT_INTS);
         if (this.#length(slot) !== 0) return nameAtom(this.#nameAt(slot));
       }
       return undefined;

@@ -247,6 +247,8 @@ function systemMessages(config: Config, b: Ballot): SystemMessage[] {
     founders: [PEER],
     clusterSize: 1,
     active: false,
+    cluster: null,
+    epoch: 0,
     configs: [],
     buckets: {},
     stopping: false,

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createCluster, stepCluster } from '../../kv/cluster/core.ts';
-import { createRecord } from '../../kv/cluster/record/record.ts';
+import { ownHello } from '../../kv/cluster/evidence.ts';
+import { createRecord, NO_VOTE } from '../../kv/cluster/record/record.ts';
 import type { ClusterEffect, ClusterInput, ClusterState } from '../../kv/cluster/state.ts';
-import type { Hello } from '../../kv/cluster/messages/hello.ts';
+import { helloFor, type Hello } from '../../kv/cluster/messages/hello.ts';
+import { configOf } from './paxos/small-cluster.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 
@@ -74,4 +76,25 @@ test('a client that left is tried a few times and forgotten; founders are tried 
   const later = triesWithin(step, 11_000, 60_000);
   assert.deepEqual(Object.keys(later).sort(), ['n2', 'n3']);
   assert.equal(later['n2'], 30);
+});
+
+test('a Hello has the configurations that its receiver lacks, however many there have been', () => {
+  const all = Array.from({ length: 1000 }, (_, i) => ({ ...configOf(3), epoch: i + 1 }));
+  const helloAt = (epoch: number): Hello => {
+    const system = { configs: all.slice(0, epoch), vote: NO_VOTE };
+    const buckets = { b: { configs: system.configs.slice(-8), vote: NO_VOTE, complete: epoch - 2 } };
+    const record = { ...createRecord('n1', 'r'), system, buckets };
+    return ownHello(
+      createCluster({ record, settings: { founders: NAMES, clusterSize: 3 }, mayFound: true, join: [], proposer: 1 }),
+    );
+  };
+  const countsFor = (theirs: Hello | null): unknown => {
+    const { configs, buckets } = helloFor(helloAt(1000), theirs);
+    return [configs.length, buckets['b']?.configs.length];
+  };
+  assert.deepEqual(countsFor(helloAt(1000)), [0, 0]);
+  assert.deepEqual(countsFor(helloAt(999)), [1, 3], 'those of a bucket back to the complete one');
+  assert.deepEqual(countsFor(helloAt(900)), [100, 8]);
+  assert.deepEqual(countsFor({ ...helloAt(1000), cluster: 'another' }), [1000, 8]);
+  assert.deepEqual(countsFor(null), [1000, 8]);
 });

@@ -1,11 +1,11 @@
 /**
  * What nodes tell each other about themselves: at every connect, in answer, and again whenever it changes. A Hello is
- * the whole truth of the sender about itself - its record, the configurations it knows to be decided and its bucket
- * boots - so a lost one is repaired by the next, and it doubles as the broadcast of a decided configuration.
+ * the whole truth of the sender about itself - its record, the epochs it knows to be decided and its bucket boots - so
+ * a lost one is repaired by the next. It carries the configurations that the receiver has not said it knows.
  */
 import type { Config, NodeName, RecordId } from '../../paxos/messages.ts';
 import { describeConfig } from '../config.ts';
-import { completeSince, idleBoot, newestOf, type BootRecord, type Chain } from '../record/record.ts';
+import { chainOf, completeSince, epochOf, idleBoot, newestOf, type BootRecord } from '../record/record.ts';
 
 export interface BucketHello {
   /** The present boot; when the bucket does not run there: the next, unused number. */
@@ -20,7 +20,9 @@ export interface BucketHello {
   /** It runs and is about to stop. */
   readonly leaving: boolean;
   readonly partitions: number;
-  /** Decided configurations as in the record. */
+  /** Of the newest decided configuration; 0: none is known. */
+  readonly epoch: number;
+  /** The last decided configurations; none for a receiver that knows the newest. */
   readonly configs: readonly Config[];
   /** Epoch of the newest one that is known complete; 0: none is known. */
   readonly complete: number;
@@ -36,6 +38,10 @@ export interface Hello {
   readonly stopping: boolean;
   /** How many seats it was asked to make of them; null: nothing, or it is done. */
   readonly resizing: number | null;
+  /** Of the newest decided configuration; null and 0: none is known. */
+  readonly cluster: string | null;
+  readonly epoch: number;
+  /** Those that the receiver may lack. */
   readonly configs: readonly Config[];
   readonly buckets: Readonly<Record<string, BucketHello>>;
   /** Other nodes that the sender talks to, so that it is enough to know one. */
@@ -89,17 +95,18 @@ export function describeSelf(
   for (const bucket of new Set([...Object.keys(record.buckets), ...running.keys()])) {
     if (unannounced.has(bucket)) continue;
     const present = running.get(bucket);
-    const chain: Chain | undefined = Object.hasOwn(record.buckets, bucket) ? record.buckets[bucket] : undefined;
+    const chain = chainOf(record, bucket);
     const said: BucketHello = {
       boot: present?.boot ?? idleBoot(record, bucket),
       running: present !== undefined,
-      active: present !== undefined && present.activeIn > 0 && present.activeIn === chain?.configs.at(-1)?.epoch,
+      active: present !== undefined && present.activeIn > 0 && present.activeIn === epochOf(chain),
       merged: present === undefined ? 0 : mergedOf(present),
       ...(troubleOf(present) === null ? {} : { unwritable: true }),
       leaving: present !== undefined && (isStopping || leaving.has(bucket)),
       partitions: present?.partitions ?? 1,
-      configs: chain?.configs ?? [],
-      complete: chain === undefined ? 0 : completeSince(chain),
+      epoch: epochOf(chain),
+      configs: chain.configs,
+      complete: completeSince(chain),
     };
     buckets.push([bucket, said]);
   }
@@ -111,10 +118,27 @@ export function describeSelf(
     active: record.active,
     stopping: isStopping,
     resizing,
+    cluster: newestOf(record.system)?.cluster ?? null,
+    epoch: epochOf(record.system),
     configs: record.system.configs,
     buckets: Object.fromEntries(buckets),
     knows,
   };
+}
+
+/**
+ * Without the configurations that the receiver knows by its own Hello: the cluster's are kept for ever, and every
+ * deploy may add some. Those of a bucket reach back to a complete one, since the receiver may take them for its own.
+ */
+export function helloFor(own: Hello, theirs: Hello | null): Hello {
+  if (theirs === null || theirs.cluster !== own.cluster) return own;
+  const buckets = Object.entries(own.buckets).map(([bucket, said]): [string, BucketHello] => {
+    const known = saidOf(theirs, bucket)?.epoch ?? 0;
+    const first = known < said.epoch ? Math.min(known + 1, said.complete) : Infinity;
+    return [bucket, { ...said, configs: said.configs.filter(({ epoch }) => epoch >= first) }];
+  });
+  const configs = own.configs.filter(({ epoch }) => epoch > theirs.epoch);
+  return { ...own, configs, buckets: Object.fromEntries(buckets) };
 }
 
 /**
@@ -124,15 +148,16 @@ export function describeSelf(
  */
 export function helloRefusal(record: BootRecord, settings: Settings, peer: Hello): string | null {
   const own = newestOf(record.system);
-  const theirs = peer.configs.at(-1) ?? null;
-  if (own !== null && theirs !== null) {
-    if (own.cluster === theirs.cluster) return null;
+  if (own !== null && peer.cluster !== null) {
+    if (own.cluster === peer.cluster) return null;
+    const newest = peer.configs.at(-1);
+    const theirs = newest === undefined ? `epoch ${peer.epoch}` : describeConfig(newest);
     return (
       `${peer.name} belongs to another cluster: this node to ${own.cluster} (${describeConfig(own)}), ` +
-      `${peer.name} to ${theirs.cluster} (${describeConfig(theirs)}); give one of them another cookie, or reset it`
+      `${peer.name} to ${peer.cluster} (${theirs}); give one of them another cookie, or reset it`
     );
   }
-  if (own !== null || theirs !== null) return null;
+  if (own !== null || peer.cluster !== null) return null;
   const same =
     peer.clusterSize === settings.clusterSize &&
     [...peer.founders].sort().join('\n') === [...settings.founders].sort().join('\n');

@@ -13,7 +13,7 @@ import type { SystemSnapshot, VoteReply } from '../record/record.ts';
 import { hasShape } from './system-shape.ts';
 
 /** Of everything that is said about registers; another version is refused. */
-export const PROTOCOL_VERSION = 3;
+export const PROTOCOL_VERSION = 4;
 
 export interface HelloMessage {
   readonly kind: 'hello';

@@ -50,6 +50,7 @@ const isBucketHello: Shape = object({
   unwritable: optional(isFlag),
   leaving: isFlag,
   partitions: isCount,
+  epoch: isCount,
   configs: listOf(isConfig),
   complete: isCount,
 });
@@ -61,6 +62,8 @@ const isHello: Shape = object({
   active: isFlag,
   stopping: isFlag,
   resizing: orNull(isCount),
+  cluster: orNull(isText),
+  epoch: isCount,
   configs: listOf(isConfig),
   buckets: mapOf(isBucketName, isBucketHello),
   knows: listOf(isName, NODES_MAX),

@@ -40,15 +40,15 @@ export function countCluster(state: ClusterState): ClusterCounts {
 /** What the cluster waits for on this node; null when nothing is missing. */
 export const explainCluster: (state: ClusterState) => string | null = remembered((state) => {
   const own = newestOf(state.record.system);
-  const refused = [...state.peers.values()].flatMap((p) => (p.refusal === null ? [] : [p.refusal]));
+  const refused = [...state.peers.values()].map(({ refusal }) => refusal).filter((text) => text !== null);
   const also = refused.length === 0 ? '' : `; refused: ${refused.join('; ')}`;
   if (own === null) return explainFounding(state) + also;
   const connected = reachableMembers(state, own);
-  const missing = own.members
-    .map((m) => m.name)
-    .filter((member) => !connected.includes(member))
-    .sort();
   if (connected.length < quorumSize(own.seats)) {
+    const missing = own.members
+      .map((m) => m.name)
+      .filter((member) => !connected.includes(member))
+      .sort();
     return (
       `no quorum: ${connected.length} of ${own.seats} nodes are connected, ${quorumSize(own.seats)} are needed${startText(state, missing)}` +
       `; if they run, see what keeps them apart. Only if they are lost for good: reset the cluster by force (quorate force-reset)${also}`

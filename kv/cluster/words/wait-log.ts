@@ -26,10 +26,13 @@ export class WaitLog {
   readonly #waits: Map<string, Wait> = new Map();
 
   lines(state: ClusterState, nowMs: number): readonly string[] {
-    return waitsOf(state).flatMap(({ what, text }) => {
+    const lines: string[] = [];
+    for (const { what, text } of waitsOf(state)) {
       const wasTold = (this.#waits.get(what)?.told ?? null) !== null;
-      return this.#told(what, text, nowMs) ?? (text === null && wasTold ? overText(state, what) : []);
-    });
+      const line = this.#told(what, text, nowMs) ?? (text === null && wasTold ? overText(state, what) : null);
+      if (line !== null) lines.push(line);
+    }
+    return lines;
   }
 
   #told(what: string, text: string | null, nowMs: number): string | null {
@@ -55,9 +58,9 @@ const waitsOf: (state: ClusterState) => readonly { readonly what: string; readon
   },
 );
 
-function overText(state: ClusterState, bucket: string): readonly string[] {
+function overText(state: ClusterState, bucket: string): string | null {
   const newest = newestOf(chainOf(state.record, bucket));
-  if (newest === null) return [];
+  if (newest === null) return null;
   const voting = votingMembers(state, bucket, newest).map((m) => m.name);
-  return [`bucket ${bucket}: nothing is waited for any more; ${list(voting)} ${voting.length > 1 ? 'vote' : 'votes'}`];
+  return `bucket ${bucket}: nothing is waited for any more; ${list(voting)} ${voting.length > 1 ? 'vote' : 'votes'}`;
 }

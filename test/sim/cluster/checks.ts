@@ -2,7 +2,7 @@
  * What must hold of the cluster as a whole, whatever happens to it: configurations, who votes, and that nothing is left
  * behind.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { equalTerms } from '../../../runtime/term/equal.ts';
 import { Violation } from '../invariants.ts';
 import type { BootRecord, Config } from './system.ts';
 import type { Site, World } from './world.ts';
@@ -114,15 +114,13 @@ export class Checks {
     return M.some((m) => m.name === me.name && m.id === me.id && m.boot === me.boot);
   }
 
-  #onDecided(site: Site, chain: string, decided: Config): void {
-    if (this.#seen.has(decided)) return;
-    this.#seen.add(decided);
-    // as data: the order of the fields may differ
-    const config = JSON.parse(JSON.stringify(decided)) as Config;
+  #onDecided(site: Site, chain: string, config: Config): void {
+    if (this.#seen.has(config)) return;
+    this.#seen.add(config);
     const at = `${chain} ${config.epoch}`;
     const known = this.#decided.get(at);
     if (known !== undefined) {
-      if (!isDeepStrictEqual(known, config))
+      if (!equalTerms(known, config))
         throw new Violation(`two configurations for ${at}: ${JSON.stringify(known)} and ${JSON.stringify(config)}`);
       return;
     }

@@ -1,0 +1,67 @@
+/** What a program waits for before it can use the store, with the package as users get it. */
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
+import { realEnv } from '../../runtime/index.ts';
+import { tcpTransport } from '../../runtime/transport/tcp.ts';
+import type { BenchCase, Samples, Size } from '../case.ts';
+import { createFolder } from '../load/folder.ts';
+
+const STAGE = fileURLToPath(new URL('../../test/tooling/stage.js', import.meta.url));
+const STARTS = 15;
+const ALONE = {
+  name: 'one@127.0.0.1',
+  cookie: 'bench',
+  clusterSize: 1,
+  stateDir: null,
+  bootstrap: 'new',
+  logger: false,
+};
+
+function programOf(library: string): string {
+  return `
+    const begun = performance.now();
+    const { startQuorate } = await import(${JSON.stringify(library)});
+    const imported = performance.now();
+    const quorate = await startQuorate(JSON.parse(process.argv[2]));
+    await quorate.ready();
+    const ready = performance.now();
+    await quorate.stop();
+    console.log(JSON.stringify({ import: imported - begun, ready: ready - imported, stop: performance.now() - ready }));
+  `;
+}
+
+async function driveStarts(size: Size, threads: number): Promise<Samples> {
+  const folder = createFolder();
+  if (!size.smoke) execFileSync(process.execPath, [STAGE, folder]);
+  const program = join(folder, 'start.mjs');
+  writeFileSync(program, programOf(size.smoke ? new URL('../../kv/index.js', import.meta.url).href : 'quorate'));
+  // for a free port: each program serves the names itself
+  const epmd = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
+  await epmd.close();
+  const options = JSON.stringify({ ...ALONE, threads, epmd: { port: epmd.port } });
+  const samples: Record<string, number[]> = {};
+  for (let i = 0; i < size.of(STARTS, 1); i++) {
+    const said = execFileSync(process.execPath, [program, options], { encoding: 'utf8' });
+    for (const [figure, ms] of Object.entries(JSON.parse(said) as Record<string, number>))
+      (samples[figure] ??= []).push(ms * 1000);
+  }
+  return samples;
+}
+
+export const startCase: BenchCase = {
+  name: 'start',
+  about: 'a new program imports the package, starts a cluster of one until it is ready, and stops it',
+  figures: { import: 'us', ready: 'us', stop: 'us' },
+  variants: [
+    { name: 'quorate', run: (size) => driveStarts(size, 1) },
+    { name: 'quorate, one thread', run: (size) => driveStarts(size, 0) },
+  ],
+  goals: [
+    { figure: 'import', of: 'quorate', atMost: 100_000 },
+    { figure: 'ready', of: 'quorate', atMost: 250_000 },
+  ],
+  passes: 1,
+};
