@@ -66,8 +66,10 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
       if (record === null || runOf(record, run) === undefined) return;
       // under the lock, for which a node that stops waits
       if (!(await isCopied(self, record, run))) return void (await change((taken) => giveBack(taken, run)));
-      hasBegun = true;
       const [lock] = holds as readonly [Hold];
+      // during these waits: the tick has been given back then
+      if (lock.state === 'lost') return;
+      hasBegun = true;
       const { timeoutMs } = record.plan;
       const { env } = presentScheduler();
       const timer = timeoutMs === null ? null : env.setTimer(timeoutMs, () => told.abort(tookTooLong(timeoutMs)));

@@ -66,8 +66,10 @@ export async function keepCopy(
   const bucket = record?.plan.keptIn;
   if (record === null || bucket === undefined) return null;
   const options = { bucket, noQuorum: 'retry', signal, timeoutMs } as const;
+  const write = (): Promise<unknown> =>
+    Register.change<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(copy, record), options);
   try {
-    await Register.change<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(copy, record), options);
+    await (timeoutMs === Infinity ? untilKnown(write) : write());
     return null;
   } catch (error) {
     if (error instanceof StoreError) return error;

@@ -112,7 +112,8 @@ function replaceFormer(at: Scheduler, name: string, next: Started): void {
 
 /**
  * No ticks until `resume`, on any instance; a run that goes on is not touched. What is planned meanwhile is not missed.
- * Rejects with `invalid_value` when there is no such schedule, else as `Register.change` does.
+ * Waits for a quorum, and for the bucket of `keptIn` if the schedule has not yet read its copy there. Rejects with
+ * `invalid_value` when there is no such schedule, else as `Register.change` does.
  *
  * ```ts
  * await Schedule.pause('report');

@@ -5,6 +5,7 @@ import {
   Bucket,
   PaxosKV,
   redis,
+  Register,
   Schedule,
   startQuorate,
   waitForBucket,
@@ -126,3 +127,26 @@ test('one that waits for its bucket holds up no other, and who asks for its run 
       await assert.rejects(Schedule.run('waiting', { signal: AbortSignal.timeout(500) }), { code: 'aborted' });
     }),
   ));
+
+test('a run that loses its lock while it waits for the copy does not begin', (t) =>
+  simulate({ buckets: [onDisk] }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const states: string[] = [];
+    await n1.run(() => Schedule.start('report', 60_000, ({ lock }) => states.push(lock.state), { keptIn: bucket }));
+    await cluster.until(() => states.length === 1);
+    await cluster.advance(1000);
+    const { change } = Register;
+    let goOn: (() => void) | undefined;
+    t.mock.method(Register, 'change', async (...args: Parameters<typeof change>) => {
+      const value = await change(...args);
+      if (args[2]?.bucket === bucket && goOn === undefined) await new Promise<void>((resolve) => (goOn = resolve));
+      return value;
+    });
+    await cluster.until(() => goOn !== undefined);
+    cluster.cut(n1);
+    await cluster.advance(2000);
+    goOn?.();
+    cluster.heal();
+    await cluster.advance(20_000);
+    assert.deepEqual(states, ['held', 'held']);
+  }));
