@@ -60,17 +60,22 @@ async function driveCrowd(size: Size): Promise<Samples> {
   return samples;
 }
 
-/** How long one lock more takes when there are many, and what they cost while nothing happens. */
+/** How long one lock more takes when there are many, and until they are free. Another holder must not suffer. */
 async function driveHeld(size: Size): Promise<Samples> {
   const cluster = await startCluster({ members: 3, threads: 0 });
   const count = size.of(HELD, 20);
-  const more = await cluster.quorate.node.run(async (self) => {
-    for (let i = 0; i < count; i += 500)
-      await Promise.all(Array.from({ length: Math.min(500, count - i) }, (_, j) => Paxtor.lock(i + j, { self })));
-    return measureLatency(size.of(500, 3), () => Paxtor.withLock('one more', () => undefined));
+  const samples = await Paxtor.withLock('beside them', async () => {
+    const more = await cluster.quorate.node.run(async (self) => {
+      for (let i = 0; i < count; i += 500)
+        await Promise.all(Array.from({ length: Math.min(500, count - i) }, (_, j) => Paxtor.lock(i + j, { self })));
+      return measureLatency(size.of(500, 3), () => Paxtor.withLock('one more', () => undefined));
+    });
+    const endedMs = performance.now();
+    for (let i = count - 1; i >= 0; i -= 997) await Paxtor.withLock(i, () => undefined);
+    return { more, freed: [(performance.now() - endedMs) * 1000] };
   });
   await cluster.stop();
-  return { more };
+  return samples;
 }
 
 function peers(run: (size: Size, start: Start) => Promise<Samples>): Variant[] {
@@ -131,8 +136,9 @@ export const lockCases: readonly BenchCase[] = [
   },
   {
     name: 'locks/held',
-    about: 'a free lock is taken and given back while 100,000 others are held',
-    figures: { more: 'us' },
+    about:
+      'a free lock is taken and given back while 100,000 others are held; from the end of their process until they are free',
+    figures: { more: 'us', freed: 'us' },
     variants: [{ name: 'quorate', run: driveHeld }],
     goals: [],
     passes: 1,

@@ -146,6 +146,7 @@ async function keys(options: KeysOptions = {}): Promise<unknown[] | KeysResult> 
 /** Null: too few members answer. `late`: they do, and the time is up; unless it was given, each part has all of it. */
 async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: number): Promise<unknown[] | null | 'late'> {
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
+  if (options.signal?.aborted === true) throw aborted('not-applied');
   const parts = partsOf(at, options);
   const all: unknown[] = [];
   for (let isFirst = true; ; isFirst = false) {

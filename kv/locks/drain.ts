@@ -3,24 +3,26 @@ import { samePid } from '../../runtime/term/pid.ts';
 import type { Needs } from '../bucket/shared.ts';
 import { pause } from '../operations/run-request.ts';
 import type { Entries } from './entries.ts';
+import type { Entry } from './entry.ts';
 
 /** So long tickets may take to be out of their queues, and so often that is looked at. */
 const LEAVE_MS = 500;
 const LOOK_MS = 5;
 
 export class Drain {
-  readonly #entries: Entries;
+  /** Processes are not among them: they have their own end, which frees their locks. */
+  readonly #working: Entry[];
   #onDrained: (() => void) | null;
 
   /** `onDrained` comes once, when nobody works under a lock any more. */
   constructor(entries: Entries, onDrained: () => void) {
-    this.#entries = entries;
+    this.#working = [...entries].filter(({ wish }) => samePid(wish.pid, wish.client));
     this.#onDrained = onDrained;
   }
 
   look(): void {
-    // processes have their own end, which frees their locks; what is being given back may take a quorum
-    for (const { phase, wish } of this.#entries) if (phase === 'held' && samePid(wish.pid, wish.client)) return;
+    // what is being given back may take a quorum
+    for (; this.#working.length > 0; this.#working.pop()) if (this.#working.at(-1)?.phase === 'held') return;
     this.#onDrained?.();
     this.#onDrained = null;
   }

@@ -91,16 +91,16 @@ export function takeTicket(entry: Entry, ticket: Ticket, startedMs: number): boo
 }
 
 /** What a holder is told when it gets the lock. */
-export function heldEvent(token: Ballot, times: LockTimes, atMs: number): HoldEvent {
-  return { kind: 'held', token: tokenOf(token), leastMs: leastLeftMs(times), atMs };
+export function heldEvent({ sinceMs }: Entry, token: Ballot, times: LockTimes, atMs: number): HoldEvent {
+  return { kind: 'held', token: tokenOf(token), leastMs: leastLeftMs(times), atMs, untilMs: sinceMs + times.fenceMs };
 }
 
-/** What its holder has to be told about how long he may go on; null: he knows it. */
+/** What the holder of a ticket that members have given up has to be told about his time; null: he knows it. */
 export function newsOfLeft(entry: Entry, leftMs: number, times: LockTimes): HoldEvent | null {
   if (entry.phase !== 'held') return null;
-  const isDoubtful = isLittleLeft(times, leftMs);
-  // for one that was given up it may be less than it was before
-  if (isDoubtful === entry.isDoubtful && (!isDoubtful || entry.doubters === null)) return null;
+  const isDoubtful = entry.doubters !== null && isLittleLeft(times, leftMs);
+  // again and again: it may be less than it was before
+  if (!isDoubtful && !entry.isDoubtful) return null;
   entry.isDoubtful = isDoubtful;
   return isDoubtful ? { kind: 'doubtful', leftMs: Math.max(0, leftMs) } : { kind: 'sure' };
 }

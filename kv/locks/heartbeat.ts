@@ -6,6 +6,7 @@
 import type { TimerHandle } from '../../runtime/env.ts';
 import type { RemoteName, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { beatTerm, type Beaten } from '../bucket/beats.ts';
 import type { Needs } from '../bucket/shared.ts';
@@ -13,9 +14,9 @@ import { acceptorName, type BucketView } from '../cluster/messages/view.ts';
 import { createTicket, sealOf, type Addressee } from '../bucket/wire.ts';
 import type { Ballot, Config, Incarnation } from '../paxos/messages.ts';
 import { sameIncarnation } from '../paxos/quorum.ts';
-import { LOCK_SERVER } from './messages.ts';
+import { ALL, holdTerm, LOCK_SERVER } from './messages.ts';
 import { Pulse, type Beating } from './pulse.ts';
-import { doubtAfterMs, type LockTimes } from './times.ts';
+import { doubtAfterMs, isLittleLeft, type LockTimes } from './times.ts';
 
 /** The two clocks differ by more only after the machine was asleep, or its time was set. */
 const SLEPT_MS_MIN = 50;
@@ -27,11 +28,8 @@ export interface Beaters {
   readonly size: number;
   /** A member has given these tickets up. */
   onDoubted(lives: readonly Ballot[], doubt: (one: Beating) => void): void;
-  /**
-   * It may be over soon, or no longer: `leftMs` says which. Comes with every beat as long as a member has given that
-   * one up; for all (null) as long as no quorum answers, and when one does again.
-   */
-  onDoubtful(one: Beating | null): void;
+  /** It may be over soon: `leftMs` says. Comes with every beat as long as a member has given it up. */
+  onDoubtful(one: Beating): void;
   /** Some may be over: `leftMs` says which. Answers how long the next one has, Infinity when there is none. */
   onOverdue(): number;
 }
@@ -60,6 +58,8 @@ export class Heartbeat {
   #fence: TimerHandle | null = null;
   #fenceMs = Infinity;
   readonly #doubted: Set<Beating> = new Set();
+  /** The clients of threads that have had a lock. */
+  readonly #clients: Map<string, Pid> = new Map();
   #isDoubtful = false;
   /** How long the machine was asleep: timers and the monotonic clock stood still, the rest of the world did not. */
   #sleptMs = 0;
@@ -100,6 +100,13 @@ export class Heartbeat {
     return this.#pulse.baseOf(one, nowMs) + this.#times.fenceMs - nowMs;
   }
 
+  /** What timers would tell soon is told now. */
+  check(): void {
+    this.noticeSleep();
+    if (this.#leastLeftMs() <= 0) this.#beaters.onOverdue();
+    this.#look();
+  }
+
   onView(view: BucketView): void {
     this.#view = view;
     const config = view.configs.at(-1);
@@ -127,9 +134,16 @@ export class Heartbeat {
     if (this.#beat === null) this.#onBeat();
   }
 
-  /** From now on somebody believes in it: `onOverdue` comes when that has to end. */
-  fence(one: Beating): void {
-    this.#arm(this.leftMs(one));
+  /** From now on the thread of that client believes in something: `onOverdue` comes when that has to end. */
+  fence(client: Pid, leftMs: number): void {
+    this.#clients.set(client.key, client);
+    this.#arm(leftMs);
+    if (isLittleLeft(this.#times, leftMs)) this.#look();
+  }
+
+  /** That process has ended. */
+  forgetClient({ key }: Pid): void {
+    this.#clients.delete(key);
   }
 
   forget(one: Beating): void {
@@ -150,7 +164,7 @@ export class Heartbeat {
       this.#beaters.onDoubted(lives, (one) => {
         this.#pulse.doubted(one, member.incarnation, this.now());
         this.#doubted.add(one);
-        this.fence(one);
+        this.#arm(this.leftMs(one));
       });
       member.known += lives.length;
     }
@@ -172,12 +186,16 @@ export class Heartbeat {
     this.#fence = null;
     this.#fenceMs = Infinity;
     this.noticeSleep();
-    const nowMs = this.now();
-    // nearly always a quorum has been heard since, and nobody doubts
-    let leftMs = this.#pulse.base(nowMs) + this.#times.fenceMs - nowMs;
-    for (const one of this.#doubted) leftMs = Math.min(leftMs, this.leftMs(one));
+    const leftMs = this.#leastLeftMs();
     this.#arm(leftMs > 0 ? leftMs : this.#beaters.onOverdue());
   };
+
+  /** Nobody has less. Nearly always a quorum has been heard lately, and nobody doubts. */
+  #leastLeftMs(): number {
+    let leftMs = this.leftMs({ sinceMs: -Infinity, doubters: null });
+    for (const one of this.#doubted) leftMs = Math.min(leftMs, this.leftMs(one));
+    return leftMs;
+  }
 
   readonly #onTime = (): void => {
     this.#beat = null;
@@ -204,11 +222,15 @@ export class Heartbeat {
   }
 
   #look(): void {
+    for (const one of this.#doubted) this.#beaters.onDoubtful(one);
     const nowMs = this.now();
-    const wasDoubtful = this.#isDoubtful;
-    this.#isDoubtful = nowMs - this.#pulse.base(nowMs) > doubtAfterMs(this.#times);
-    if (this.#isDoubtful || wasDoubtful) this.#beaters.onDoubtful(null);
-    else for (const one of this.#doubted) this.#beaters.onDoubtful(one);
+    const { fenceMs } = this.#times;
+    const untilMs = Math.max(nowMs, this.#pulse.base(nowMs) + fenceMs);
+    const soonMs = nowMs + fenceMs - doubtAfterMs(this.#times);
+    const silence = untilMs < soonMs ? { nowMs, untilMs, soonMs } : null;
+    if (silence === null && !this.#isDoubtful) return;
+    this.#isDoubtful = silence !== null;
+    for (const client of this.#clients.values()) this.#self.send(client, holdTerm(ALL, { kind: 'silence', silence }));
   }
 
   #address(config: Config): void {

@@ -5,7 +5,7 @@ import { StoreError } from '../errors.ts';
 import type { HeldLock, HoldState } from '../operations/holding.ts';
 import type { RegisterOptions } from '../operations/kv-options.ts';
 import { fenceKey } from './fence.ts';
-import type { HoldEvent, LossReason } from './messages.ts';
+import type { HoldEvent, LossReason, Silence } from './messages.ts';
 
 export interface Hold extends HeldLock {
   /** For how many milliseconds at least nobody else can have it, whatever happens from now on. */
@@ -58,15 +58,26 @@ export interface HoldWish {
   readonly onLost: (error: StoreError) => void;
 }
 
+/**
+ * What holds for all locks of a thread, and is told to it once. A node that is late has no time for a word to each of
+ * a hundred thousand.
+ */
+export interface Tidings {
+  readonly env: Env;
+  /** `toldMs`: when it came, by the clock of this thread. */
+  readonly silence: (Silence & { readonly toldMs: number }) | null;
+  /** How old what it was told may be: 0 as long as the thread does not stand still. */
+  ageMs(): number;
+}
+
 /** The hold of one ticket. What is done with it besides (`onOver`) is its maker's. */
 export class TicketHold implements Hold {
   readonly key: unknown;
   readonly token: string;
   readonly isExclusive: boolean;
-  readonly #env: Env;
+  readonly #tidings: Tidings;
   readonly #leastMs: number;
-  /** How old what it was told may be: 0 as long as its thread does not stand still. */
-  readonly #ageMs: () => number;
+  readonly #grantedUntilMs: number;
   readonly #giveBack: () => Promise<void>;
   readonly #onLost: (error: StoreError) => void;
   /** Made when somebody looks at it: most locks are given back before. */
@@ -78,23 +89,23 @@ export class TicketHold implements Hold {
 
   constructor(
     { key, permits, onLost }: HoldWish,
-    { token, leastMs }: HoldEvent & { readonly kind: 'held' },
-    env: Env,
-    ageMs: () => number,
+    { token, leastMs, untilMs }: HoldEvent & { readonly kind: 'held' },
+    tidings: Tidings,
     giveBack: () => Promise<void>,
   ) {
     this.key = key;
     this.isExclusive = permits === 1;
     this.token = token;
     this.#leastMs = leastMs;
-    this.#env = env;
-    this.#ageMs = ageMs;
+    this.#grantedUntilMs = untilMs;
+    this.#tidings = tidings;
     this.#giveBack = giveBack;
     this.#onLost = onLost;
   }
 
   get state(): HoldState {
-    return this.#state === 'held' && this.#ageMs() > 0 ? 'doubtful' : this.#state;
+    if (this.#state !== 'held') return this.#state;
+    return this.#tidings.ageMs() > 0 || this.#endBySilence() < Infinity ? 'doubtful' : 'held';
   }
 
   get signal(): AbortSignal {
@@ -107,8 +118,16 @@ export class TicketHold implements Hold {
 
   remainingMs(): number {
     if (this.#state !== 'held' && this.#state !== 'doubtful') return 0;
-    const leftMs = this.#state === 'held' ? this.#leastMs : this.#untilMs - this.#env.now();
-    return Math.max(0, leftMs - this.#ageMs());
+    const endMs = Math.min(this.#endBySilence(), this.#state === 'held' ? Infinity : this.#untilMs);
+    const leftMs = endMs === Infinity ? this.#leastMs : endMs - this.#tidings.env.now();
+    return Math.max(0, leftMs - this.#tidings.ageMs());
+  }
+
+  /** Infinity: not soon. */
+  #endBySilence(): number {
+    const { silence } = this.#tidings;
+    if (silence === null || this.#grantedUntilMs >= silence.soonMs) return Infinity;
+    return silence.toldMs + Math.max(this.#grantedUntilMs, silence.untilMs) - silence.nowMs;
   }
 
   fence(key: unknown, options: RegisterOptions = {}): Promise<void> {
@@ -135,7 +154,7 @@ export class TicketHold implements Hold {
       this.#end(new StoreError('stopped', 'unknown', text));
     } else if (event.kind === 'doubtful') {
       this.#state = 'doubtful';
-      this.#untilMs = this.#env.now() + event.leftMs;
+      this.#untilMs = this.#tidings.env.now() + event.leftMs;
     } else if (event.kind === 'lost') {
       this.#state = 'lost';
       const text = `the lock of ${describeValue(this.key)} was lost: ${LOSS[event.reason]}`;

@@ -21,6 +21,7 @@ import {
   ticketsOf,
   type Acquired,
 } from '../paxos/tickets.ts';
+import { Turns } from '../server/turns.ts';
 import { Departures, type TakeOut } from './departures.ts';
 import { Drain, untilOut } from './drain.ts';
 import { Entries } from './entries.ts';
@@ -38,7 +39,7 @@ import {
 } from './entry.ts';
 import { Heartbeat, type Beaters } from './heartbeat.ts';
 import {
-  CHECKED,
+  ALL,
   holdTerm,
   noticeTerm,
   type AcquireCast,
@@ -69,6 +70,7 @@ export class Holds implements LockDesk, Beaters {
   readonly #queues: Queues;
   readonly #retries: Retries<Entry>;
   readonly #departures: Departures<Entry>;
+  readonly #turns: Turns;
   #look: TimerHandle | null = null;
   /** Null: the node does not stop. */
   #drain: Drain | null = null;
@@ -80,9 +82,9 @@ export class Holds implements LockDesk, Beaters {
     this.heartbeat = new Heartbeat(shared, self, times, this);
     this.#queues = new Queues(shared, self);
     this.#retries = new Retries(shared.env, this.#queues, (entry) => this.#go(entry));
-    const nextTurn = (fn: () => void): void => shared.env.yieldTurn(() => void (self.signal.aborted || fn()));
-    this.#room = new WaitingRoom(this.#entries, nextTurn);
-    this.#departures = new Departures(this.#takeOut, nextTurn);
+    this.#turns = new Turns(shared.env, self.signal);
+    this.#room = new WaitingRoom(this.#entries, this.#turns.next);
+    this.#departures = new Departures(this.#takeOut, this.#turns.next);
   }
 
   get size(): number {
@@ -130,16 +132,15 @@ export class Holds implements LockDesk, Beaters {
 
   /** For a thread that stood still: what is over is told before it is answered. */
   check(client: Pid): void {
-    this.heartbeat.noticeSleep();
-    this.onOverdue();
-    this.onDoubtful(null);
-    this.#self.send(client, holdTerm(CHECKED, { kind: 'checked', atMs: this.#shared.env.systemTime() }));
+    this.heartbeat.check();
+    this.#self.send(client, holdTerm(ALL, { kind: 'checked', atMs: this.#shared.env.systemTime() }));
   }
 
   /** The process has ended: its tickets are free. */
   onEnded(pid: Pid): void {
+    this.heartbeat.forgetClient(pid);
     this.#room.removeAll((wish) => samePid(wish.pid, pid));
-    for (const entry of this.#entries.ofPid(pid)) this.#end(entry, true);
+    this.#turns.each(this.#entries.ofPid(pid), (entry) => this.#end(entry, true));
   }
 
   onNotice({ kind, key, ticket }: Notice): void {
@@ -187,9 +188,9 @@ export class Holds implements LockDesk, Beaters {
     }
   }
 
-  onDoubtful(one: Beating | null): void {
-    if (one !== null) this.#tellLeft(one as Entry);
-    else for (const entry of this.#entries) this.#tellLeft(entry);
+  onDoubtful(entry: Entry): void {
+    const news = newsOfLeft(entry, this.heartbeat.leftMs(entry), this.#times);
+    if (news !== null) this.#tell(entry.wish, news);
   }
 
   onOverdue(): number {
@@ -255,19 +256,14 @@ export class Holds implements LockDesk, Beaters {
     if (entry.phase === 'held' || entry.phase === 'ending' || ticket.token === null) return;
     entry.ticket = ticket;
     this.heartbeat.noticeSleep();
+    const leftMs = this.heartbeat.leftMs(entry);
     // it comes too late: the others are about to give it to the next one
-    if (this.heartbeat.leftMs(entry) <= 0) return this.#askAnew(entry);
+    if (leftMs <= 0) return this.#askAnew(entry);
     entry.phase = 'held';
-    this.#tell(entry.wish, heldEvent(ticket.token, this.#times, this.#shared.env.systemTime()));
-    this.heartbeat.fence(entry);
-    this.#tellLeft(entry);
+    this.#tell(entry.wish, heldEvent(entry, ticket.token, this.#times, this.#shared.env.systemTime()));
+    this.heartbeat.fence(entry.wish.client, leftMs);
     if (entry.doubters !== null) this.#retries.add(entry);
     this.#room.open(entry.wish.key, this.#enter);
-  }
-
-  #tellLeft(entry: Entry): void {
-    const news = newsOfLeft(entry, this.heartbeat.leftMs(entry), this.#times);
-    if (news !== null) this.#tell(entry.wish, news);
   }
 
   /** Its ticket gets another life when it is still there, and else another place. */
@@ -333,7 +329,7 @@ export class Holds implements LockDesk, Beaters {
       if (entry.phase !== 'held' || entry.isStale) return this.#go(entry);
       if (result === null) return this.#lose(entry, 'silence');
       if (takeTicket(entry, result as Ticket, startedMs)) this.heartbeat.forget(entry);
-      this.#tellLeft(entry);
+      this.onDoubtful(entry);
     });
   }
 
@@ -361,8 +357,9 @@ export class Holds implements LockDesk, Beaters {
 
   readonly #onLook = (): void => {
     this.#look = null;
-    for (const [key, entries] of this.#entries.byKey)
+    this.#turns.each(this.#entries.byKey, ([key, entries]) => {
       if ([...entries].some(({ phase }) => phase === 'waiting')) this.#readAndTell(key);
+    });
     if (this.#entries.size > 0) this.#look = this.#shared.env.setTimer(LOOK_MS, this.#onLook, true);
   };
 

@@ -4,7 +4,7 @@
  */
 import { isDown, type Down } from '../../runtime/process/message.ts';
 import type { Resident } from '../../runtime/process/process-state.ts';
-import type { TimerHandle } from '../../runtime/env.ts';
+import type { Env, TimerHandle } from '../../runtime/env.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -19,7 +19,7 @@ import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Manner } from '../paxos/tickets.ts';
-import { TicketHold, type HoldWish } from './hold.ts';
+import { TicketHold, type HoldWish, type Tidings } from './hold.ts';
 import { isHoldTerm, LOCK_BUCKET, LOCK_SERVER, type HoldEvent, type LockCast } from './messages.ts';
 
 export interface Wanted extends HoldWish {
@@ -73,7 +73,9 @@ const isAnyDown = isDown();
 const LOOK_MS = 50;
 const LATE_MS_MAX = 100;
 
-class LockClient {
+class LockClient implements Tidings {
+  readonly env: Env;
+  silence: Tidings['silence'] = null;
   readonly server: Pid;
   isClosed = false;
   readonly #scheduler: Scheduler;
@@ -90,6 +92,7 @@ class LockClient {
 
   constructor(scheduler: Scheduler, server: Pid) {
     this.#scheduler = scheduler;
+    this.env = scheduler.env;
     this.server = server;
     this.#ids = createTicket(scheduler.env);
     this.#pid = scheduler.spawn((self) => this.#live(self));
@@ -109,20 +112,20 @@ class LockClient {
     return { hold, cancel: () => void this.#release(id) };
   }
 
-  #ageMs(): number {
-    const ageMs = Math.abs(this.#scheduler.env.systemTime() - this.#toldMs);
+  ageMs(): number {
+    const ageMs = Math.abs(this.env.systemTime() - this.#toldMs);
     return ageMs > LOOK_MS + LATE_MS_MAX ? ageMs : 0;
   }
 
   readonly #onLook = (): void => {
     this.#look = null;
-    if (this.#ageMs() > 0) this.#cast({ kind: 'check', client: this.#pid });
-    else this.#toldMs = this.#scheduler.env.systemTime();
+    if (this.ageMs() > 0) this.#cast({ kind: 'check', client: this.#pid });
+    else this.#toldMs = this.env.systemTime();
     this.#lookAgain();
   };
 
   #lookAgain(): void {
-    if (this.#known.size > 0) this.#look ??= this.#scheduler.env.setTimer(LOOK_MS, this.#onLook, true);
+    if (this.#known.size > 0) this.#look ??= this.env.setTimer(LOOK_MS, this.#onLook, true);
   }
 
   #release(id: number): Promise<void> {
@@ -170,6 +173,7 @@ class LockClient {
 
   #onEvent(id: number, event: HoldEvent): void {
     if (event.kind === 'checked') this.#toldMs = event.atMs;
+    if (event.kind === 'silence') this.silence = event.silence && { ...event.silence, toldMs: this.env.now() };
     const known = this.#known.get(id);
     if (known === undefined) return;
     const { wanted, settle } = known;
@@ -177,13 +181,7 @@ class LockClient {
       case 'held':
         if (this.#look === null) this.#toldMs = event.atMs;
         this.#lookAgain();
-        known.hold = new TicketHold(
-          wanted,
-          event,
-          this.#scheduler.env,
-          () => this.#ageMs(),
-          () => this.#release(id),
-        );
+        known.hold = new TicketHold(wanted, event, this, () => this.#release(id));
         return settle(known.hold);
       case 'unavailable':
         this.#forget(id);
@@ -204,8 +202,8 @@ class LockClient {
     this.isClosed = true;
     this.#look?.cancel();
     for (const { hold, fail, onReleased } of this.#known.values()) {
-      fail(stopped(LOCK_BUCKET, 'not-applied'));
-      hold?.onEvent({ kind: 'lost', reason: 'stopped' });
+      if (hold === null) fail(stopped(LOCK_BUCKET, 'not-applied'));
+      else hold.onEvent({ kind: 'lost', reason: 'stopped' });
       onReleased();
     }
     this.#known.clear();

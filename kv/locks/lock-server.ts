@@ -40,7 +40,7 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
   protected override readonly asks: Shape = union({ drain: {} });
   protected override readonly tells: Shape = (message) => isLockCast(message) || isViewCast(message);
   protected override readonly taken: Taken = { messages: (message) => isBeatenTerm(message) || isNoticeTerm(message) };
-  /** Processes with tickets, by pid; and what watches them. */
+  /** Processes with tickets and their clients, by pid; and what watches them. */
   readonly #watched: Map<string, Ref> = new Map();
   #holds!: Holds;
   #bucket = '';
@@ -71,6 +71,7 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
         break;
       case 'acquire':
         this.#watch(message.pid);
+        this.#watch(message.client);
         this.#holds.acquire(message);
         break;
       case 'release':

@@ -68,15 +68,25 @@ export const isLockCast: Shape = union({
 /** What happens to one that waits for a lock, or has it. */
 export type HoldEvent =
   /** It has the lock now, and for so long at least from any moment on, until another event says otherwise. */
-  | { readonly kind: 'held'; readonly token: string; readonly leastMs: number; readonly atMs: number }
-  /** A quorum has not been heard for a while: in so many milliseconds the lock is lost. */
+  | {
+      readonly kind: 'held';
+      readonly token: string;
+      readonly leastMs: number;
+      readonly atMs: number;
+      /** By the server's clock: until then it holds, if nobody hears this node ever again. */
+      readonly untilMs: number;
+    }
+  /** Members have given its ticket up: in so many milliseconds the lock is lost. */
   | { readonly kind: 'doubtful'; readonly leftMs: number }
-  /** A quorum is heard again. */
+  /** It counts for a quorum again. */
   | { readonly kind: 'sure' }
   /** The node stops: whoever works under the lock may finish, and should soon. */
   | { readonly kind: 'ending' }
   /** Somebody else may have it. */
   | { readonly kind: 'lost'; readonly reason: LossReason }
+  /** To all: that no quorum has answered for a while, with every beat; null: one does again. */
+  | { readonly kind: 'silence'; readonly silence: Silence | null }
+  /** To all: what was told to the thread holds, as of then. */
   | { readonly kind: 'checked'; readonly atMs: number }
   /** To one who does not want to wait. `unknown`: no quorum says any more whether it was stolen. */
   | { readonly kind: 'unavailable'; readonly why: 'taken' | 'no_quorum' | 'unknown' }
@@ -85,8 +95,17 @@ export type HoldEvent =
 /** `silence`: no quorum heard this node. `stolen`. `stopped`: the node stops. `ended`: who worked under it was. */
 export type LossReason = 'silence' | 'stolen' | 'stopped' | 'ended';
 
-/** In the place of an id: what was told to the thread holds, as of then. */
-export const CHECKED = 0;
+/** By the server's clock. */
+export interface Silence {
+  readonly nowMs: number;
+  /** Then locks are lost, but for those that were asked for since. */
+  readonly untilMs: number;
+  /** Who has less time than until then is in doubt. */
+  readonly soonMs: number;
+}
+
+/** In the place of an id. */
+export const ALL = 0;
 
 const HOLD: Atom = nameAtom('$hold');
 const GRANTED: Atom = nameAtom('$granted');

@@ -302,8 +302,8 @@ export function leave(proposer: Proposer, operation: Operation): void {
 function rememberPrepared(proposer: Proposer, key: Key, prepared: Prepared): void {
   const { cache, limits } = proposer;
   if (cache.size >= limits.cachedKeysMax) {
-    const oldest = cache.keys().next();
-    if (oldest.done !== true) cache.delete(oldest.value);
+    // many at once: the way to the oldest leads over all that were deleted before it
+    for (const oldest of cache.keys()) if (cache.delete(oldest) && cache.size < limits.cachedKeysMax * 0.9) break;
   }
   cache.set(key, prepared);
 }

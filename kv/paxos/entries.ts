@@ -7,6 +7,8 @@ import type { Entry, Key, KeyedEntry } from './messages.ts';
  */
 export interface Entries extends Iterable<[Key, Entry]> {
   readonly size: number;
+  /** Of all, by `bytesOf`. */
+  readonly bytes: number;
   has(key: Key): boolean;
   get(key: Key): Entry | undefined;
   set(key: Key, entry: Entry): unknown;
@@ -21,7 +23,7 @@ export interface Entries extends Iterable<[Key, Entry]> {
   awake(): IterableIterator<[Key, Entry]>;
   /** Between two steps, when nobody holds an entry: whatever makes the table smaller is done a little. */
   rest(): void;
-  /** All as they are now: what changes later is not seen there. Without observations. */
+  /** All as they are now: what changes later is not seen there. Its observations do not count. */
   seal(): SealedEntries;
 }
 
@@ -47,6 +49,10 @@ export function partsOf(entries: SealedEntries): Parts {
 }
 
 export class PlainEntries extends Map<Key, Entry> implements Entries {
+  get bytes(): number {
+    return bytesOfAll(this);
+  }
+
   awake(): IterableIterator<[Key, Entry]> {
     return this.entries();
   }
@@ -63,4 +69,20 @@ export class PlainEntries extends Map<Key, Entry> implements Entries {
 /** Live, known to be chosen, bound to nothing, and nothing was observed against it. */
 export function isSettled({ cell, chosen, seen }: Entry): boolean {
   return chosen && seen.length === 0 && cell !== null && cell.live && cell.bind === null;
+}
+
+/** Ballots and flags. */
+const ENTRY_BYTES = 40;
+
+/** What it takes when it is written down, roughly. */
+export function bytesOf(key: Key, entry: Entry | undefined): number {
+  if (entry === undefined) return 0;
+  const value = entry.cell?.value;
+  return ENTRY_BYTES + key.length + (typeof value === 'string' ? value.length : 0);
+}
+
+export function bytesOfAll(entries: ReadonlyMap<Key, Entry>): number {
+  let bytes = 0;
+  entries.forEach((entry, key) => (bytes += bytesOf(key, entry)));
+  return bytes;
 }

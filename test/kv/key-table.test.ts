@@ -48,7 +48,7 @@ test('it holds what a Map holds, through puts, changes, ends and sleep; what was
     table.rest();
     if (round % 15_000 === 0) sealed.push({ states: both.map((one) => one.seal()), at: round });
   }
-  assert.equal(table.size, map.size);
+  assert.deepEqual([table.size, table.bytes], [map.size, map.bytes]);
   assert.deepEqual(sorted(table), sorted(map));
   assert.deepEqual([...table.keys()].sort(), [...map.keys()].sort());
   const unsettled = [...map].filter(([, entry]) => !isSettled(entry)).map(([key]) => key);
@@ -65,7 +65,7 @@ test('it holds what a Map holds, through puts, changes, ends and sleep; what was
   }
 });
 
-test('however many entries cannot sleep, each step looks at few of them', () => {
+test('however many entries cannot sleep, each step looks at few of them, and so does a seal', () => {
   const table = new KeyTable();
   let looks = 0;
   const open: Entry = {
@@ -81,6 +81,9 @@ test('however many entries cannot sleep, each step looks at few of them', () => 
     table.rest();
   }
   assert.ok(looks <= 4 * steps, `${looks} looks in ${steps} steps`);
+  looks = 0;
+  assert.equal(table.seal().length, steps);
+  assert.ok(looks < steps / 10, `${looks} looks for a seal`);
 });
 
 test('pages that end by their bytes take each entry out of the table once', (t) => {
@@ -109,4 +112,16 @@ test('large values go to sleep a few at a time', () => {
   table.rest();
   const asleep = table.size - [...table.awake()].length;
   assert.ok(asleep > 0 && asleep < 10, `${asleep} at once`);
+});
+
+test('after a seal the shards are copied a few at a time', (t) => {
+  const table = new KeyTable();
+  const keys = Array.from({ length: 2000 }, (_, i) => `k${i}`);
+  for (const key of keys) table.set(key, entryOf(new Random(1), 1));
+  table.rest();
+  table.seal();
+  const { mock } = t.mock.method(TextMap.prototype, 'copy');
+  for (const key of keys) table.get(key);
+  table.rest();
+  assert.ok(mock.callCount() > 0 && mock.callCount() < SHARDS / 8, `${mock.callCount()} at once`);
 });

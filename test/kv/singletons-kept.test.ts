@@ -130,6 +130,8 @@ test('what runs on a node that is cut off ends there before it starts elsewhere,
     cluster.pull(pid.node.name);
     await eventually(() => ![undefined, pid.node].includes(running()?.pid.node));
     cluster.plugIn(pid.node.name);
+    // with both: the next one to be cut off may be the one at whose EPMD they would look for each other
+    await eventually(() => cluster.nodes.every(({ status }) => status?.connected === 3));
     await settled(...cluster.nodes);
   }
   assert.ok(trees.every(isAlive));

@@ -6,6 +6,7 @@ import { probeKeys } from '../../kv/bucket/routes.ts';
 import { assertStorable } from '../../kv/bucket/acceptor/storable.ts';
 import { encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../kv/key.ts';
 import { tokenOf, ZERO } from '../../kv/paxos/ballot.ts';
+import { fieldsOf, readAll, readCell, writeCell } from '../../kv/bucket/fields.ts';
 import { HISTORY_MAX } from '../../kv/paxos/change.ts';
 import type { Ballot, Bind, Cell } from '../../kv/paxos/messages.ts';
 import { hasCode } from '../../runtime/errors.ts';
@@ -60,7 +61,6 @@ test('keys that are no canonical encoding, and what is over a limit, are refused
   const bind: Bind = { pid: null, node: null, key: null, until: null, life: b };
   const cells: Readonly<Record<string, Partial<Cell>>> = {
     'a value that is too long': { value: 'x'.repeat(VALUE_BYTES_MAX + 1) },
-    'a long history': { history: Array(HISTORY_MAX + 1).fill(b) },
     'bound to a key that is none': { bind: { ...bind, key: { key: 'x', created: b } } },
     'guarded by a lock of no key': { guard: { lock: 'x', token: tokenOf(b) } },
     'bound to a node that is none': { bind: { ...bind, node: '' } },
@@ -68,4 +68,9 @@ test('keys that are no canonical encoding, and what is over a limit, are refused
   };
   assert.ok(isTaken(TEXT));
   for (const [what, changes] of Object.entries(cells)) assert.equal(isTaken(TEXT, changes), false, what);
+});
+
+test('a cell with a longer history than any has is not even read', () => {
+  const bytes = fieldsOf((writer) => writeCell(writer, { ...cell, history: Array(HISTORY_MAX + 1).fill(b) }));
+  assert.throws(() => readAll(bytes, readCell), { code: 'bad_frame' });
 });

@@ -15,6 +15,7 @@ import { adopt, merging, sourcesOf, watchAll } from '../../paxos/transfer.ts';
 import type { Config, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { hasMember, stepRefusal } from '../../cluster/config.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
+import { Turns } from '../../server/turns.ts';
 import { beatenTerm, OBSERVATIONS_MAX, type Beat } from '../beats.ts';
 import { Joining } from './joining.ts';
 import { Lifetimes } from './lifetime-watch.ts';
@@ -29,8 +30,6 @@ import type { BucketView, ClusterCast } from '../../cluster/messages/view.ts';
 import { pushReply, readRequests, replyTerm, sealOf, type RequestBatch } from '../wire.ts';
 
 const EFFECTS_KEPT = 64;
-/** How long a merge works at a time. */
-const MERGE_MS = 5;
 
 type Shared = Needs<
   'bucket' | 'partition' | 'partitions' | 'env' | 'sweepTimes' | 'table' | 'proposer' | 'learner' | 'locks'
@@ -44,6 +43,7 @@ export class AcceptorEngine implements LocalAcceptor {
   readonly #self: Self;
   readonly #lifetimes: Lifetimes;
   readonly #tickets: TicketWatch;
+  readonly #turns: Turns;
   readonly #effects: AcceptorEffect[] = [];
   /** How many of the effects are carried out; emptying the list each time would allocate it anew each time. */
   #carried = 0;
@@ -66,12 +66,10 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#self = self;
     this.core = core;
     this.#snapshots = new Snapshots(shared.env);
-    const onEffects = (effects: readonly AcceptorEffect[]): void => {
-      for (const effect of effects) this.#effects.push(effect);
-      this.#carryOut(null);
-    };
-    this.#lifetimes = new Lifetimes(shared, self, core, onEffects);
-    this.#tickets = new TicketWatch(shared, self, core, onEffects);
+    this.#turns = new Turns(shared.env, self.signal, this.#rest);
+    const witness = { core, effects: this.#effects, turns: this.#turns, carryOut: this.#rest };
+    this.#lifetimes = new Lifetimes(shared, self, witness);
+    this.#tickets = new TicketWatch(shared, self, witness);
     this.upkeep = new Upkeep(shared, core);
     shared.table.owner = self.pid;
     if (core.config !== null) this.#seal = sealOf(core.config.cluster, shared, core.me);
@@ -209,7 +207,8 @@ export class AcceptorEngine implements LocalAcceptor {
   #mergeWhenWhole(joining: Joining): void {
     if (joining.states.length < joining.need || this.#merging !== null) return;
     this.#merging = this.#merge(joining);
-    this.#mergeOn();
+    this.#turns.each(this.#merging, this.#rest);
+    this.#rest();
   }
 
   *#merge(joining: Joining): Generator<void> {
@@ -225,19 +224,13 @@ export class AcceptorEngine implements LocalAcceptor {
       if (chosen !== null) this.#step(chosen);
       yield;
     }
+    this.#merging = null;
   }
 
-  /** A piece at a time, so that whoever else works on this thread does not wait for a million keys. */
-  readonly #mergeOn = (): void => {
-    const { env } = this.#shared;
-    const startedMs = env.now();
-    while (this.#merging !== null && !this.#self.signal.aborted) {
-      const { done } = this.#merging.next();
-      this.#carryOut(null);
-      this.core.keys.rest();
-      if (done === true) this.#merging = null;
-      if (env.now() - startedMs >= MERGE_MS) return env.yieldTurn(this.#mergeOn);
-    }
+  /** Between two steps. */
+  readonly #rest = (): void => {
+    this.#carryOut(null);
+    this.core.keys.rest();
   };
 
   /** Repeats what may have been lost: snapshots asked for, erases proposed. */
@@ -245,8 +238,8 @@ export class AcceptorEngine implements LocalAcceptor {
     if (this.#view !== null) this.#joining?.ask(this.#view, true);
     if (this.#joining !== null) this.tellActive(); // and how far it is
     this.#tellActive(); // a disk that can be written again, or not any more
-    this.#lifetimes.sweep(this.#effects, this.upkeep);
-    this.#tickets.sweep(this.#effects);
+    this.#lifetimes.sweep(this.upkeep);
+    this.#tickets.sweep(this.upkeep);
     this.#carryOut(null);
     this.upkeep.sweep();
     this.#snapshots.dropOld();
@@ -255,9 +248,7 @@ export class AcceptorEngine implements LocalAcceptor {
   /** DOWN, nodedown and timers: of members that were asked for their state, or of what keys are bound to. */
   onSignal(message: unknown): void {
     if (this.#joining?.onMessage(message) === true) return;
-    const isAboutLives =
-      this.#tickets.onMessage(message, this.#effects) || this.#lifetimes.onMessage(message, this.#effects);
-    if (isAboutLives) this.#carryOut(null);
+    if (this.#tickets.onMessage(message) || this.#lifetimes.onMessage(message)) this.#rest();
   }
 
   close(): void {
@@ -307,6 +298,7 @@ export class AcceptorEngine implements LocalAcceptor {
   #endJoining(): void {
     this.#joining?.close();
     this.#joining = null;
+    this.#merging?.return(undefined);
     this.#merging = null;
   }
 
@@ -332,18 +324,18 @@ export class AcceptorEngine implements LocalAcceptor {
           reply?.(effect.message);
           break;
         case 'watch':
-          if (this.#tickets.knows(effect.key, effect.cell)) this.#tickets.watch(effect.key, effect.cell, effects);
-          else this.#lifetimes.watch(effect.key, effect.cell, effects);
+          if (this.#tickets.knows(effect.key, effect.cell)) this.#tickets.watch(effect.key, effect.cell);
+          else this.#lifetimes.watch(effect.key, effect.cell);
           break;
         case 'learned':
           this.#shared.table.disk?.hint({ kind: 'chosen', key: effect.key, acceptedAt: effect.acceptedAt });
           this.#shared.learner?.learned(effect.key, effect.cell);
           this.#shared.locks?.onLearned(effect.key, effect.cell);
-          this.#lifetimes.onKeyChanged(effect.key, effects);
+          this.#lifetimes.onKeyChanged(effect.key);
           break;
         case 'forgotten':
           this.#shared.learner?.forgotten(effect.key);
-          this.#lifetimes.onKeyChanged(effect.key, effects);
+          this.#lifetimes.onKeyChanged(effect.key);
           break;
         case 'eraseSoon':
           this.upkeep.eraseSoon(effect.key, effect.life);

@@ -7,7 +7,7 @@
  * `seal` copies nothing either: it shares these Maps, and one that changes later is copied first.
  */
 import { hashText } from '../../paxos/hash.ts';
-import { isSettled, type Entries, type Parts, type SealedEntries } from '../../paxos/entries.ts';
+import { bytesOf, bytesOfAll, isSettled, type Entries, type Parts, type SealedEntries } from '../../paxos/entries.ts';
 import type { Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
 import { packEntry, unpackEntry } from '../entry-fields.ts';
 import { TextMap } from './text-map.ts';
@@ -17,6 +17,14 @@ export const SHARDS = 256;
 const RECENT_MAX = 1024;
 /** So much is packed at a time, about. */
 const REST_BYTES = 2 * 1024 * 1024;
+/** ... and so many shards are copied that a sealed state has too. */
+const REST_COPIES = 16;
+
+interface Shard {
+  /** Those that cannot sleep. An entry here counts, and not the one that sleeps; it is replaced, never changed. */
+  readonly awake: Map<Key, Entry>;
+  readonly asleep: TextMap;
+}
 
 export class KeyTable implements Entries {
   /**
@@ -24,12 +32,13 @@ export class KeyTable implements Entries {
    * replaced as a whole: one that grows old keeps what passed through it from being collected early.
    */
   #recent: Map<Key, Entry> = new Map();
-  /** Those that cannot sleep, by shard. An entry here counts, and not the one that sleeps. */
-  readonly #awake: Map<number, Map<Key, Entry>> = new Map();
-  #shards: TextMap[] = createShards();
+  /** Each is made with its first key. */
+  #shards: Shards = createShards();
   /** Shards that a sealed state has too. */
   readonly #shared: Set<number> = new Set();
   #size = 0;
+  /** Of those that are not recent, and so do not change. */
+  #restingBytes = 0;
   /** The last one that was not found: a step asks for a new key several times. */
   #absent: Key | null = null;
 
@@ -37,9 +46,13 @@ export class KeyTable implements Entries {
     return this.#size;
   }
 
+  get bytes(): number {
+    return this.#restingBytes + bytesOfAll(this.#recent);
+  }
+
   has(key: Key): boolean {
     if (key === this.#absent) return false;
-    if (this.#recent.has(key) || this.#awakeOf(key)?.has(key) === true || this.#shardOf(key).has(key)) return true;
+    if (this.#recent.has(key) || isIn(this.#shards, key)) return true;
     this.#absent = key;
     return false;
   }
@@ -48,24 +61,26 @@ export class KeyTable implements Entries {
     if (key === this.#absent) return undefined;
     const recent = this.#recent.get(key);
     if (recent !== undefined) return recent;
-    const found = this.#awakeOf(key)?.get(key) ?? this.#shardOf(key).get(key);
-    const entry = typeof found === 'string' ? unpackEntry(found) : found;
-    if (entry === undefined) this.#absent = key;
-    else this.#recent.set(key, entry);
+    const found = findIn(this.#shards, key);
+    if (found === undefined) return void (this.#absent = key);
+    const entry = typeof found === 'string' ? unpackEntry(found) : copyOf(found);
+    this.#recent.set(key, entry);
+    this.#restingBytes -= bytesOf(key, entry);
     return entry;
   }
 
   /** To be looked at only: it sleeps on. */
   peek(key: Key): Entry | undefined {
-    return look(this.#recent.get(key) ?? this.#awakeOf(key)?.get(key) ?? this.#shardOf(key).get(key));
+    return look(this.#recent.get(key) ?? findIn(this.#shards, key));
   }
 
   /** One that is settled, as those of a merge are, sleeps at once; so does one that is given packed. */
   set(key: Key, entry: Entry | string): void {
-    if (!this.has(key)) this.#size += 1;
+    if (this.get(key) === undefined) this.#size += 1;
     this.#absent = null;
     if (typeof entry !== 'string' && !isSettled(entry)) return void this.#recent.set(key, entry);
     this.#recent.delete(key);
+    this.#restingBytes += typeof entry === 'string' ? key.length + entry.length : bytesOf(key, entry);
     this.#putToSleep(key, entry);
   }
 
@@ -76,37 +91,40 @@ export class KeyTable implements Entries {
   }
 
   delete(key: Key): boolean {
-    if (!this.has(key)) return false;
+    if (this.get(key) === undefined) return false;
     this.#recent.delete(key);
-    this.#awakeOf(key)?.delete(key);
-    if (this.#shardOf(key).has(key)) this.#own(shardAt(key)).delete(key);
     this.#size -= 1;
+    if (!isIn(this.#shards, key)) return true;
+    const { awake, asleep } = this.#own(key);
+    awake.delete(key);
+    asleep.delete(key);
     return true;
   }
 
   clear(): void {
     this.#recent.clear();
-    this.#awake.clear();
     this.#shards = createShards();
     this.#shared.clear();
     this.#size = 0;
+    this.#restingBytes = 0;
   }
 
   /** The entries of whole shards from that one on, until there are so many; and which shard comes after them. */
   from(start: number, entriesMax: number): { readonly next: number; readonly entries: readonly KeyedEntry[] } {
-    this.#gather();
+    const recent = byShard(this.#recent);
     const entries: KeyedEntry[] = [];
     let next = start;
-    for (; next < SHARDS && entries.length < entriesMax; next++) {
-      for (const one of this.#awake.get(next) ?? []) entries.push(one);
-      for (const one of this.#asleep(next)) entries.push(one);
-    }
+    for (; next < SHARDS && entries.length < entriesMax; next++)
+      for (const one of entriesOf(recent.get(next), this.#shards[next])) entries.push(unpacked(one));
     return { next, entries };
   }
 
+  /** Of what changes meanwhile it may give what was. */
   *awake(): IterableIterator<[Key, Entry]> {
-    this.#gather();
-    for (const some of this.#awake.values()) yield* some;
+    const recent = new Map(this.#recent);
+    yield* recent;
+    for (const shard of this.#shards)
+      if (shard !== undefined) for (const one of shard.awake) if (!recent.has(one[0])) yield one;
   }
 
   /** Between two steps, when nobody holds an entry: when enough have come together, the settled ones go to sleep. */
@@ -115,23 +133,26 @@ export class KeyTable implements Entries {
     if (recent.size <= RECENT_MAX) return;
     this.#recent = new Map();
     let bytes = 0;
+    const sharedLeast = this.#shared.size - REST_COPIES;
     for (const [key, entry] of recent) {
-      if (!isSettled(entry)) this.#keepAwake(key, entry);
-      else if (bytes < REST_BYTES) bytes += this.#putToSleep(key, entry);
-      else this.#recent.set(key, entry);
+      if (bytes >= REST_BYTES || (this.#shared.size <= sharedLeast && this.#shared.has(shardAt(key)))) {
+        this.#recent.set(key, entry);
+        continue;
+      }
+      this.#restingBytes += bytesOf(key, entry);
+      if (isSettled(entry)) bytes += this.#putToSleep(key, entry);
+      else this.#own(key).awake.set(key, entry);
     }
   }
 
   seal(): SealedEntries {
-    for (let at = 0; at < SHARDS; at++) this.#shared.add(at);
-    const awake = new Map<Key, Entry>();
-    for (const [key, entry] of this.awake()) awake.set(key, { ...entry, seen: [] });
-    return new Sealed(awake, [...this.#shards], true);
+    this.#shards.forEach((shard, at) => shard && this.#shared.add(at));
+    return new Sealed(this.#size, byShard(this.#recent), [...this.#shards], true);
   }
 
   /** As `seal`, of a table that nobody else uses any more: its memory is free as soon as a part is dropped. */
   give(): SealedEntries {
-    return new Sealed(new Map(this.awake()), this.#shards, false);
+    return new Sealed(this.#size, byShard(this.#recent), this.#shards, false);
   }
 
   *keys(): IterableIterator<Key> {
@@ -143,79 +164,96 @@ export class KeyTable implements Entries {
   }
 
   *[Symbol.iterator](): IterableIterator<[Key, Entry]> {
-    yield* this.awake();
-    for (let at = 0; at < SHARDS; at++) if (this.#shards[at]?.size !== 0) yield* this.#asleep(at);
-  }
-
-  *#asleep(at: number): Generator<[Key, Entry]> {
-    const awake = this.#awake.get(at);
-    for (const [key, packed] of this.#shards[at] ?? []) if (awake?.has(key) !== true) yield [key, look(packed)];
-  }
-
-  /** For who goes through all: the recent ones are among those that are awake too. */
-  #gather(): void {
-    for (const [key, entry] of this.#recent) this.#keepAwake(key, entry);
-  }
-
-  #keepAwake(key: Key, entry: Entry): void {
-    this.#awake.set(shardAt(key), (this.#awakeOf(key) ?? new Map<Key, Entry>()).set(key, entry));
+    const recent = new Map(this.#recent);
+    yield* recent;
+    if (recent.size === this.#size) return;
+    for (const shard of this.#shards)
+      for (const [key, entry] of entriesOf(undefined, shard)) if (!recent.has(key)) yield [key, look(entry)];
   }
 
   /** How many bytes it takes. */
   #putToSleep(key: Key, entry: Entry | string): number {
     const packed = packEntry(entry);
-    this.#own(shardAt(key)).set(key, packed);
-    const awake = this.#awakeOf(key);
-    if (awake?.delete(key) === true && awake.size === 0) this.#awake.delete(shardAt(key));
+    const { awake, asleep } = this.#own(key);
+    asleep.set(key, packed);
+    awake.delete(key);
     return packed.position;
   }
 
-  #awakeOf(key: Key): Map<Key, Entry> | undefined {
-    return this.#awake.get(shardAt(key));
-  }
-
-  #shardOf(key: Key): TextMap {
-    return this.#shards[shardAt(key)] as TextMap;
-  }
-
-  /** To be changed. */
-  #own(at: number): TextMap {
-    if (this.#shared.delete(at)) this.#shards[at] = (this.#shards[at] as TextMap).copy();
-    return this.#shards[at] as TextMap;
+  /** Its shard, to be changed. */
+  #own(key: Key): Shard {
+    const at = shardAt(key);
+    const shard = (this.#shards[at] ??= { awake: new Map(), asleep: new TextMap(0.6 + (0.2 * at) / SHARDS) });
+    if (!this.#shared.delete(at)) return shard;
+    return (this.#shards[at] = { awake: new Map(shard.awake), asleep: shard.asleep.copy() });
   }
 }
 
-function createShards(): TextMap[] {
-  return Array.from({ length: SHARDS }, (_, at) => new TextMap(0.6 + (0.2 * at) / SHARDS));
+type Shards = (Shard | undefined)[];
+
+function createShards(): Shards {
+  return new Array<Shard | undefined>(SHARDS).fill(undefined);
 }
 
-/** The table as it was when it was sealed; those that were awake come first. */
+function isIn(shards: Shards, key: Key): boolean {
+  const shard = shards[shardAt(key)];
+  return shard !== undefined && (shard.awake.has(key) || shard.asleep.has(key));
+}
+
+function findIn(shards: Shards, key: Key): Entry | string | undefined {
+  const shard = shards[shardAt(key)];
+  return shard?.awake.get(key) ?? shard?.asleep.get(key);
+}
+
+function copyOf({ promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen }: Entry): Entry {
+  return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen };
+}
+
+type Some = ReadonlyMap<Key, Entry>;
+
+/** Copies of them. */
+function byShard(entries: Some): ReadonlyMap<number, Some> {
+  const all = new Map<number, Map<Key, Entry>>();
+  for (const [key, entry] of entries) {
+    const at = shardAt(key);
+    all.set(at, (all.get(at) ?? new Map<Key, Entry>()).set(key, copyOf(entry)));
+  }
+  return all;
+}
+
+/** Each key of a shard once, as it counts. */
+function* entriesOf(recent: Some | undefined, shard: Shard | undefined): Generator<Raw> {
+  if (recent !== undefined) yield* recent;
+  if (shard === undefined) return;
+  for (const one of shard.awake) if (recent?.has(one[0]) !== true) yield one;
+  for (const one of shard.asleep) if (recent?.has(one[0]) !== true && !shard.awake.has(one[0])) yield one;
+}
+
+/** The table as it was when it was sealed. */
 class Sealed implements SealedEntries, Parts {
   readonly length: number;
-  readonly #awake: ReadonlyMap<Key, Entry>;
-  readonly #shards: TextMap[];
+  readonly parts: number = SHARDS;
+  readonly #recent: ReadonlyMap<number, Some>;
+  readonly #shards: Shards;
   readonly #isShared: boolean;
   /** Where the last slice ended: the next one mostly begins there. */
   #at = 0;
   #rest: Iterator<Raw>;
 
-  constructor(awake: ReadonlyMap<Key, Entry>, shards: TextMap[], isShared: boolean) {
-    this.#awake = awake;
+  constructor(length: number, recent: ReadonlyMap<number, Some>, shards: Shards, isShared: boolean) {
+    this.length = length;
+    this.#recent = recent;
     this.#shards = shards;
     this.#isShared = isShared;
-    let length = awake.size;
-    for (const shard of shards) length += shard.size;
-    for (const key of awake.keys()) if (shards[shardAt(key)]?.has(key) === true) length -= 1;
-    this.length = length;
     this.#rest = this.#raw();
   }
 
   has(key: Key): boolean {
-    return this.#awake.has(key) || this.#shards[shardAt(key)]?.has(key) === true;
+    return this.#recent.get(shardAt(key))?.has(key) === true || isIn(this.#shards, key);
   }
 
   get(key: Key): Entry | undefined {
-    return look(this.#awake.get(key) ?? this.#shards[shardAt(key)]?.get(key));
+    return look(this.#recent.get(shardAt(key))?.get(key) ?? findIn(this.#shards, key));
   }
 
   slice(start: number, end: number): readonly KeyedEntry[] {
@@ -241,27 +279,26 @@ class Sealed implements SealedEntries, Parts {
     for (const one of this.#raw()) yield unpacked(one);
   }
 
-  get parts(): number {
-    return 1 + SHARDS;
+  part(at: number): Iterable<KeyedEntry> {
+    return this.#isEmpty(at) ? [] : allUnpacked(entriesOf(this.#recent.get(at), this.#shards[at]));
   }
 
-  *part(number: number): Generator<KeyedEntry> {
-    for (const one of this.#rawPart(number)) yield unpacked(one);
-  }
-
-  drop(part: number): void {
-    if (part > 0 && !this.#isShared) this.#shards[part - 1] = new TextMap();
+  drop(at: number): void {
+    if (!this.#isShared) this.#shards[at] = undefined;
   }
 
   *#raw(): Generator<Raw> {
-    for (let part = 0; part < this.parts; part++) yield* this.#rawPart(part);
+    for (let at = 0; at < SHARDS; at++)
+      if (!this.#isEmpty(at)) yield* entriesOf(this.#recent.get(at), this.#shards[at]);
   }
 
-  /** First those that were awake. */
-  *#rawPart(number: number): Generator<Raw> {
-    if (number === 0) return yield* this.#awake;
-    for (const one of this.#shards[number - 1] ?? []) if (!this.#awake.has(one[0])) yield one;
+  #isEmpty(at: number): boolean {
+    return this.#shards[at] === undefined && !this.#recent.has(at);
   }
+}
+
+function* allUnpacked(entries: Iterable<Raw>): Generator<KeyedEntry> {
+  for (const one of entries) yield unpacked(one);
 }
 
 type Raw = readonly [Key, Entry | string];

@@ -6,9 +6,9 @@
 import { isDown } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
+import type { Pid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
 import { isTagged } from '../../../runtime/term/tuple.ts';
-import type { Acceptor, AcceptorEffect } from '../../paxos/acceptor.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { isIncarnationGone, observe } from '../../paxos/lifetimes.ts';
@@ -18,6 +18,7 @@ import { isName } from '../../key.ts';
 import { addTo, removeFrom } from '../../sets.ts';
 import { FarKeys, readKeyGone } from './far-keys.ts';
 import type { Needs } from '../shared.ts';
+import type { Witness } from './witness.ts';
 
 const NODEDOWN: Atom = nameAtom('nodedown');
 const isAnyDown = isDown();
@@ -25,43 +26,52 @@ const isAnyDown = isDown();
 interface Watch {
   readonly key: Key;
   readonly life: Ballot;
-  readonly ref: Ref | null;
+  readonly owner: Owner | null;
   readonly node: NodeName | null;
   readonly otherKey: Key | null;
   readonly otherVer: Ballot | null;
-  timer: TimerHandle | null;
+  readonly moment: Moment | null;
   /** The end was observed; the erase is repeated until the key is gone. */
   isOver: boolean;
+  isDropped: boolean;
+}
+
+/** A process that keys are bound to: one monitor for all of them. */
+interface Owner {
+  readonly pid: Pid;
+  readonly ref: Ref;
+  readonly watches: Set<Watch>;
+}
+
+/** A time that keys are bound to: one timer for all of them. */
+interface Moment {
+  readonly atMs: number;
+  timer: TimerHandle;
+  readonly watches: Set<Watch>;
 }
 
 export class Lifetimes {
   readonly #env: Env;
   readonly #self: Self;
-  readonly #acceptor: Acceptor;
+  readonly #witness: Witness;
   readonly #watches: Map<Key, Watch> = new Map();
-  readonly #byRef: Map<string, Watch> = new Map();
+  readonly #byPid: Map<string, Owner> = new Map();
+  readonly #byRef: Map<string, Owner> = new Map();
   readonly #byNode: Map<NodeName, Set<Watch>> = new Map();
   readonly #byKey: Map<Key, Set<Watch>> = new Map();
+  readonly #byTime: Map<number, Moment> = new Map();
   readonly #over: Set<Watch> = new Set();
   readonly #far: FarKeys;
-  readonly #onEffects: (effects: readonly AcceptorEffect[]) => void;
 
-  /** `onEffects` carries out what follows from time. */
-  constructor(
-    shared: Needs<'bucket' | 'partition' | 'partitions' | 'env'>,
-    self: Self,
-    acceptor: Acceptor,
-    onEffects: (effects: readonly AcceptorEffect[]) => void,
-  ) {
+  constructor(shared: Needs<'bucket' | 'partition' | 'partitions' | 'env'>, self: Self, witness: Witness) {
     this.#env = shared.env;
-    this.#onEffects = onEffects;
     this.#self = self;
-    this.#acceptor = acceptor;
-    this.#far = new FarKeys(shared, self, acceptor);
+    this.#witness = witness;
+    this.#far = new FarKeys(shared, self, witness.core);
   }
 
   /** Watches what this cell is bound to instead of what the key's cell before was bound to. */
-  watch(key: Key, cell: Cell, effects: AcceptorEffect[]): void {
+  watch(key: Key, cell: Cell): void {
     const before = this.#watches.get(key);
     if (before !== undefined) this.#drop(before);
     const { bind } = cell;
@@ -69,64 +79,66 @@ export class Lifetimes {
     const watch: Watch = {
       key,
       life: bind.life,
-      ref: bind.pid === null ? null : this.#self.monitor(bind.pid),
+      owner: bind.pid === null ? null : this.#ownerOf(bind.pid),
       node: bind.node,
       otherKey: bind.key?.key ?? null,
       otherVer: bind.key?.created ?? null,
-      timer: null,
+      moment: bind.until === null ? null : this.#momentOf(bind.until),
       isOver: false,
+      isDropped: false,
     };
     this.#watches.set(key, watch);
-    if (watch.ref !== null) this.#byRef.set(watch.ref.key, watch);
-    if (bind.node !== null) this.#watchNode(watch, bind.node, effects);
+    watch.owner?.watches.add(watch);
+    if (bind.node !== null) this.#watchNode(watch, bind.node);
     if (watch.otherKey !== null) addTo(this.#byKey, watch.otherKey, watch);
-    if (bind.until !== null) this.#watchTime(watch, bind.until);
-    this.#lookAtOther(watch, effects);
+    watch.moment?.watches.add(watch);
+    this.#lookAtOther(watch);
   }
 
   /** True when the message was about a lifetime, whether or not a watch still waits for it. */
-  onMessage(message: unknown, effects: AcceptorEffect[]): boolean {
+  onMessage(message: unknown): boolean {
     if (this.#far.onMessage(message)) return true;
     const gone = readKeyGone(message);
     if (gone !== null) {
       this.#far.answered(gone.key, gone.created);
-      for (const watch of [...(this.#byKey.get(gone.key) ?? [])]) {
-        if (watch.otherVer !== null && sameBallot(watch.otherVer, gone.created)) this.#observe(watch, effects);
-      }
+      this.#each(this.#byKey.get(gone.key), (watch) => {
+        if (watch.otherVer !== null && sameBallot(watch.otherVer, gone.created)) this.#observe(watch);
+      });
       return true;
     }
     if (isAnyDown(message)) {
-      const watch = this.#byRef.get(message.ref.key);
-      if (watch !== undefined) this.#observe(watch, effects);
+      const owner = this.#byRef.get(message.ref.key);
+      if (owner !== undefined) this.#forget(owner);
+      this.#each(owner?.watches, (watch) => this.#observe(watch));
       return true;
     }
     if (!isTagged(message, NODEDOWN, 2)) return false;
     const node = (message[1] as Atom).name;
     const watches = this.#byNode.get(node);
     this.#byNode.delete(node);
-    for (const watch of watches ?? []) this.#observe(watch, effects);
+    this.#each(watches, (watch) => this.#observe(watch));
     return true;
   }
 
   /** The key is another incarnation, a tombstone or forgotten: keys bound to it may go too. */
-  onKeyChanged(key: Key, effects: AcceptorEffect[]): void {
+  onKeyChanged(key: Key): void {
     this.#far.onKeyChanged(key);
     const bound = this.#byKey.get(key);
-    if (bound === undefined) return;
-    for (const watch of [...bound]) this.#lookAtOther(watch, effects);
+    if (bound !== undefined) this.#each(bound, (watch) => this.#lookAtOther(watch));
   }
 
   /** Repeats erases that did not go through, and looks again at keys bound to keys (a hint may have been lost). */
-  sweep(effects: AcceptorEffect[], upkeep: { willErase(key: Key): boolean }): void {
-    for (const watch of this.#over) {
-      if (upkeep.willErase(watch.key)) continue;
-      const cell = this.#acceptor.keys.get(watch.key)?.cell ?? null;
-      if (hasLife(cell, watch.life)) effects.push({ kind: 'eraseSoon', key: watch.key, life: watch.life });
+  sweep(upkeep: { willErase(key: Key): boolean }): void {
+    this.#each(this.#over, (watch) => {
+      if (upkeep.willErase(watch.key)) return;
+      const cell = this.#witness.core.keys.get(watch.key)?.cell ?? null;
+      if (hasLife(cell, watch.life))
+        this.#witness.effects.push({ kind: 'eraseSoon', key: watch.key, life: watch.life });
       else this.#drop(watch);
-    }
-    for (const bound of this.#byKey.values()) {
-      for (const watch of [...bound]) if (!watch.isOver) this.#lookAtOther(watch, effects);
-    }
+    });
+    this.#witness.turns.each(this.#byKey.values(), (bound) =>
+      this.#each(bound, (watch) => watch.isOver || this.#lookAtOther(watch)),
+    );
     this.#far.sweep();
   }
 
@@ -136,50 +148,79 @@ export class Lifetimes {
   }
 
   close(): void {
-    for (const watch of this.#watches.values()) watch.timer?.cancel();
+    for (const { timer } of this.#byTime.values()) timer.cancel();
   }
 
-  #observe(watch: Watch, effects: AcceptorEffect[]): void {
+  /** Those of them that are still watched when it is their turn. */
+  #each(watches: Iterable<Watch> = [], step: (watch: Watch) => void): void {
+    this.#witness.turns.each(watches, (watch) => watch.isDropped || step(watch));
+  }
+
+  #ownerOf(pid: Pid): Owner {
+    const known = this.#byPid.get(pid.key);
+    if (known !== undefined) return known;
+    const owner: Owner = { pid, ref: this.#self.monitor(pid), watches: new Set() };
+    this.#byPid.set(pid.key, owner);
+    this.#byRef.set(owner.ref.key, owner);
+    return owner;
+  }
+
+  /** False: it was forgotten before. */
+  #forget({ pid, ref }: Owner): boolean {
+    return this.#byRef.delete(ref.key) && this.#byPid.delete(pid.key);
+  }
+
+  #observe(watch: Watch): void {
     watch.isOver = true;
     this.#over.add(watch);
-    observe(this.#acceptor, watch.key, watch.life, effects);
+    observe(this.#witness.core, watch.key, watch.life, this.#witness.effects);
   }
 
-  #lookAtOther(watch: Watch, effects: AcceptorEffect[]): void {
+  #lookAtOther(watch: Watch): void {
     const { otherKey, otherVer } = watch;
     if (otherKey === null || otherVer === null) return;
     if (this.#far.isFar(otherKey)) this.#far.ask(otherKey, otherVer);
-    else if (isIncarnationGone(this.#acceptor, otherKey, otherVer)) this.#observe(watch, effects);
+    else if (isIncarnationGone(this.#witness.core, otherKey, otherVer)) this.#observe(watch);
   }
 
-  #watchNode(watch: Watch, node: NodeName, effects: AcceptorEffect[]): void {
+  #watchNode(watch: Watch, node: NodeName): void {
     if (node === this.#self.nodeName.name) return; // while this acceptor lives, its node is up
     // whatever another node let through must not end this acceptor again and again
-    if (!isName(node)) return this.#observe(watch, effects);
+    if (!isName(node)) return this.#observe(watch);
     const isFirst = !this.#byNode.has(node);
     addTo(this.#byNode, node, watch);
     if (isFirst) this.#self.monitorNode(nameAtom(node), true);
   }
 
-  #watchTime(watch: Watch, until: number): void {
-    const env = this.#env;
-    const wait = (): void => {
-      const leftMs = until - env.systemTime();
-      if (leftMs <= 0) {
-        const effects: AcceptorEffect[] = [];
-        this.#observe(watch, effects);
-        this.#onEffects(effects);
-      } else watch.timer = env.setTimer(leftMs, wait, true);
-    };
+  #momentOf(until: number): Moment {
+    const atMs = Math.max(until, this.#env.systemTime());
+    const known = this.#byTime.get(atMs);
+    if (known !== undefined) return known;
     // not inside the step that brought the cell
-    watch.timer = env.setTimer(Math.max(0, until - env.systemTime()), wait, true);
+    const wait = (): TimerHandle => this.#env.setTimer(Math.max(0, atMs - this.#env.systemTime()), onTime, true);
+    const onTime = (): void => {
+      if (this.#env.systemTime() < atMs) return void (moment.timer = wait());
+      this.#byTime.delete(atMs);
+      this.#each(moment.watches, (watch) => this.#observe(watch));
+      this.#witness.carryOut();
+    };
+    const moment: Moment = { atMs, timer: wait(), watches: new Set() };
+    this.#byTime.set(atMs, moment);
+    return moment;
   }
 
   #drop(watch: Watch): void {
-    if (this.#watches.get(watch.key) === watch) this.#watches.delete(watch.key);
+    const { owner, moment } = watch;
+    watch.isDropped = true;
+    this.#watches.delete(watch.key);
     this.#over.delete(watch);
-    watch.timer?.cancel();
-    if (watch.ref !== null && this.#byRef.delete(watch.ref.key)) this.#self.demonitor(watch.ref);
+    moment?.watches.delete(watch);
+    if (moment?.watches.size === 0 && this.#byTime.get(moment.atMs) === moment) {
+      this.#byTime.delete(moment.atMs);
+      moment.timer.cancel();
+    }
+    owner?.watches.delete(watch);
+    if (owner?.watches.size === 0 && this.#forget(owner)) this.#self.demonitor(owner.ref);
     if (watch.otherKey !== null && removeFrom(this.#byKey, watch.otherKey, watch)) this.#far.drop(watch.otherKey);
     if (watch.node === null) return;
     if (removeFrom(this.#byNode, watch.node, watch)) this.#self.monitorNode(nameAtom(watch.node), false);

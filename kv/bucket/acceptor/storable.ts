@@ -5,7 +5,6 @@
 import { decodeCanonicalKey, canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { isName, VALUE_BYTES_MAX } from '../../key.ts';
-import { HISTORY_MAX } from '../../paxos/change.ts';
 import type { Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
 import { assertValueSize, malformed } from '../fields.ts';
 
@@ -21,8 +20,7 @@ export function assertStorable(message: RegisterRequest, keys: { has(key: Key): 
   if (cell !== null) assertCell(cell);
 }
 
-export function assertCell({ value, bind, history, guard }: Cell): void {
-  if (history.length > HISTORY_MAX) throw malformed('a cell that remembers more changes than a cell does');
+export function assertCell({ value, bind, guard }: Cell): void {
   if (typeof value === 'string') assertValueSize(value.length);
   if (guard !== undefined) assertKey(guard.lock);
   if (bind === null) return;

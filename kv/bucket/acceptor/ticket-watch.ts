@@ -9,13 +9,13 @@ import type { Self } from '../../../runtime/process/self.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
-import type { Acceptor, AcceptorEffect } from '../../paxos/acceptor.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { observe } from '../../paxos/lifetimes.ts';
 import type { Ballot, Cell, Key, Ticket } from '../../paxos/messages.ts';
 import { ticketsOf } from '../../paxos/tickets.ts';
 import type { Needs } from '../shared.ts';
+import type { Witness } from './witness.ts';
 
 /** How often silence is looked for. A longer time between two looks was this thread's own standstill. */
 const LOOK_MS = 10;
@@ -50,6 +50,10 @@ interface Peer {
   /** The shortest takeover time that a ticket of it has had: after less silence none of them need be looked at. */
   leastMs: number;
   readonly owners: Set<Owner>;
+  /** Those of them whose monitor ended with the connection. */
+  readonly unwatched: Set<Owner>;
+  /** Its tickets are being gone through. */
+  isJudged: boolean;
 }
 
 type Shared = Needs<'env' | 'table'>;
@@ -57,7 +61,7 @@ type Shared = Needs<'env' | 'table'>;
 export class TicketWatch {
   readonly #shared: Shared;
   readonly #self: Self;
-  readonly #acceptor: Acceptor;
+  readonly #witness: Witness;
   readonly #byKey: Map<Key, readonly Watched[]> = new Map();
   readonly #owners: Map<string, Owner> = new Map();
   readonly #byRef: Map<string, Owner> = new Map();
@@ -66,14 +70,11 @@ export class TicketWatch {
   #clockMs = 0;
   #lookedMs: number;
   #timer: TimerHandle | null = null;
-  readonly #onEffects: (effects: readonly AcceptorEffect[]) => void;
 
-  /** `onEffects` carries out what follows from silence. */
-  constructor(shared: Shared, self: Self, acceptor: Acceptor, onEffects: (effects: readonly AcceptorEffect[]) => void) {
+  constructor(shared: Shared, self: Self, witness: Witness) {
     this.#shared = shared;
     this.#self = self;
-    this.#acceptor = acceptor;
-    this.#onEffects = onEffects;
+    this.#witness = witness;
     this.#lookedMs = shared.env.now();
   }
 
@@ -83,7 +84,7 @@ export class TicketWatch {
   }
 
   /** Watches the tickets of this cell instead of those of the key's cell before. */
-  watch(key: Key, cell: Cell, effects: AcceptorEffect[]): void {
+  watch(key: Key, cell: Cell): void {
     const before = this.#byKey.get(key) ?? [];
     let next = 0;
     const now = ticketsOf(cell).map((ticket) => {
@@ -101,11 +102,12 @@ export class TicketWatch {
     if (now.length > 0) this.#byKey.set(key, now);
     else this.#byKey.delete(key);
     // the entry may have come from other members meanwhile, who do not hand on what they observed
-    for (const { isOver, ticket } of now) if (isOver) observe(this.#acceptor, key, ticket.life, effects);
+    for (const { isOver, ticket } of now)
+      if (isOver) observe(this.#witness.core, key, ticket.life, this.#witness.effects);
   }
 
   /** True when the message was the end of a process with tickets. */
-  onMessage(message: unknown, effects: AcceptorEffect[]): boolean {
+  onMessage(message: unknown): boolean {
     if (!isAnyDown(message)) return false;
     const owner = this.#byRef.get(message.ref.key);
     if (owner === undefined) return false;
@@ -113,7 +115,11 @@ export class TicketWatch {
     owner.ref = null;
     const isLost = message.reason === Exit.noconnection;
     owner.hasEnded = !isLost;
-    for (const one of owner.tickets) if (!isLost || one.ticket.isFenced) this.#observe(one, isLost, effects);
+    if (isLost) owner.peer.unwatched.add(owner);
+    this.#witness.turns.each([...owner.tickets], (one) => {
+      if (!owner.tickets.has(one)) return;
+      if (!isLost || one.ticket.isFenced) this.#observe(one, isLost);
+    });
     return true;
   }
 
@@ -124,21 +130,21 @@ export class TicketWatch {
     if (peer !== undefined) {
       this.#tick();
       peer.heardMs = this.#clockMs;
-      for (const owner of peer.owners) this.#monitor(owner);
+      this.#witness.turns.each(peer.unwatched, (owner) => this.#monitor(owner));
     }
     return this.#shared.table.doubts.get(at)?.lives ?? [];
   }
 
   /** Repeats erases that did not go through. */
-  sweep(effects: AcceptorEffect[]): void {
-    for (const watched of this.#byKey.values()) {
+  sweep(upkeep: { willErase(key: Key): boolean }): void {
+    this.#witness.turns.each(this.#byKey.values(), (watched) => {
       const over = watched.find(({ isOver }) => isOver);
-      if (over === undefined) continue;
+      if (over === undefined || upkeep.willErase(over.key)) return;
       const { key, ticket } = over;
-      if (hasLife(this.#acceptor.keys.get(key)?.cell ?? null, ticket.life))
-        effects.push({ kind: 'eraseSoon', key, life: ticket.life });
-    }
-    for (const owner of this.#owners.values()) if (owner.tickets.size === 0) this.#forget(owner);
+      if (hasLife(this.#witness.core.keys.get(key)?.cell ?? null, ticket.life))
+        this.#witness.effects.push({ kind: 'eraseSoon', key, life: ticket.life });
+    });
+    this.#witness.turns.each(this.#owners.values(), (owner) => owner.tickets.size === 0 && this.#forget(owner));
     const { doubts } = this.#shared.table;
     const nowMs = this.#shared.env.now();
     for (const [at, { atMs }] of doubts) if (nowMs - atMs > FORGET_NODE_MS && !this.#peers.has(at)) doubts.delete(at);
@@ -174,6 +180,7 @@ export class TicketWatch {
     this.#owners.delete(owner.pid.key);
     if (owner.ref !== null && this.#byRef.delete(owner.ref.key)) this.#self.demonitor(owner.ref);
     owner.peer.owners.delete(owner);
+    owner.peer.unwatched.delete(owner);
     if (owner.peer.owners.size === 0) this.#peers.delete(placeOf(owner.pid));
   }
 
@@ -183,7 +190,14 @@ export class TicketWatch {
     const at = placeOf(pid);
     let peer = this.#peers.get(at);
     if (peer === undefined) {
-      peer = { isOwn: pid.node === this.#self.nodeName, heardMs: -Infinity, leastMs: Infinity, owners: new Set() };
+      peer = {
+        isOwn: pid.node === this.#self.nodeName,
+        heardMs: -Infinity,
+        leastMs: Infinity,
+        owners: new Set(),
+        unwatched: new Set(),
+        isJudged: false,
+      };
       this.#peers.set(at, peer);
     }
     const owner: Owner = { pid, peer, tickets: new Set(), ref: null, hasEnded: false };
@@ -195,6 +209,7 @@ export class TicketWatch {
   /** Unless it is monitored. A lost connection is told once: whoever got a ticket later asks again. */
   #monitor(owner: Owner): void {
     if (owner.ref !== null || owner.hasEnded) return;
+    owner.peer.unwatched.delete(owner);
     owner.ref = this.#self.monitor(owner.pid);
     this.#byRef.set(owner.ref.key, owner);
   }
@@ -202,21 +217,18 @@ export class TicketWatch {
   readonly #onTime = (): void => {
     this.#timer = null;
     this.#tick();
-    const effects: AcceptorEffect[] = [];
     let isWatching = false;
-    for (const { isOwn, heardMs, leastMs, owners } of this.#peers.values()) {
-      if (isOwn) continue;
+    for (const peer of this.#peers.values()) {
+      if (peer.isOwn) continue;
       isWatching = true;
-      if (this.#clockMs - heardMs < Math.max(LOOK_MS_MAX, leastMs)) continue;
-      for (const { tickets } of owners) {
-        for (const one of tickets) {
-          const silentMs = this.#clockMs - Math.max(heardMs, one.sinceMs);
-          if (!one.isOver && silentMs >= one.ticket.takeoverMs) this.#observe(one, true, effects);
-        }
-      }
+      if (peer.isJudged || this.#clockMs - peer.heardMs < Math.max(LOOK_MS_MAX, peer.leastMs)) continue;
+      this.#witness.turns.each(judged(peer), (one) => {
+        const silentMs = this.#clockMs - Math.max(peer.heardMs, one.sinceMs);
+        if (!one.isOver && silentMs >= one.ticket.takeoverMs) this.#observe(one, true);
+      });
     }
     if (isWatching) this.#timer = this.#shared.env.setTimer(LOOK_MS, this.#onTime, true);
-    if (effects.length > 0) this.#onEffects(effects);
+    this.#witness.carryOut();
   };
 
   #tick(): void {
@@ -226,7 +238,7 @@ export class TicketWatch {
   }
 
   /** `isLost`: its process may live, and is told with every answer to a beat that this member has given it up. */
-  #observe(watched: Watched, isLost: boolean, effects: AcceptorEffect[]): void {
+  #observe(watched: Watched, isLost: boolean): void {
     const { key, ticket, isOver } = watched;
     watched.isOver = true;
     if (isLost && !isOver) {
@@ -238,8 +250,14 @@ export class TicketWatch {
       doubts.set(at, known);
       disk?.record({ kind: 'doubt', node: at, life: ticket.life });
     }
-    observe(this.#acceptor, key, ticket.life, effects);
+    observe(this.#witness.core, key, ticket.life, this.#witness.effects);
   }
+}
+
+function* judged(peer: Peer): Generator<Watched> {
+  peer.isJudged = true;
+  for (const { tickets } of peer.owners) yield* tickets;
+  peer.isJudged = false;
 }
 
 /** One run of a node. */

@@ -10,7 +10,7 @@ import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
-import { ERASE_RANK_MS, eraseDelayMs } from '../../paxos/lifetimes.ts';
+import { eraseDelayMs, rankOf } from '../../paxos/lifetimes.ts';
 import { ticketsOf } from '../../paxos/tickets.ts';
 import { createCollect, createErase, createSettle, type Operation } from '../../paxos/operation.ts';
 import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
@@ -19,6 +19,8 @@ import { Sweep } from './sweep.ts';
 import type { LocalUpkeep, Needs } from '../shared.ts';
 
 const AT_ONCE = 192;
+/** In one turn: those that another member has done take no time on the wire, and there may be any number. */
+const LOOKS_MAX = 512;
 /** What is due at about the same time is done together. */
 const SLOT_MS = 5;
 /** Somebody waits for a lock whose holder has ended: its erase waits for so small a part of the usual time. */
@@ -80,9 +82,10 @@ export class Upkeep implements LocalUpkeep {
     if (this.willErase(key)) return;
     const isLock = ticketsOf(this.#acceptor.keys.get(key)?.cell ?? null).length > 0;
     const delayMs = this.#rankDelayMs(key);
-    const rank = Math.floor(delayMs / ERASE_RANK_MS);
-    if (isLock) this.#want({ kind: 'erase', key, life }, delayMs * OF_TICKETS, 1);
-    else this.#want({ kind: 'erase', key, life }, delayMs + rank * this.#wanted.size * ERASE_MS);
+    const { config, place } = this.#acceptor;
+    const apartMs = config === null ? 0 : rankOf(config, place, key) * this.#wanted.size * ERASE_MS;
+    if (isLock) this.#want({ kind: 'erase', key, life }, delayMs * OF_TICKETS + apartMs, 1);
+    else this.#want({ kind: 'erase', key, life }, delayMs + apartMs);
   }
 
   /**
@@ -147,7 +150,8 @@ export class Upkeep implements LocalUpkeep {
   #work(): void {
     if (this.#isWorking) return; // without a quorum chores end as they begin
     this.#isWorking = true;
-    while (this.#running < AT_ONCE && this.#next < this.#due.length && !this.#isClosed) {
+    for (let left = LOOKS_MAX; this.#running < AT_ONCE && this.#next < this.#due.length && !this.#isClosed; left--) {
+      if (left === 0) return this.#shared.env.yieldTurn(this.#workOn);
       const chore = this.#due[this.#next++] as Chore;
       if (this.#wanted.get(chore.key) !== chore) continue; // another one came
       this.#wanted.delete(chore.key);
@@ -158,6 +162,11 @@ export class Upkeep implements LocalUpkeep {
     this.#due = [];
     this.#next = 0;
   }
+
+  readonly #workOn = (): void => {
+    this.#isWorking = false;
+    this.#work();
+  };
 
   #begin(chore: Chore): void {
     const { proposer } = this.#shared;
