@@ -29,8 +29,8 @@ export interface Folder {
   readonly place: string;
   /** Empty when there is no such folder. */
   list(): Promise<readonly string[]>;
-  /** Makes the folder too. A file of that name is replaced. */
-  create(name: string): Promise<WritableFile>;
+  /** Makes the folder too. A file of that name is replaced. A log is synced often, and may end in zeros. */
+  create(name: string, isLog?: boolean): Promise<WritableFile>;
   open(name: string): Promise<ReadableFile>;
   rename(from: string, to: string): Promise<void>;
   remove(name: string): Promise<void>;
@@ -51,9 +51,9 @@ export function openFolder(place: string): Folder {
         throw error;
       }
     },
-    async create(name) {
+    async create(name, isLog = false) {
       await makeFolder(place);
-      return writing(await open(join(place, name), 'w', 0o600));
+      return writing(await open(join(place, name), 'w', 0o600), isLog);
     },
     open: async (name) => reading(await open(join(place, name), 'r')),
     rename: (from, to) => rename(join(place, from), join(place, to)),
@@ -67,10 +67,27 @@ export function openFolder(place: string): Folder {
   };
 }
 
-function writing(file: FileHandle): WritableFile {
+/**
+ * A sync of a file that has grown writes the journal of the file system too, and takes twice as long. So a log that
+ * gets small pieces grows ahead of them, by so many zeros at most.
+ */
+const AHEAD_BYTES = 256 * 1024;
+const SMALL_BYTES = 32 * 1024;
+
+function writing(file: FileHandle, isLog: boolean): WritableFile {
+  let end = 0;
+  let size = 0;
   return {
     async write(bytes) {
-      for (let at = 0; at < bytes.length;) at += (await file.write(bytes, at)).bytesWritten;
+      for (let at = 0; at < bytes.length;)
+        at += (await file.write(bytes, at, bytes.length - at, end + at)).bytesWritten;
+      end += bytes.length;
+      if (!isLog || end <= size || end < SMALL_BYTES || bytes.length > SMALL_BYTES) return;
+      const zeros = Buffer.alloc(Math.min(end, AHEAD_BYTES));
+      size = end + zeros.length;
+      await file.write(zeros, 0, zeros.length, end).catch((error: unknown) => {
+        if (!isFull(error)) throw error;
+      });
     },
     sync: () => file.datasync(),
     close: () => file.close(),
@@ -135,4 +152,9 @@ export async function syncFolder(path: string): Promise<void> {
   } finally {
     await directory?.close();
   }
+}
+
+/** Is it the error of a disk without room? */
+export function isFull(error: unknown): boolean {
+  return hasCode(error, 'ENOSPC') || hasCode(error, 'EDQUOT');
 }

@@ -17,6 +17,7 @@ import { realEnv, type Env } from '../../runtime/env.ts';
 import type { Folder } from '../../runtime/files.ts';
 import { Random } from '../../kv/testing/random.ts';
 import { FaultyDisk } from '../../kv/testing/faulty-disk.ts';
+import { until } from '../kit/wait.ts';
 import { configOf } from './paxos/small-cluster.ts';
 
 const config = configOf(3);
@@ -120,6 +121,14 @@ class Member {
     if (!isForgettable || random.chance(0.3)) return this.#step(random.pick(requests));
     const at = entry.acceptedAt;
     this.#step({ kind: 'forget', epoch: 1, key, ballot: at, floor: floorAbove(at) });
+  }
+
+  /** Null ends the key. */
+  write(key: Key, value: string | null): Promise<void> {
+    const ballot: Ballot = { epoch: 1, round: ++this.#round, proposer: 1 };
+    const cell = makeCell({ live: value !== null, value, bind: null }, null, ballot);
+    this.#step({ kind: 'accept', epoch: 1, key, ballot, cell, next: null });
+    return this.synced();
   }
 
   get trouble(): string | null {
@@ -314,6 +323,17 @@ test('the disk holds at most three times what is live', async () => {
   );
   assert.ok(live > 50_000, `${live} bytes are live`);
   assert.ok(most < 3 * live, `${most} bytes for ${live}`);
+});
+
+test('new keys are written once, and the room of large values is free soon after their end', async () => {
+  const member = new Member(7);
+  await member.start();
+  const checkpoints = (): string[] => member.disk.names().filter((name) => name.startsWith('checkpoint'));
+  const first = checkpoints();
+  for (let i = 0; i < 100; i++) await member.write(`k${i}`, 'x'.repeat(10_000));
+  assert.deepEqual(checkpoints(), first);
+  for (let i = 1; i < 100; i++) await member.write(`k${i}`, null);
+  await until(() => member.disk.bytes < 50_000, 'the room to be free');
 });
 
 /** A member whose disk is full until it has tried several times to write. */

@@ -13,19 +13,19 @@
  */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
-import { hasCode } from '../../../runtime/errors.ts';
 import { remedyOf } from '../../cluster/record/record-file.ts';
 import { frameOf } from './batches.ts';
 import { sizeOf, SLICE_BYTES, slicesOf, type Kept } from './checkpoint.ts';
-import type { Folder, WritableFile } from '../../../runtime/files.ts';
+import { isFull, type Folder, type WritableFile } from '../../../runtime/files.ts';
 import { firstBatch, numberOf, type Former } from './log-files.ts';
 import { Mark, NO_LOG, type LogEnd } from './mark.ts';
 import { writeRecord, type DiskRecord } from './records.ts';
 
 /**
- * A log is replaced by a checkpoint when it is half as long as the one before, and not for less than this: with the
- * checkpoint that is being written the disk holds less than three times what is live.
+ * The files are replaced by a checkpoint when they hold so much more than is live, and not for less than a megabyte:
+ * with the one that is being written that is less than three times. A log of new keys has nothing to be left out.
  */
+const WASTE_MAX = 0.75;
 const LOG_BYTES_LEAST = 1024 * 1024;
 const AGAIN_MS = 500;
 const AGAIN_MAX_MS = 8000;
@@ -47,6 +47,8 @@ export class AcceptorDisk {
   #batches = 0;
   #logBytes = 0;
   #checkpointBytes = 0;
+  /** What the checkpoint has beyond the table's own reckoning, and another one would not get rid of now. */
+  #uncountedBytes = 0;
   #last: LogEnd = NO_LOG;
   readonly #mark: Mark;
   /** What a checkpoint takes for which there was no room. */
@@ -188,7 +190,7 @@ export class AcceptorDisk {
 
   #flush(): void {
     if (this.#writing !== null || this.#log === null || this.#isClosed) return;
-    if (this.#writer.position === 0 && this.#waiting.length === 0) return;
+    if (this.#writer.position === 0 && this.#waiting.length === 0 && !this.#isWasteful()) return;
     this.#writing = this.#writeBatch(this.#log).then(() => {
       this.#writing = null;
       this.#flush();
@@ -209,12 +211,13 @@ export class AcceptorDisk {
       return this.#fail(error);
     }
     for (const then of waiting) then();
-    if (
-      this.#log === log &&
-      !this.#isCompacting &&
-      this.#logBytes > Math.max(this.#logBytesLeast, this.#checkpointBytes / 2)
-    )
-      await this.#compact();
+    if (this.#log === log && this.#isWasteful()) await this.#compact();
+  }
+
+  #isWasteful(): boolean {
+    if (this.#isCompacting) return false;
+    const liveBytes = this.#kept.acceptor.keys.bytes + this.#uncountedBytes;
+    return this.#checkpointBytes + this.#logBytes - liveBytes > Math.max(this.#logBytesLeast, liveBytes * WASTE_MAX);
   }
 
   async #writeTo(log: WritableFile, content: Uint8Array): Promise<void> {
@@ -249,7 +252,7 @@ export class AcceptorDisk {
     this.#waiting = [];
     let log: WritableFile | null = null;
     try {
-      log = await this.#folder.create(beside);
+      log = await this.#folder.create(beside, true);
       await this.#writeFrame(log, number, 0, content);
       await this.#folder.rename(beside, name);
       await this.#folder.sync();
@@ -282,6 +285,7 @@ export class AcceptorDisk {
   async #compact(): Promise<void> {
     const turn = ++this.#checkpoints;
     const former = this.#log;
+    this.#uncountedBytes = this.#checkpointBytes - this.#kept.acceptor.keys.bytes; // should it fail
     try {
       const log = await this.#beginLog();
       // the whole table is being written anew meanwhile
@@ -294,14 +298,17 @@ export class AcceptorDisk {
     await former?.close().catch(() => undefined);
     this.#isCompacting = true;
     // when it fails the logs go on without it: there is another attempt when this one is as long
-    const over = (): void => void (this.#isCompacting = false);
+    const over = (): void => {
+      this.#isCompacting = false;
+      this.#flush();
+    };
     this.#checkpoint(turn).then(over, over);
   }
 
   async #beginLog(): Promise<WritableFile> {
     const number = this.#number + 1;
     await this.#mark.place();
-    const log = await this.#folder.create(`log-${number}`);
+    const log = await this.#folder.create(`log-${number}`, true);
     try {
       await this.#folder.sync();
     } catch (error) {
@@ -320,6 +327,7 @@ export class AcceptorDisk {
     const name = `checkpoint-${number}`;
     const beside = `${name}.new`;
     const file = await this.#folder.create(beside);
+    const { bytes } = this.#kept.acceptor.keys;
     let size = 0;
     let isWhole = false;
     try {
@@ -343,6 +351,7 @@ export class AcceptorDisk {
     await this.#folder.rename(beside, name);
     await this.#folder.sync();
     this.#checkpointBytes = size;
+    this.#uncountedBytes = size - bytes;
     this.#wantedBytes = 0;
     for (const old of await this.#folder.list()) if (numberOf(old) < number) await this.#folder.remove(old);
     return true;
@@ -373,8 +382,4 @@ export class AcceptorDisk {
         this.#flush();
       });
   }
-}
-
-function isFull(error: unknown): boolean {
-  return hasCode(error, 'ENOSPC') || hasCode(error, 'EDQUOT');
 }
