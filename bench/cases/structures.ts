@@ -7,7 +7,7 @@ import { PartQueue } from '../../runtime/dist/part-queue.ts';
 import { atom, isDown, register, unregister, type Pid, type Self } from '../../runtime/index.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { CountingServer } from '../load/counting-server.ts';
-import { callServer, Pg, Registry } from '../../supervisors/index.ts';
+import { callServer, Pg, Registry, Supervisor } from '../../supervisors/index.ts';
 
 export interface Structure {
   /** The smaller number of things; the larger is twice that. */
@@ -164,6 +164,23 @@ const ofGroups: Readonly<Record<string, Structure>> = {
       for (let i = 0; i < n; i += 2) await Pg.leave('group', pids[i] as Pid, { scope: 'bench' });
       await endAll(self, pids);
       await Pg.stop({ scope: 'bench' });
+    },
+  },
+  'joins of one process': {
+    n: 20_000,
+    async run(self, n) {
+      await Pg.startLink('bench');
+      const pids = new Array<Pid>(n).fill(self.pid);
+      await Pg.join('group', pids, { scope: 'bench' });
+      await Pg.leave('group', pids, { scope: 'bench' });
+      await Pg.stop({ scope: 'bench' });
+    },
+  },
+  'children of a supervisor': {
+    n: 2000,
+    async run(_self, n) {
+      const children = Array.from({ length: n }, (_, i) => ({ id: [i], start: (own: Self) => own.spawnLink(wait) }));
+      await Supervisor.stop(await Supervisor.startLink({ children }));
     },
   },
   'entries of a registry': {

@@ -14,6 +14,7 @@ import { ClusterServer } from '../cluster/cluster-server.ts';
 import { randomId } from '../cluster/random-id.ts';
 import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
+import { tlsOf } from '../node/settings.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { givenCookie, keptCookie } from './cookie.ts';
 import { CommandError } from './exit-codes.ts';
@@ -46,6 +47,7 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     name: ownName(),
     cookie,
     hidden: true,
+    ...tlsOf(process.env),
     resolve: (name) =>
       asked.port === undefined
         ? directory.lookup(nameAtom(name))

@@ -9,6 +9,7 @@ import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { pause } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
+import { guard } from '../server/gate.ts';
 
 /**
  * `dns:HOST`: a node at each address that the name has, of IPv6 if this node's name has one. `srv:NAME`: one at each
@@ -52,6 +53,7 @@ export function finderOf(nodeName: string, given: Discovery, resolvers: Resolver
 
 /** Tells the cluster's process of this node whom to look for. `onFailed` hears of the first of several failures. */
 export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: (why: string) => void): Promise<void> {
+  guard(self, 'who looks for nodes');
   let told = '';
   let hasFailed = false;
   while (!self.signal.aborted) {

@@ -3,7 +3,7 @@
  * and what is empty counts as not set. Each variable can be had from a file instead, as secrets are mounted into
  * containers: `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
  */
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Discovery } from './discovery.ts';
 import type { QuorateOptions } from './quorate-options.ts';
@@ -64,7 +64,7 @@ function distance(one: string, other: string): number {
   return row[other.length] as number;
 }
 
-function tlsOf(environment: NodeJS.ProcessEnv): Settings {
+export function tlsOf(environment: NodeJS.ProcessEnv): Pick<Settings, 'tls'> {
   const [cert, key, ca] = TLS.map((name) => readVariable(`QUORATE_TLS_${name}`, environment)) as (string | null)[];
   if (cert && key && ca) return { tls: { cert, key, ca } };
   if (cert || key || ca) throw new BadArgumentError('QUORATE_TLS_CERT, _KEY and _CA belong together: set all three');
@@ -78,6 +78,9 @@ function readVariable(name: string, environment: NodeJS.ProcessEnv): string | nu
     throw new BadArgumentError(`${name} and ${name}_FILE are both set: which one counts?`);
   if (file === '') return text === '' ? null : text;
   try {
+    // who can write it decides who gets in
+    if (name === 'QUORATE_COOKIE' && process.platform !== 'win32' && (statSync(file).mode & 0o022) !== 0)
+      throw new Error(`others than its owner can write ${file}: chmod go-w it`);
     return readFileSync(file, 'utf8').trim() || null;
   } catch (error) {
     throw new BadArgumentError(`${name}_FILE: ${(error as Error).message}`);

@@ -6,6 +6,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
+import { markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import type { Start } from '../../supervisors/index.ts';
@@ -77,6 +78,7 @@ export async function forgetKept(hold: Hold, key: unknown): Promise<void> {
 /** The start of one that follows another: a class gets it in `init`, a function as its last argument. */
 export async function startAfter(self: Self, start: Start, handed: unknown): Promise<Start> {
   if (handed === undefined) return start;
+  markForeign(handed); // every peer can write where it lay
   if (typeof start === 'function') return (own, ...extra) => start(own, ...extra, handed);
   if ('server' in start) return { ...start, args: argsAfter(start.args, handed) };
   const { args = [] } = start;

@@ -5,6 +5,7 @@
  */
 import { WireError } from '../errors.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
+import { HASHED_CHARACTERS_MAX } from '../term/map-keys.ts';
 import type { Pid } from '../term/pid.ts';
 import { DEPTH_MAX } from '../term/sendable.ts';
 import { AtomBudget } from './atom-budget.ts';
@@ -51,6 +52,7 @@ export abstract class ByteReader {
    */
   memoryLeft = 0;
   patternsLeft = 0;
+  #longKeys = 0;
   /** @internal */
   readonly pid: ((pid: Pid) => Pid) | undefined;
 
@@ -74,6 +76,7 @@ export abstract class ByteReader {
    */
   trust(isOwnNode: boolean): void {
     this.isOwnNode = isOwnNode;
+    this.#longKeys = 0;
     this.memoryLeft = isOwnNode ? Infinity : MEMORY_MAX;
     this.patternsLeft = isOwnNode ? Infinity : PATTERN_CHARACTERS_MAX;
   }
@@ -133,10 +136,16 @@ export abstract class ByteReader {
     return size;
   }
 
-  /** @internal about so much memory is going to be taken */
+  /** @internal about so much memory is going to be taken, or gone through again */
   spend(bytes: number): void {
     this.memoryLeft -= bytes;
     if (this.memoryLeft < 0) this.fail('a term would take much more memory than it has bytes, and more than one may');
+  }
+
+  /** @internal a text that the engine does not hash may be compared with all such that came before it */
+  asKey<T>(key: T): T {
+    if (typeof key === 'string' && key.length > HASHED_CHARACTERS_MAX) this.spend(key.length * this.#longKeys++);
+    return key;
   }
 
   /** @internal */

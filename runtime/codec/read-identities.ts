@@ -87,5 +87,6 @@ export function readFun(reader: ByteReader, left: number): Fun {
   if (!(reader.value(0) instanceof Pid)) reader.fail('the process of a fun is not a pid');
   for (let i = 0; i < variables && reader.position < end; i++) reader.value(left);
   if (reader.position !== end) reader.fail('a fun is not as long as it says');
+  reader.spend(size); // once more for each fun around it
   return new Fun(copyBytes(reader.bytes, start, end - start));
 }

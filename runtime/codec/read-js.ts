@@ -57,7 +57,9 @@ function buildUtf16(value: unknown): unknown {
 
 function buildSet(reader: ByteReader, items: readonly unknown[]): unknown {
   const spread = new KeySpread(items.length);
-  return items.every((item) => spread.take(item)) ? new Set(items) : reader.fail('a set whose numbers all hash alike');
+  return items.every((item) => spread.take(reader.asKey(item)))
+    ? new Set(items)
+    : reader.fail('a set whose numbers all hash alike');
 }
 
 /**

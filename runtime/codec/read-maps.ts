@@ -11,6 +11,9 @@ import { readKeyBinary } from './read-text.ts';
 import * as Tag from './tags.ts';
 import type { ByteReader } from './byte-reader.ts';
 
+/** Of each byte of a key inside of a key: it is gone through once more for each map around it. */
+const INNER_KEY_COST = 256;
+
 /** `asMap`: a Map whatever its keys are. */
 export function readMap(reader: ByteReader, left: number, asMap: boolean): object {
   const size = reader.count(2);
@@ -46,14 +49,15 @@ function readKey(reader: ByteReader, left: number): unknown {
   const tag = reader.bytes[reader.position];
   if (tag === Tag.BINARY && reader.position < reader.end) {
     reader.position++;
-    return readKeyBinary(reader);
+    return reader.asKey(readKeyBinary(reader));
   }
   if (tag === Tag.NEW_FLOAT || tag === Tag.FLOAT_TEXT || isAtomTag(tag)) return reader.value(left);
-  const { keepFloats } = reader;
+  const { keepFloats, position } = reader;
   reader.keepFloats = true;
   const key = reader.value(Math.min(left, KEY_DEPTH_MAX));
   reader.keepFloats = keepFloats;
-  return key;
+  if (left < KEY_DEPTH_MAX && typeof key === 'object') reader.spend(INNER_KEY_COST * (reader.position - position));
+  return reader.asKey(key);
 }
 
 /** The first key is a binary: an object, unless a key turns up that is no text. */

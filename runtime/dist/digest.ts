@@ -32,3 +32,13 @@ export function boundDigest(cookie: string, role: 'dialler' | 'acceptor', exchan
   const mac = createHmac('sha256', cookie).update(text, 'utf8').digest();
   return new Uint8Array(mac.subarray(0, DIGEST_BYTES));
 }
+
+const OWN_HALF = 0x9a7e;
+
+/**
+ * What nodes of ours ask OTP's proof for begins with these 16 bits, and they never give it for such a challenge. So no
+ * proof of theirs opens one of them. The price: one in 65,536 attempts to dial an Erlang node fails.
+ */
+export function asOwnChallenge(challenge: number): number {
+  return OWN_HALF * 2 ** 16 + (challenge % 2 ** 16);
+}

@@ -122,7 +122,6 @@ class DistributionShell implements Distribution, SocketOwner {
       hello: helloOf(silenceMs),
       cookieOf: (peer) => this.#cookies.get(peer) ?? options.cookie,
       isReserved: (peer, side) => this.#reserved.isReserved(peer, side),
-      isOpenChallenge: (challenge) => [...this.#sockets.values()].some((socket) => socket.expects(challenge)),
       missingFlags: (flags) => missingMandatory(flags),
     };
     this.#rounds = new Rounds(env, this.#look);
@@ -364,11 +363,11 @@ class DistributionShell implements Distribution, SocketOwner {
     socket.drop(false);
   }
 
+  /** Of those that are silent, when they are the most: a node that is far away takes a while, but speaks at once. */
   #dropOldestHandshake(): void {
-    for (const socket of this.#handshakes) {
-      socket.fail('too_many_handshakes', null);
-      return;
-    }
+    const silent = [...this.#handshakes].filter(({ node }) => node === null);
+    const [oldest] = 2 * silent.length > this.#handshakes.size ? silent : this.#handshakes;
+    oldest?.fail('too_many_handshakes', null);
   }
 
   readonly #look = (nowMs: number, intervalMs: number): void => {

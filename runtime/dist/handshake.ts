@@ -11,14 +11,14 @@
  * an attacker can leave the hello out; so there are three rules:
  * - who uses a name that is reserved for nodes of our kind must show the hello. Such names are dialled again and again,
  *   also when nobody holds them; whoever registers one gets no proof that opens another node;
- * - a challenge that we gave out ourselves, on a connection that is still being made, is never answered;
+ * - a challenge that any node of ours may have given out never gets OTP's proof from a dialler;
  * - what is left is an Erlang node that dials somebody else than it thinks: it answers any challenge.
  *
  * After the acceptor took `reply`, and after the dialler took `ack`, the next byte belongs to a frame with a length of
  * four bytes; it may have come in the same segment.
  */
 import { flagBit } from '../codec/flags.ts';
-import { boundDigest, challengeDigest, type Exchange } from './digest.ts';
+import { asOwnChallenge, boundDigest, challengeDigest, type Exchange } from './digest.ts';
 import {
   encodeAck,
   encodeChallenge,
@@ -43,8 +43,6 @@ export interface HandshakeLocal extends NodeClaim {
   cookieOf(peer: string): string;
   /** Whether only a node of our kind may use the name, by which it dials us or is dialled. */
   isReserved(peer: string, side: 'dials' | 'isDialled'): boolean;
-  /** Whether we gave out this challenge, and would still take an answer. */
-  isOpenChallenge(challenge: number): boolean;
   /** Names of the flags that a peer must have and has not. */
   missingFlags(flags: bigint): readonly string[];
 }
@@ -208,14 +206,14 @@ function takeChallenge(
   const missing = local.missingFlags(claim.flags);
   if (missing.length > 0) return failed('missing_flags', `${dialled} lacks ${missing.join(', ')}`);
   if (local.isReserved(dialled, 'isDialled') && !isOurKind(claim)) return reservedName(dialled);
-  if (local.isOpenChallenge(claim.challenge)) return reflected(dialled);
+  if (!isOurKind(claim) && claim.challenge === asOwnChallenge(claim.challenge)) return reflected(dialled);
   const digests = digestsOf(local, claim, {
     dialler: local.name,
     acceptor: dialled,
-    diallerChallenge: challenge,
+    diallerChallenge: challengeFor(claim, challenge),
     acceptorChallenge: claim.challenge,
   });
-  const reply = encodeReply(challenge, digests.dialler);
+  const reply = encodeReply(challengeFor(claim, challenge), digests.dialler);
   return {
     state: { phase: 'ack', peer: agreed(claim, local), digest: digests.acceptor },
     effects: [{ kind: 'send', body: reply }],
@@ -246,12 +244,11 @@ function takeReply(
     dialler: claim.name,
     acceptor: local.name,
     diallerChallenge: reply.challenge,
-    acceptorChallenge: challenge,
+    acceptorChallenge: challengeFor(claim, challenge),
   });
   if (!sameDigest(digests.dialler, reply.digest)) {
     return failed('bad_cookie', `${claim.name} does not know our cookie`);
   }
-  if (local.isOpenChallenge(reply.challenge)) return reflected(claim.name);
   return {
     state: DONE,
     effects: [
@@ -267,8 +264,12 @@ function sendChallenge(
   challenge: number,
   before: readonly HandshakeEffect[],
 ): HandshakeStep<AcceptorState> {
-  const body = encodeChallenge({ ...local, challenge });
+  const body = encodeChallenge({ ...local, challenge: challengeFor(claim, challenge) });
   return { state: { phase: 'reply', claim }, effects: [...before, { kind: 'send', body }] };
+}
+
+function challengeFor(peer: NodeClaim, challenge: number): number {
+  return isOurKind(peer) ? challenge : asOwnChallenge(challenge);
 }
 
 /** What the two sides prove to each other. */
@@ -315,5 +316,8 @@ function reservedName(
 }
 
 function reflected(name: string): HandshakeStep<{ readonly phase: 'done' }> {
-  return failed('reflected_challenge', `${name} sent a challenge of this node back to it: it does not know the cookie`);
+  return failed(
+    'reflected_challenge',
+    `${name} sent what looks like the challenge of a quorate node, as one would who does not know the cookie`,
+  );
 }

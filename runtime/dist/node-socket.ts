@@ -91,11 +91,6 @@ export class NodeSocket implements ConnectionEvents {
     return this.#state.side === 'proved';
   }
 
-  /** We gave out that challenge, and wait for the answer. */
-  expects(challenge: number): boolean {
-    return !this.#ended && !this.proved && this.#challenge === challenge;
-  }
-
   get connection(): Connection | null {
     return this.#connection;
   }

@@ -31,6 +31,7 @@ function objectsIn(value: unknown): Set<object> {
   add(value);
   // A Set that grows while it is walked is walked to its new end.
   for (const container of found) {
+    if (container instanceof Error) add(container.cause);
     if (container instanceof Map) for (const pair of container) pair.forEach(add);
     else if (container instanceof Set || Array.isArray(container)) container.forEach(add);
     else if (!ArrayBuffer.isView(container)) Object.values(container).forEach(add);

@@ -25,12 +25,15 @@ import type { Ref } from './ref.ts';
  */
 export const KEY_DEPTH_MAX = 66;
 
+/** The engine hashes a longer text by its length alone. */
+export const HASHED_CHARACTERS_MAX = 16_383;
+
 /** True when two keys of the map would be one key at a BEAM node. */
 export function hasEqualKeys(map: ReadonlyMap<unknown, unknown>): boolean {
-  if (!hasObjectKey(map)) return false;
-  const seen = new Set<string>();
-  for (const key of map.keys()) seen.add(termKey(key));
-  return seen.size < map.size;
+  if (map.size < 2 || !hasObjectKey(map)) return false;
+  const keys = Array.from(map.keys(), termKey);
+  if (keys.every(({ length }) => length <= HASHED_CHARACTERS_MAX)) return new Set(keys).size < map.size;
+  return keys.sort().some((key, i) => key === keys[i + 1]);
 }
 
 /** Strings, numbers and atoms are equal there only if they are here. */

@@ -26,8 +26,10 @@ export class Groups {
   /** Takes each out once; gives those that were in. */
   remove(group: unknown, pids: readonly Pid[]): Pid[] {
     const id = canonicalKey(group);
+    // the way to the first of a Set leads over all that were deleted before it
+    const rests = new Map(pids.map((pid) => [pid.key, this.#table.ofUnder(pid, id)]));
     return pids.filter((pid) => {
-      const [found] = this.#table.ofUnder(pid, id);
+      const found = rests.get(pid.key)?.next().value;
       if (found !== undefined) this.#table.delete(found);
       return found !== undefined;
     });

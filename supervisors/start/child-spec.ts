@@ -7,6 +7,7 @@ import type { Placement, Self } from '../../runtime/process/self.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
+import { termKey } from '../../runtime/term/map-keys.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
 import { isStruct, struct } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -188,11 +189,15 @@ export function explainUnknown(fields: object, names: OptionNames): Unknown | nu
 /** All specs of a supervisor: each good, no id twice. @throws ChildSpecError `bad_child_spec` */
 export function checkChildSpecs(given: readonly unknown[], autoShutdown: AutoShutdown | null): CheckedSpec[] {
   const checked: CheckedSpec[] = [];
+  const ids = new Set<string>();
   for (const one of given) {
     const spec = checkChildSpec(one, autoShutdown);
-    if (checked.some((other) => equalTerms(other.id, spec.id))) {
+    const key = termKey(spec.id);
+    // ids that cannot be sent share their key
+    if (ids.has(key) && checked.some((other) => equalTerms(other.id, spec.id))) {
       throw specError('id', spec.id, 'unique in its supervisor', tagged('duplicate_child_name', spec.id), spec.id);
     }
+    ids.add(key);
     checked.push(spec);
   }
   return checked;

@@ -53,6 +53,7 @@ export const Action: {
   postpone(): MachineAction;
   /** Accepted and without effect: there is nothing to save here. */
   hibernate(): MachineAction;
+  /** Answers a call, also one of an earlier event. */
   reply<Reply>(from: From<Reply>, reply: Reply): MachineAction;
   /** Handles that event before all that are queued. Several keep their order. */
   nextEvent(event: AnyEvent): MachineAction;
@@ -64,10 +65,13 @@ export const Action: {
   eventTimeout(timeoutMs: number, content?: unknown): MachineAction;
   /** An event after `timeoutMs` whatever comes; one at a time per name. */
   timeout(name: unknown, timeoutMs: number, content?: unknown): MachineAction;
+  /** Ends the state timeout, if one runs. */
   cancelStateTimeout(): MachineAction;
+  /** Ends the timeout of that name, if one runs. */
   cancelTimeout(name: unknown): MachineAction;
   /** Gives a running state timeout another content; when none runs it comes at once. */
   updateStateTimeout(content: unknown): MachineAction;
+  /** As `updateStateTimeout`, for the timeout of that name. */
   updateTimeout(name: unknown, content: unknown): MachineAction;
 } = {
   postpone: () => ({ kind: 'postpone' }),
@@ -137,6 +141,7 @@ export const Transition: {
   keepAll(actions?: Actions): Step<'keepAll', undefined, undefined>;
   /** As `keep`, and enters the state again. */
   repeat<Data>(data: Data, actions?: Actions): Step<'repeat', undefined, Data>;
+  /** As `keepAll`, and enters the state again. */
   repeatAll(actions?: Actions): Step<'repeatAll', undefined, undefined>;
   /** `terminate` runs, then the machine exits with that reason. */
   stop(reason: unknown): Step<'stop', undefined, undefined>;

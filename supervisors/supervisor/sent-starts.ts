@@ -4,14 +4,19 @@
  */
 import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
-import { markForeign } from '../../runtime/term/foreign.ts';
+import { hasForeign, isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import { NodeLocal } from '../../runtime/term/node-local.ts';
+import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
 import { placeOfServer } from '../server/call.ts';
 import { placeOf, type ChildSpec, type ClassStart, type Start } from '../start/child-spec.ts';
 import type { ServerRef } from '../server/gen-server-types.ts';
 import { packName } from '../start/names.ts';
 import { moduleOf } from '../start/start-class.ts';
+
+/** Around a specification of this node whose arguments are from another: a copy does not tell. */
+const FOREIGN_ARGS: Atom = nameAtom('$foreign_args');
 
 /** @throws `badarg` for a function that would have to leave its thread */
 export async function packSpec(self: Self, to: ServerRef, spec: ChildSpec): Promise<unknown> {
@@ -27,17 +32,22 @@ export async function packSpec(self: Self, to: ServerRef, spec: ChildSpec): Prom
     );
   }
   const sent = isCode(start) ? { ...spec, start: packClass(start) } : spec;
-  return place === 'away' ? sent : new NodeLocal(copyTerm(sent));
+  if (place === 'away' || isForeign(start)) return sent;
+  return hasForeign(start) ? tuple2(FOREIGN_ARGS, new NodeLocal(copyTerm(sent))) : new NodeLocal(copyTerm(sent));
 }
 
 /** The arguments of one more child of a `simpleOneForOne`. */
 export async function packArguments(self: Self, to: ServerRef, args: readonly unknown[]): Promise<unknown> {
-  return (await placeOfServer(self, to)) === 'away' ? args : new NodeLocal(copyTerm(args));
+  return (await placeOfServer(self, to)) === 'away' || hasForeign(args) ? args : new NodeLocal(copyTerm(args));
 }
 
 /** What was packed. Anything else may come from anywhere: it is data, which cannot name a module to load. */
 export function unpack(sent: unknown): unknown {
   if (sent instanceof NodeLocal) return sent.value;
+  if (isTagged(sent, FOREIGN_ARGS, 2) && sent[1] instanceof NodeLocal) {
+    markForeign(Object.values((sent[1].value as ChildSpec).start));
+    return sent[1].value;
+  }
   markForeign(sent);
   return sent;
 }

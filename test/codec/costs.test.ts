@@ -150,3 +150,30 @@ test('more regular expressions than a message needs stay the tuples that they ar
   const made = (all as unknown[]).filter((one) => one instanceof RegExp);
   assert.ok(made.length > 0 && made.length < 10);
 });
+
+const text = (size: number, end = ''): Buffer =>
+  Buffer.concat([hex('6d'), size32(size), Buffer.from(end.padStart(size, 'a'))]);
+const nested = (times: number, inner: Buffer, wrap: (inner: Buffer) => Buffer[]): Buffer =>
+  Array.from({ length: times }).reduce<Buffer>((bytes) => Buffer.concat(wrap(bytes)), inner);
+const FUN_HEAD = hex(
+  `00 ${'00'.repeat(16)} 00000000 00000001 77016d 6100 6100 58 7703614068 00000001 00000000 00000001`,
+);
+
+/** Each is read when it is a hundredth of that. */
+const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
+  'keys within keys': (part) =>
+    nested(60, text(1_000_000 * part), (key) => [hex('74 00000002 6100 6100'), key, hex('6101')]),
+  'funs within funs': (part) =>
+    nested(600 * part, text(1_000_000), (one) => [hex('70'), size32(4 + FUN_HEAD.length + one.length), FUN_HEAD, one]),
+  'keys that are too long to be hashed': (part) => {
+    const pairs = Array.from({ length: 500 * part }, (_, i) => [text(16_400, `${i}`), hex('6101')]);
+    return Buffer.concat([hex('74'), size32(pairs.length), ...pairs.flat()]);
+  },
+};
+
+for (const [what, make] of Object.entries(AGAIN_AND_AGAIN)) {
+  test(`what would be gone through again and again is refused: ${what}`, () => {
+    decodeTerm(Buffer.concat([hex('83'), make(0.01)]));
+    assert.throws(() => decodeTerm(Buffer.concat([hex('83'), make(1)])), isBad);
+  });
+}

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { boundDigest, challengeDigest } from '../../runtime/dist/digest.ts';
+import { asOwnChallenge, boundDigest, challengeDigest } from '../../runtime/dist/digest.ts';
 import {
   decideAcceptor,
   startAcceptor,
@@ -34,7 +34,6 @@ function local(name: string, cookie = 'secret', flags = FLAG_A | FLAG_B | MANDAT
     hello: new Uint8Array([1, 2, 3]),
     cookieOf: () => cookie,
     isReserved: () => false,
-    isOpenChallenge: () => false,
     missingFlags: (others) => ((others & MANDATORY) === 0n ? ['MANDATORY'] : []),
   };
 }
@@ -96,10 +95,10 @@ test('digests are compared as a whole', () => {
 
 for (const verdict of ['ok', 'ok_simultaneous', 'alive'] as const) {
   test(`two nodes with one cookie prove themselves to each other after the status ${verdict}`, () => {
-    const effects = run(a, local('b@h', 'secret', FLAG_B | MANDATORY | 8n), verdict);
+    const effects = run(ours('a@h'), { ...ours('b@h'), flags: FLAG_B | MANDATORY | 8n }, verdict);
     const proved = (side: readonly HandshakeEffect[]) => side.flatMap((e) => (e.kind === 'proved' ? [e.peer] : []));
     assert.deepEqual(proved(effects.dialler), [
-      { name: 'b@h', creation: 7, flags: FLAG_B | MANDATORY, hello: new Uint8Array([1, 2, 3]) },
+      { name: 'b@h', creation: 7, flags: FLAG_B | MANDATORY, hello: QUORATE_HELLO },
     ]);
     assert.equal(proved(effects.acceptor)[0]?.name, 'a@h');
     assert.equal(proved(effects.acceptor)[0]?.flags, FLAG_B | MANDATORY);
@@ -107,7 +106,7 @@ for (const verdict of ['ok', 'ok_simultaneous', 'alive'] as const) {
 }
 
 test('with another cookie the acceptor says nothing more and fails', () => {
-  const effects = run(local('a@h', 'wrong'), b, 'ok');
+  const effects = run(ours('a@h', 'wrong'), ours('b@h'), 'ok');
   assert.equal(failureOf(effects.acceptor), 'bad_cookie');
   assert.equal(effects.acceptor.filter((effect) => effect.kind === 'proved').length, 0);
   assert.equal(effects.dialler.filter((effect) => effect.kind === 'proved').length, 0);
@@ -239,11 +238,12 @@ test('a reserved name without our hello is refused, by who dials it before any p
   assert.equal(failureOf(stepAcceptor({ phase: 'name' }, encodeName(local('c@h')), wary, 22).effects), undefined);
 });
 
-test('a challenge that this node gave out itself is not answered', () => {
-  const open = { ...b, isOpenChallenge: (challenge: number) => challenge === 5 };
-  const reflected = stepDialler({ phase: 'challenge' }, encodeChallenge({ ...a, challenge: 5 }), open, 'a@h', 11);
-  assert.equal(failureOf(reflected.effects), 'reflected_challenge');
-  assert.deepEqual(sent(reflected.effects), []);
-  const other = stepDialler({ phase: 'challenge' }, encodeChallenge({ ...a, challenge: 6 }), open, 'a@h', 11);
-  assert.equal(sent(other.effects).length, 1);
+test("a challenge that a node of ours may have given out does not get OTP's proof", () => {
+  const effectsOf = (challenge: number, hello: Uint8Array): unknown =>
+    stepDialler({ phase: 'challenge' }, encodeChallenge({ ...a, hello, challenge }), b, 'a@h', 11).effects.map(
+      ({ kind }) => kind,
+    );
+  assert.deepEqual(effectsOf(asOwnChallenge(5), new Uint8Array(0)), ['failed']);
+  assert.deepEqual(effectsOf(5, new Uint8Array(0)), ['send']);
+  assert.deepEqual(effectsOf(asOwnChallenge(5), QUORATE_HELLO), ['send']);
 });

@@ -97,6 +97,16 @@ test('while many are half open, a real node still gets in', async () => {
   assert.deepEqual(b.messages, ['hello']);
 });
 
+test('connections that say nothing do not push out one that is slow to answer', async () => {
+  const world = new MemoryWorld();
+  const b = await node(world, 'b@h', { handshakesMax: 4 });
+  const far = dial(world, b, (raw) => raw.name('far@h'));
+  await world.env.advance(10);
+  for (let i = 0; i < 20; i++) dial(world, b);
+  await world.env.advance(10);
+  assert.equal(far.closed, null);
+});
+
 test('garbage, a handshake message that is too long, and the old handshake are closed at once', async () => {
   const world = new MemoryWorld();
   const b = await node(world);

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { FrameParser } from '../../runtime/codec/frame.ts';
 import { ourFlags } from '../../runtime/codec/flags.ts';
 import { withLength16 } from '../../runtime/dist/byte-fields.ts';
+import { challengeDigest } from '../../runtime/dist/digest.ts';
 import {
   encodeChallenge,
   encodeReply,
@@ -95,10 +96,14 @@ test('a name that a node of ours had is reserved for who dials it again', async 
   assert.ok(a.events.includes('error reserved_name'), a.events.join());
 });
 
-test('the same works with a name that is not reserved, for an Erlang node may have it: this test can fail', async () => {
+test('nor is it answered for a name that an Erlang node may have, although any other challenge is', async () => {
   const world = new MemoryWorld();
   const [a, b] = [await world.start('a@h'), await world.start('b@h')];
-  assert.equal(await passOn(world, a, b, NO_HELLO), true);
+  assert.equal(await passOn(world, a, b, NO_HELLO), false);
+  const digests = await holdName(world, () => 7, NO_HELLO);
+  void a.dist.connect(nameAtom(HELD));
+  await world.env.advance(10);
+  assert.deepEqual(digests[0], challengeDigest('C', 7));
 });
 
 test('reserving a name ends the connection of who uses it without proof, and leaves nodes of ours alone', async () => {

@@ -179,7 +179,6 @@ const local: HandshakeLocal = {
   hello: new Uint8Array(0),
   cookieOf: () => 'fuzz',
   isReserved: () => false,
-  isOpenChallenge: () => false,
   missingFlags: () => [],
 };
 

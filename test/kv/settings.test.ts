@@ -1,6 +1,6 @@
 /** Options of a node from the environment. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -43,13 +43,15 @@ test('a variable is read from the file that its name with _FILE says', () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-settings-'));
   try {
     const file = join(folder, 'cookie');
-    writeFileSync(file, 'secret\n');
+    writeFileSync(file, 'secret\n', { mode: 0o600 });
     assert.deepEqual(withEnvironment({}, { QUORATE_COOKIE_FILE: file }), { cookie: 'secret' });
     assert.throws(
       () => withEnvironment({}, { QUORATE_COOKIE_FILE: join(folder, 'none') }),
       /^.*QUORATE_COOKIE_FILE: ENOENT/,
     );
     assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file, QUORATE_COOKIE: 'x' }), /both set/);
+    chmodSync(file, 0o666);
+    assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file }), /chmod go-w/);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
