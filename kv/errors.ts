@@ -62,7 +62,7 @@ export function noBucket(bucket: string): StoreError {
   const remedy =
     bucket === 'Paxtor'
       ? 'locks, singletons and schedules need a node of startQuorate, without locks: false'
-      : `start it with Bucket.startLink({ bucket: '${bucket}' }), or name it in buckets of startQuorate`;
+      : `name it in buckets of startQuorate, or start it with Bucket.startLink({ bucket: '${bucket}' })`;
   const message = `this node does not run bucket ${bucket}, or stops: ${remedy}`;
   return new StoreError('no_bucket', 'not-applied', message);
 }

@@ -6,7 +6,7 @@
  * until a lifetime of the key ends; an erased key never comes back as it was; with q = floor(N/2) + 1 members connected
  * operations go on, with fewer they are refused, and never two answers. A change of a register is made once or not at
  * all, and nobody writes between what it saw and what it wrote. What is not: data survives only while a quorum of
- * members does (it is in memory); `pid:`, `node:`, `key:` and `until:` end a key when a majority observed the end, a
+ * members does, or their disks; `pid:`, `node:`, `key:` and `until:` end a key when a majority observed the end, a
  * little later than it was; nothing across keys.
  *
  * A member that restarted has forgotten its values and takes them over from the others before it votes again; a node
@@ -77,7 +77,7 @@ export type { ObserverPage } from './observe/observe.ts';
 export type { ObserveOptions } from './observe/options.ts';
 export { PaxosRoles } from './roles/index.ts';
 export type { Chosen, InstanceStatus, NotEnough, Phase1Result, Phase2Result } from './roles/roles.ts';
-export type { AcceptorAddress, AcceptorServer } from './roles/servers.ts';
+export type { AcceptorAddress, ServedAcceptor } from './roles/servers.ts';
 export type { Job, ScheduledRun } from './schedule/job.ts';
 export { once } from './schedule/once.ts';
 export type { ScheduleOptions } from './schedule/options.ts';
@@ -96,6 +96,9 @@ export type { WatchEvent } from './watch/watcher.ts';
 export type { GapReason } from './bucket/learner/learner.ts';
 export { startQuorate } from './node/quorate.ts';
 export type { Quorate } from './node/quorate.ts';
-export type { QuorateOptions } from './node/quorate-options.ts';
+export type { NodeBucket, QuorateOptions } from './node/quorate-options.ts';
 export type { Logger, LogLevel, LogMethods } from '../runtime/log.ts';
+export type { Discovery } from './node/discovery.ts';
+export type { BucketStorage } from './bucket/shared.ts';
+export type { NodeName } from './paxos/messages.ts';
 export type { Ready } from './node/ready.ts';

@@ -78,3 +78,6 @@ export type {
 } from './channels.ts';
 export { realEnv, type Env, type TimerHandle } from './env.ts';
 export type { Folder, ReadableFile, WritableFile } from './files.ts';
+export type { ResolveNode } from './dist/node-directory.ts';
+export type { ErrorDetails } from './errors.ts';
+export type { Transport } from './transport/transport.ts';

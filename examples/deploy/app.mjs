@@ -12,4 +12,4 @@ for (const signal of ['SIGTERM', 'SIGINT']) {
 }
 
 await quorate.ready();
-await Paxtor.withLock('greeting', () => console.log(`${quorate.node.name.name} is ready`));
+await Paxtor.withLock('greeting', () => console.log(`${quorate.node.name} is ready`));

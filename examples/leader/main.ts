@@ -17,8 +17,8 @@ async function lead(name: string, url: string): Promise<void> {
 
 await onThreeNodes(import.meta.url, async ({ node }, number) => {
   const over = new AbortController();
-  const following = follow(node.name.name, over.signal);
-  await lead(node.name.name, `http://10.0.0.${number}`);
+  const following = follow(node.name, over.signal);
+  await lead(node.name, `http://10.0.0.${number}`);
   over.abort();
   await following;
 });

@@ -20,5 +20,5 @@ async function sellSeat(seller: string): Promise<boolean> {
 }
 
 await onThreeNodes(import.meta.url, async ({ node }) => {
-  while (await sellSeat(node.name.name));
+  while (await sellSeat(node.name));
 });

@@ -6,5 +6,5 @@ const limiter = new RateLimiter(100, 60_000);
 
 await onThreeNodes(import.meta.url, async ({ node }) => {
   const answers = await Promise.all(Array.from({ length: 100 }, () => limiter.allows('anna')));
-  console.log(`${node.name.name} let ${answers.filter(Boolean).length} of 100 pass`);
+  console.log(`${node.name} let ${answers.filter(Boolean).length} of 100 pass`);
 });

@@ -22,8 +22,8 @@ await onThreeNodes(import.meta.url, async ({ node }, number) => {
       await sessions.use(id);
       await delay(IDLE_MS / 6);
     }
-    console.log(`${node.name.name}: ${await sessions.use(id)} has been here for ${(1.5 * IDLE_MS) / 1000} seconds`);
+    console.log(`${node.name}: ${await sessions.use(id)} has been here for ${(1.5 * IDLE_MS) / 1000} seconds`);
   }
   for await (const event of PaxosKV.watch(['session', id])) if (event.kind === 'erased') break;
-  console.log(`${node.name.name}: her session has ended, ${await sessions.use(id)}`);
+  console.log(`${node.name}: her session has ended, ${await sessions.use(id)}`);
 });

@@ -123,13 +123,28 @@ export const Bucket: {
   /**
    * Starts a bucket, linked to the calling process. Rejects with `badarg` or a StartError (`already_started`;
    * `start_failed` when no cluster runs on this node, or the bucket was founded with another number of partitions).
+   *
+   * ```ts
+   * await Bucket.startLink({ bucket: 'Sessions' });
+   * await waitForBucket('Sessions');
+   * ```
    */
   startLink(options: BucketOptions, caller?: CallerOptions): Promise<Pid>;
-  /** The bucket as a child of a supervisor. */
+  /**
+   * The bucket as a child of a supervisor.
+   *
+   * ```ts
+   * await Supervisor.startLink({ children: [Bucket.childSpec({ bucket: 'Sessions' })] });
+   * ```
+   */
   childSpec(options: BucketOptions): ChildSpec;
   /**
    * Deletes what this node keeps of a bucket with `storage: 'disk'`. Its keys are gone when that was done on all nodes.
    * Rejects with `bucket_runs` while the bucket runs here, and with `no_cluster`. A bucket in Redis is deleted there.
+   *
+   * ```ts
+   * await Bucket.destroy('Sessions');
+   * ```
    */
   destroy(bucket: string): Promise<void>;
 } = {

@@ -297,14 +297,17 @@ const NODE = 2;
 const KEY = 4;
 const UNTIL = 8;
 const TICKETS = 16;
-const LIFETIME_BITS = 31;
+const ANCHOR = 32;
+/** The last two exclude each other. */
+const LIFETIME_BITS = 47;
 
-export function writeLifetime(writer: TermWriter, { pid, node, key, until, tickets }: Lifetime): void {
+export function writeLifetime(writer: TermWriter, { pid, node, key, until, anchor, tickets }: Lifetime): void {
   writer.u8(
     (pid !== null ? PID : 0) |
       (node !== null ? NODE : 0) |
       (key !== null ? KEY : 0) |
       (until !== null ? UNTIL : 0) |
+      (anchor !== undefined ? ANCHOR : 0) |
       (tickets !== undefined ? TICKETS : 0),
   );
   if (pid !== null) writer.value(pid, 0);
@@ -314,6 +317,7 @@ export function writeLifetime(writer: TermWriter, { pid, node, key, until, ticke
     writeBallot(writer, key.created);
   }
   if (until !== null) writer.value(until, 0);
+  if (anchor !== undefined) writer.value(anchor, 0);
   if (tickets !== undefined) writeList(writer, tickets, writeTicket);
 }
 
@@ -327,6 +331,7 @@ export function readLifetime(reader: FieldReader): Lifetime {
   const until = (bits & UNTIL) === 0 ? null : reader.term();
   if (until !== null && (typeof until !== 'number' || !Number.isFinite(until)))
     throw malformed('the time of a lifetime');
+  if ((bits & ANCHOR) !== 0) return { pid, node, key, until, anchor: readPid(reader) };
   if ((bits & TICKETS) === 0) return { pid, node, key, until };
   return { pid, node, key, until, tickets: readList(reader, readTicket) };
 }

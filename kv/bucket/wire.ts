@@ -84,12 +84,12 @@ export interface Addressee {
   readonly ticket: number;
 }
 
-export function requestTerm(from: Pid, to: Addressee, e: number, p: number, bytes: Uint8Array): unknown {
-  return tuple(PROTOCOL_VERSION, REQUEST, from, to.seal, to.ticket, e, p, bytes);
+export function requestTerm(from: Pid, to: Addressee, epoch: number, proposer: number, bytes: Uint8Array): unknown {
+  return tuple(PROTOCOL_VERSION, REQUEST, from, to.seal, to.ticket, epoch, proposer, bytes);
 }
 
-export function replyTerm(ticket: number, place: number, e: number, clock: number, bytes: Uint8Array): unknown {
-  return tuple(PROTOCOL_VERSION, REPLY, ticket, place, e, clock, bytes);
+export function replyTerm(ticket: number, place: number, epoch: number, clock: number, bytes: Uint8Array): unknown {
+  return tuple(PROTOCOL_VERSION, REPLY, ticket, place, epoch, clock, bytes);
 }
 
 /** Nobody can guess it. */
@@ -136,30 +136,31 @@ export function isReplyTerm(term: unknown): boolean {
 export function readRequestTerm(term: unknown): RequestBatch | null {
   if (!isTuple(term) || term[1] !== REQUEST) return null;
   assertVersion(term[0]);
-  const [, , from, seal, ticket, e, p, bytes] = term;
-  const isHead = term.length === 8 && isPid(from) && isCount(seal) && isCount(ticket) && isCount(e) && isCount(p);
+  const [, , from, seal, ticket, epoch, proposer, bytes] = term;
+  const isHead =
+    term.length === 8 && isPid(from) && isCount(seal) && isCount(ticket) && isCount(epoch) && isCount(proposer);
   if (!isHead || !(bytes instanceof Uint8Array)) throw malformed('the head of a batch of requests');
-  return { from, seal, ticket, epoch: e, proposer: p, bytes };
+  return { from, seal, ticket, epoch, proposer, bytes };
 }
 
 /** As for requests; `clock` is the receiver's. */
 export function readReplyTerm(term: unknown, clock: number): ReplyBatch | null {
   if (!isTuple(term) || term[1] !== REPLY) return null;
   assertVersion(term[0]);
-  const [, , ticket, place, e, theirs, bytes] = term;
+  const [, , ticket, place, epoch, theirs, bytes] = term;
   const roundMax = roundMaxOf(clock);
   const isPlace =
     term.length === 7 && typeof place === 'number' && Number.isInteger(place) && place >= -1 && place < SEATS_MAX;
   if (
     !isPlace ||
     !isCount(ticket) ||
-    !isCount(e) ||
+    !isCount(epoch) ||
     !isCount(theirs) ||
     theirs > roundMax ||
     !(bytes instanceof Uint8Array)
   )
     throw malformed('the head of a batch of replies');
-  return { ticket, place, epoch: e, clock: theirs, bytes, roundMax };
+  return { ticket, place, epoch, clock: theirs, bytes, roundMax };
 }
 
 /** Appends a request. Its ballot must be of the batch's epoch and proposer. */

@@ -62,7 +62,7 @@ export async function startLocalSession(command: NodeCommand, events: SessionEve
 }
 
 async function openSession(quorate: Quorate, events: SessionEvents, historyFile: string): Promise<Session> {
-  const name = quorate.node.name.name;
+  const name = quorate.node.name;
   const shell = new ShellProcess(quorate.node, (reason) => events.onNews(`the shell process was replaced: ${reason}`));
   await shell.start();
   const { put, get, pid, keys } = kv.PaxosKV;
@@ -109,7 +109,7 @@ const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknow
  * not stop because somebody with a wrong cookie has come along; it just stays unconnected to that one.
  */
 async function refuseOtherCookies(node: LocalNode, others: readonly string[]): Promise<void> {
-  const names = others.filter((name) => name !== node.name.name);
+  const names = others.filter((name) => name !== node.name);
   const strangers = new Set<string>();
   let collided = false;
   const onUnreachable = (name: string, reason: string): void => {
@@ -133,12 +133,12 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   const same = 'start all nodes with the same --cookie, or with the same --state-dir';
   throw new CommandError(
     'wrongCookie',
-    `${[...strangers].join(', ')} ${strangers.size === 1 ? 'has' : 'have'} another cookie than ${node.name.name}: ${same}`,
+    `${[...strangers].join(', ')} ${strangers.size === 1 ? 'has' : 'have'} another cookie than ${node.name}: ${same}`,
   );
 }
 
 function foundersOf({ founders, clusterSize }: NodeCommand, { node }: Quorate): readonly string[] {
-  return founders ?? checkClusterOptions(node.name.name, { clusterSize }).founders;
+  return founders ?? checkClusterOptions(node.name, { clusterSize }).founders;
 }
 
 /** Starts the node of the given number, or of the lowest one that nobody has. */

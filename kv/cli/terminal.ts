@@ -6,6 +6,7 @@
 import { start } from 'node:repl';
 import type { Readable, Writable } from 'node:stream';
 import { bindGlobals, runTyped } from './evaluator.ts';
+import { interruptible, noteInterrupts } from './interrupt.ts';
 import type { Session } from './session.ts';
 
 /** Gets the function that shows a line beside what is being typed. */
@@ -32,7 +33,8 @@ export function runTerminal({ session, input, output, signal, onShow }: Terminal
     preview: false,
     breakEvalOnSigint: true,
   });
-  bindGlobals(server, session.bindings);
+  bindGlobals(server, interruptible(session.bindings));
+  noteInterrupts(server);
   runTyped(server, (fn) => session.runInside(() => interruptibly(fn)));
   // A history that cannot be kept is no reason not to work.
   if (server.terminal) server.setupHistory(session.historyFile, () => {});

@@ -38,14 +38,14 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { partitionsRefusal } from './partitions.ts';
-import { chainOf, newestOf, type ChainName } from './record/record.ts';
+import { chainOf, newestOf, wasAlwaysAlone, type ChainName } from './record/record.ts';
 import type { ClusterState, Plan } from './state.ts';
 
 /** A founding waits a little, so that nodes that are started together are founders together. */
 const FOUNDING_DELAY_MS = 60;
 /** ... and longer for a node that is connected and has not started the bucket yet. */
 const PATIENCE_MS = 500;
-/** Until what is left of a bucket is all that there is: whoever holds a lock has lost it by then. */
+/** Until what is left of a bucket is all that there is. */
 const SALVAGE_MS = 10_000;
 const TURN_MS = 150;
 /** A node that takes or gives up its own seat goes first. */
@@ -82,7 +82,7 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
   if (everyStateIsGone(state, own, bucket)) {
     const fresh = runners.slice(0, newest.seats);
     return fresh.length >= quorumSize(newest.seats)
-      ? { chain: bucket, step: { kind: 'fresh', members: fresh }, delayMs }
+      ? { chain: bucket, step: { kind: 'fresh', members: fresh }, delayMs: delayMs + holdersGoneMs(state, bucket) }
       : null;
   }
   if (isHalfForgotten(state, own, bucket, newest)) {
@@ -92,7 +92,7 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
       ? {
           chain: bucket,
           step: { kind: 'salvage', members: members.slice(0, newest.seats) },
-          delayMs: SALVAGE_MS + turn,
+          delayMs: Math.max(SALVAGE_MS, holdersGoneMs(state, bucket)) + turn,
         }
       : null;
   }
@@ -104,6 +104,11 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
       : { chain: bucket, step: wish.step, delayMs: wish.afterMs === 0 ? 0 : wish.afterMs + turn },
     begun !== null && isOfferable(state, bucket, newest, begun.step) ? begun : null,
   );
+}
+
+/** A node without a seat may outlive all members, and its holders have to stop first (PROTOCOL.md, 10.11). */
+function holdersGoneMs({ settings: { locks }, record }: ClusterState, bucket: string): number {
+  return bucket === locks?.bucket && !wasAlwaysAlone(record) ? locks.takeoverMs : 0;
 }
 
 export type StepPlan = Plan & { readonly step: ConfigStep };

@@ -1,12 +1,13 @@
 /** What the cluster's process of a node is started with. */
 import type { Env } from '../../runtime/env.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import type { RunningBucket } from './messages/hello.ts';
+import type { RunningBucket, Settings } from './messages/hello.ts';
 import type { CheckedClusterOptions } from './options.ts';
 import type { RecordStorage } from './record/record-storage.ts';
 
 export interface ClusterArgs {
   readonly options: CheckedClusterOptions;
+  readonly locks?: Settings['locks'];
   readonly storage: RecordStorage;
   readonly env: Env;
   readonly log: (level: 'info' | 'error', text: string) => void;

@@ -19,6 +19,7 @@ import {
   recordComplete,
   recordDecided,
   takeBoot,
+  wasAlwaysAlone,
   withoutKept,
 } from './record/record.ts';
 import type { BootRecord } from './record/record.ts';
@@ -34,7 +35,7 @@ import {
   type Settings,
 } from './messages/hello.ts';
 import { answerSnapshot, joinStep, takeSnapshot } from './join.ts';
-import { connectedHellos, hasMergedQuorum, hasVotingQuorum, ownHello, resizingTo } from './evidence.ts';
+import { connectedHellos, hangsOnJoiner, hasMergedQuorum, hasVotingQuorum, ownHello, resizingTo } from './evidence.ts';
 import { noteLate } from './late.ts';
 import { knowPeer, peersToTry } from './peers.ts';
 import { remembered } from './remembered.ts';
@@ -138,6 +139,7 @@ export function stepCluster(state: ClusterState, input: ClusterInput, context: S
     advanceRounds(state, context, effects, learn);
   } else state.rounds.clear();
   noteComplete(state);
+  noteCompany(state);
   noteLate(state, context, effects);
   settleRequests(state, context, effects);
   tellChanges(state, effects);
@@ -300,8 +302,14 @@ function noteComplete(state: ClusterState): void {
   for (const [bucket, chain] of Object.entries(state.record.buckets)) {
     const newest = newestOf(chain);
     if (newest === null || completeSince(chain) === newest.epoch || !hasVotingQuorum(state, bucket, newest)) continue;
-    state.record = recordComplete(state.record, bucket, epochOf(chain));
+    if (!hangsOnJoiner(state, bucket, newest)) state.record = recordComplete(state.record, bucket, epochOf(chain));
   }
+}
+
+/** Before that node is told of any bucket, and so before it can have a lock (PROTOCOL.md, 10.11). */
+function noteCompany(state: ClusterState): void {
+  if (wasAlwaysAlone(state.record) && connectedHellos(state).length > 0)
+    state.record = { ...state.record, hadCompany: true };
 }
 
 /** With a configuration of its own a node may find that some it talks to are of another cluster. */

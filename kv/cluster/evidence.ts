@@ -176,6 +176,17 @@ export function hasVotingQuorum(state: ClusterState, bucket: string, config: Con
   return votingMembers(state, bucket, config).length >= quorumSize(config.seats);
 }
 
+/** Is it a quorum only with members that stop, while a new one has still to merge? That one needs the former ones. */
+export function hangsOnJoiner(state: ClusterState, bucket: string, config: Config): boolean {
+  const voting = votingMembers(state, bucket, config);
+  const stays = (m: Incarnation): boolean =>
+    m.name === state.record.name
+      ? !isLeaving(state, bucket)
+      : (bucketThere(state, bucket, m)?.leaving ?? state.peers.get(m.name)?.hasLeft) !== true;
+  const isJoiner = (m: Incarnation): boolean => !voting.includes(m) && !hasMember(config.prev ?? config, m) && stays(m);
+  return voting.filter(stays).length < quorumSize(config.seats) && config.members.some(isJoiner);
+}
+
 /** A boot that had a seat and has none any more; it never gets one again. */
 export function isRemoved(state: ClusterState, bucket: string, boot: Incarnation): boolean {
   const { configs } = chainOf(state.record, bucket);

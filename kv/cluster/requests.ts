@@ -93,9 +93,13 @@ export function settleRequests(state: ClusterState, context: StepContext, effect
   }
 }
 
-/** A node that stops says it once for all its buckets, and one that knows no others need not. */
-function isGoodbye({ isStopping, peers }: ClusterState, { request }: OpenRequest): boolean {
-  return request.kind === 'leave' && peers.size > 0 && (request.bucket === null || !isStopping);
+/**
+ * A node that stops says it once for all its buckets, and again for that of the locks: others that stop give theirs
+ * back only after their own. One that knows no others need not.
+ */
+function isGoodbye({ isStopping, peers, settings }: ClusterState, { request }: OpenRequest): boolean {
+  if (request.kind !== 'leave' || peers.size === 0) return false;
+  return !isStopping || request.bucket === null || request.bucket === settings.locks?.bucket;
 }
 
 /** The next step for the oldest request of an operator; null when there is none, or it cannot be taken now. */

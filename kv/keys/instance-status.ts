@@ -7,7 +7,7 @@ import { isBucketHere } from '../bucket/client.ts';
 import { noBucket, noQuorum } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { readStatusOptions, type StatusOptions } from '../operations/kv-options.ts';
-import { toFailed, type Failed, type Refused } from '../operations/results.ts';
+import { asFailed, type Failed, type Refused } from '../operations/results.ts';
 import { entryStatus, type InstanceStatus } from '../roles/roles.ts';
 import { presentScheduler } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
@@ -23,8 +23,16 @@ export type StatusResult = { readonly ok: true; readonly value: ReadonlyMap<stri
 /**
  * The status of a key on every member, by node name, each as that member sees it now: no agreement is made or awaited.
  * `no_quorum` when this node does not know the members yet, or time is up. Rejects with `aborted`.
+ *
+ * ```ts
+ * console.log(await PaxosKV.instanceStatus('leader'));
+ * ```
  */
-export async function instanceStatus(key: unknown, options: StatusOptions = {}): Promise<StatusResult> {
+export function instanceStatus(key: unknown, options: StatusOptions = {}): Promise<StatusResult> {
+  return findStatus(key, options).catch(asFailed);
+}
+
+async function findStatus(key: unknown, options: StatusOptions): Promise<StatusResult> {
   const read = readStatusOptions(options);
   if (!read.ok) return read;
   const encoded = encodeKey(key);
@@ -32,7 +40,7 @@ export async function instanceStatus(key: unknown, options: StatusOptions = {}):
   const { bucket, timeoutMs } = read.value;
   const at = presentScheduler();
   const held = await within(collectInstance(at, bucket, encoded.value), at.env, timeoutMs, options.signal);
-  if (held === null) return toFailed(isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket), false);
+  if (held === null) throw isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket);
   const all = [...held].map(([name, entry]): readonly [string, ReplicaStatus] => {
     if (entry === null) return [name, { kind: 'unknown' }];
     const { value: _value, ...status } = { value: null, ...entryStatus(entry) };

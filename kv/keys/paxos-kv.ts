@@ -4,7 +4,7 @@
  * - `put` answers what the cluster chose: the first value wins, and everybody who ever puts or gets the key gets that
  *   same value, until one of the key's lifetimes ends.
  * - Without a quorum of the bucket's members operations answer `no_quorum`, unless they may have taken effect: then
- *   they go on, and reject with `outcome: 'unknown'` when their time is up.
+ *   they go on, and answer `unknown` when their time is up.
  * - Callable from processes, from any code of a program that runs a node, and from every thread.
  *
  * On the bucket's own thread a call costs no message; from another thread one there and one back.
@@ -34,7 +34,7 @@ import {
   type ScanOptions,
 } from '../operations/kv-options.ts';
 import { withLifetime } from '../operations/lifetime.ts';
-import { found, NOT_FOUND, toFailed } from '../operations/results.ts';
+import { asFailed, found, NOT_FOUND, toFailed } from '../operations/results.ts';
 import type { Done, Found, GetResult, KeysResult, PutResult, Style } from '../operations/results.ts';
 import { inStyle, presentScheduler, runRequest } from '../operations/run-request.ts';
 import { isOfVersions } from './versions.ts';
@@ -97,12 +97,23 @@ function put<T = unknown>(key: unknown, value: T, options: PutOptions = NO_OPTIO
 /**
  * The value of a key, or of a register; `default` when there is none. A get may finish an unfinished put. Fails as
  * `put` does.
+ *
+ * ```ts
+ * const leader = await PaxosKV.get('leader');
+ * console.log(leader.ok ? leader.value : leader.error);
+ * ```
  */
 function get<T = unknown>(key: unknown, options: GetOptions<NoInfer<T>> = NO_OPTIONS): Promise<GetResult<T>> {
   return lookUp<T>(key, options, (cell) => found(decodeValue(cell.value) as T, cell));
 }
 
-/** The pid that a key is bound to; `not_found` (or `default`) when the key is not there or not bound to one. */
+/**
+ * The pid that a key is bound to; `not_found` (or `default`) when the key is not there or not bound to one.
+ *
+ * ```ts
+ * const owner = await PaxosKV.pid('leader');
+ * ```
+ */
 function pid<D = never>(
   key: unknown,
   options: GetOptions<D> = NO_OPTIONS as GetOptions<D>,
@@ -110,7 +121,13 @@ function pid<D = never>(
   return lookUp<Pid | D>(key, options, (cell) => (cell.bind?.pid ? found(cell.bind.pid, cell) : null));
 }
 
-/** The name of the node that a key is bound to; otherwise as `pid`. */
+/**
+ * The name of the node that a key is bound to; otherwise as `pid`.
+ *
+ * ```ts
+ * const where = await PaxosKV.node('leader');
+ * ```
+ */
 function node<D = never>(
   key: unknown,
   options: GetOptions<D> = NO_OPTIONS as GetOptions<D>,
@@ -123,6 +140,10 @@ function node<D = never>(
  * with `limit` so many at most. An empty list also when there is no quorum, unless `strict`: then the result says so.
  * Wrong options reject with `invalid_value`, and more keys than are listed within `timeoutMs`, if that is given, with
  * `timeout`; with `strict` these are the result. Of very many keys use `scan`.
+ *
+ * ```ts
+ * const jobs = await PaxosKV.keys({ prefix: 'job ', limit: 100 });
+ * ```
  */
 function keys(options?: KeysOptions & { readonly strict?: false }): Promise<unknown[]>;
 function keys(options: KeysOptions & { readonly strict: true }): Promise<KeysResult>;
@@ -130,17 +151,19 @@ async function keys(options: KeysOptions = {}): Promise<unknown[] | KeysResult> 
   const read = readKeysOptions(options);
   if (!read.ok && isStrict(options)) return read;
   const { bucket, timeoutMs } = accepted('keys', read);
+  if (isStrict(options)) return listKeys(bucket, timeoutMs, options).then((value) => ({ ok: true, value }), asFailed);
+  return listKeys(bucket, timeoutMs, options);
+}
+
+async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions): Promise<unknown[]> {
   const at = presentScheduler();
   const all = await collectKeys(at, options, timeoutMs);
   if (all === 'late') {
     const text = `keys: bucket ${bucket} has more than are listed in ${timeoutMs} ms: give it more time, or use scan`;
-    const late = new StoreError('timeout', 'not-applied', text);
-    if (isStrict(options)) return toFailed(late, false);
-    throw late;
+    throw new StoreError('timeout', 'not-applied', text);
   }
-  if (!isStrict(options)) return all ?? [];
-  if (all !== null) return { ok: true, value: all };
-  return toFailed(isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket), false);
+  if (all !== null || !isStrict(options)) return all ?? [];
+  throw isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket);
 }
 
 /** Null: too few members answer. `late`: they do, and the time is up; unless it was given, each part has all of it. */
@@ -204,7 +227,13 @@ function isStrict(options: unknown): boolean {
   return typeof options === 'object' && options !== null && (options as KeysOptions).strict === true;
 }
 
-/** System time in milliseconds, for `until: now() + 60_000`. */
+/**
+ * System time in milliseconds.
+ *
+ * ```ts
+ * await PaxosKV.put('code', 4711, { until: PaxosKV.now() + 60_000 });
+ * ```
+ */
 function now(): number {
   return presentEnv().systemTime();
 }

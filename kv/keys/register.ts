@@ -9,7 +9,7 @@
  * Every function that writes takes `holding`, a lock under which it is done. It rejects with `fenced` when a later
  * holder of that lock has been there, with `lock_lost` when the lock is over already, and nothing is written then.
  */
-import type { ChangeFunction } from '../operations/apply-change.ts';
+import { Anew, type ChangeFunction } from '../operations/apply-change.ts';
 import { changeRegister } from './cas-paxos.ts';
 import { StoreError, writeOnce } from '../errors.ts';
 import { fenced, type UnderLock } from '../operations/holding.ts';
@@ -78,8 +78,9 @@ async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promi
  * const visits = await Register.change<number>('visits', (n) => (n ?? 0) + 1);
  * ```
  *
- * `change` must be pure and synchronous, since it may run more than once; giving back what it got writes nothing, null
- * ends the register. What it throws rejects, and nothing is written. Rejects otherwise as `set` does.
+ * `change` must be pure and synchronous, since it may run more than once; null ends the register. Giving back what it
+ * got writes nothing, no lifetime either: `compareAndSet` and `touch` renew one. What it throws rejects, and nothing
+ * is written. Rejects otherwise as `set` does.
  */
 async function change<T = unknown>(key: unknown, fn: ChangeFunction<T>, options: WriteOptions = {}): Promise<T | null> {
   const { value } = await changeRegister('Register.change', key, fn as ChangeFunction, options);
@@ -106,7 +107,7 @@ async function compareAndSet(
   // nothing is ever undefined: whoever means a key that is not there says null
   if (expected === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: expected is undefined`);
   accepted(of, encodeValue(expected));
-  const fn: ChangeFunction = (present) => (equalTerms(present, expected) ? value : present);
+  const fn: ChangeFunction = (present) => (equalTerms(present, expected) ? new Anew(value) : present);
   const changed = await changeRegister(of, key, fn, options);
   return changed.kind === 'write' || equalTerms(decodeValue(changed.value), expected);
 }

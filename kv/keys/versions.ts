@@ -74,7 +74,13 @@ function encodedOf(of: string, value: unknown): string {
   throw new StoreError('invalid_value', 'not-applied', text, { details: { path: 'value' } });
 }
 
-/** The value of a version; null when it is not set. Rejects as `Register.get` does. */
+/**
+ * The value of a version; null when it is not set. Rejects as `Register.get` does.
+ *
+ * ```ts
+ * const first = await Versions.get('log', 1);
+ * ```
+ */
 async function get<T = unknown>(key: unknown, ver: number, options: RegisterOptions = {}): Promise<T | null> {
   return (await versionsOf('Versions.get', key, ver, options).read<T>(ver))?.value ?? null;
 }
@@ -101,7 +107,13 @@ async function append<T>(key: unknown, value: T, options: RegisterOptions = {}):
   }
 }
 
-/** The highest version that is set, with its value; null when there is none. Rejects as `Register.get` does. */
+/**
+ * The highest version that is set, with its value; null when there is none. Rejects as `Register.get` does.
+ *
+ * ```ts
+ * const newest = await Versions.latest('log'); // { ver: 7, value: ... }
+ * ```
+ */
 async function latest<T = unknown>(key: unknown, options: RegisterOptions = {}): Promise<Version<T> | null> {
   const versions = versionsOf('Versions.latest', key, 0, options);
   let [topBefore, verBefore] = [NONE, NONE];

@@ -61,6 +61,8 @@ export class Heartbeat {
   /** The clients of threads that have had a lock. */
   readonly #clients: Map<string, Pid> = new Map();
   #isDoubtful = false;
+  /** The members may know nothing of tickets from before it (10.11). */
+  #firstEpoch = 0;
   /** How long the machine was asleep: timers and the monotonic clock stood still, the rest of the world did not. */
   #sleptMs = 0;
   #offsetMs: number;
@@ -96,6 +98,7 @@ export class Heartbeat {
 
   /** How long it may still be believed in. */
   leftMs(one: Beating): number {
+    if ((one.ticket?.life.epoch ?? Infinity) < this.#firstEpoch) return 0;
     const nowMs = this.now();
     return this.#pulse.baseOf(one, nowMs) + this.#times.fenceMs - nowMs;
   }
@@ -112,12 +115,25 @@ export class Heartbeat {
     const config = view.configs.at(-1);
     if (config === undefined) return;
     if (config.epoch !== this.#pulse.config?.epoch) {
+      this.#noteAnew(view.configs);
       this.#pulse.setConfig(config, this.#doubted, this.now());
       this.#address(config);
     }
     for (const member of this.#members) {
       if (member !== null) member.isPresent = view.present.some((one) => sameIncarnation(one, member.incarnation));
     }
+  }
+
+  /** One that began anew may be among those that this node has missed. */
+  #noteAnew(configs: readonly Config[]): void {
+    const known = this.#pulse.config?.epoch ?? Infinity;
+    const anew = configs.findLast(
+      ({ epoch, fresh, forced }, i) =>
+        epoch > known && (fresh === true || forced === true || (i === 0 && epoch > known + 1)),
+    );
+    if (anew === undefined) return;
+    this.#firstEpoch = anew.epoch;
+    this.#arm(this.#beaters.onOverdue());
   }
 
   /** To the lock server of that node; the members pass on what is for one that this node does not reach. */
@@ -138,7 +154,7 @@ export class Heartbeat {
   fence(client: Pid, leftMs: number): void {
     this.#clients.set(client.key, client);
     this.#arm(leftMs);
-    if (isLittleLeft(this.#times, leftMs)) this.#look();
+    if (isLittleLeft(this.#times, leftMs)) this.#tellSilence();
   }
 
   /** That process has ended. */
@@ -171,7 +187,7 @@ export class Heartbeat {
     // what it has not told yet may be about any of them
     if (member.known < count) return;
     this.#pulse.answered(place, number);
-    if (this.#isDoubtful) this.#look();
+    if (this.#isDoubtful) this.#tellSilence();
   }
 
   #arm(leftMs: number): void {
@@ -223,6 +239,10 @@ export class Heartbeat {
 
   #look(): void {
     for (const one of this.#doubted) this.#beaters.onDoubtful(one);
+    this.#tellSilence();
+  }
+
+  #tellSilence(): void {
     const nowMs = this.now();
     const { fenceMs } = this.#times;
     const untilMs = Math.max(nowMs, this.#pulse.base(nowMs) + fenceMs);

@@ -139,7 +139,7 @@ export class Holds implements LockDesk, Beaters {
   /** The process has ended: its tickets are free. */
   onEnded(pid: Pid): void {
     this.heartbeat.forgetClient(pid);
-    this.#room.removeAll((wish) => samePid(wish.pid, pid));
+    this.#room.removeAll(pid);
     this.#turns.each(this.#entries.ofPid(pid), (entry) => this.#end(entry, true));
   }
 
@@ -262,6 +262,7 @@ export class Holds implements LockDesk, Beaters {
     entry.phase = 'held';
     this.#tell(entry.wish, heldEvent(entry, ticket.token, this.#times, this.#shared.env.systemTime()));
     this.heartbeat.fence(entry.wish.client, leftMs);
+    this.onDoubtful(entry);
     if (entry.doubters !== null) this.#retries.add(entry);
     this.#room.open(entry.wish.key, this.#enter);
   }

@@ -3,11 +3,12 @@
  * answered them. As long as a quorum heard it at some moment, no quorum can have given it up before that moment and the
  * takeover time.
  */
-import type { Config, Incarnation } from '../paxos/messages.ts';
+import type { Config, Incarnation, Ticket } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 
 /** Anything whose life hangs on the beats. */
 export interface Beating {
+  readonly ticket?: Ticket | null;
   /** No member's patience with it can have begun earlier. */
   sinceMs: number;
   /** The members that have given it up; they count for it no more, whatever they answer. */

@@ -4,6 +4,7 @@
  */
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Key } from '../paxos/messages.ts';
+import { addTo, removeFrom } from '../sets.ts';
 import type { Entries } from './entries.ts';
 import type { AcquireCast } from './messages.ts';
 
@@ -12,7 +13,8 @@ export const QUEUED_MAX = 200;
 
 export class WaitingRoom {
   readonly #entries: Entries;
-  readonly #byKey: Map<Key, Map<string, AcquireCast>> = new Map();
+  readonly #byKey: Map<Key, Set<AcquireCast>> = new Map();
+  readonly #byPid: Map<string, Map<number, AcquireCast>> = new Map();
   readonly #opening: Set<Key> = new Set();
   readonly #nextTurn: (fn: () => void) => void;
 
@@ -23,10 +25,10 @@ export class WaitingRoom {
 
   /** Does it have to wait here? */
   keeps(wish: AcquireCast): boolean {
-    const before = this.#byKey.get(wish.key);
-    if (wish.manner !== 'wait' || (before === undefined && !this.#isCrowded(wish.key))) return false;
-    const line = before ?? new Map<string, AcquireCast>();
-    this.#byKey.set(wish.key, line.set(placeOf(wish), wish));
+    const { key, pid, id, manner } = wish;
+    if (manner !== 'wait' || (!this.#byKey.has(key) && !this.#isCrowded(key))) return false;
+    addTo(this.#byKey, key, wish);
+    this.#byPid.set(pid.key, (this.#byPid.get(pid.key) ?? new Map<number, AcquireCast>()).set(id, wish));
     return true;
   }
 
@@ -54,27 +56,21 @@ export class WaitingRoom {
   }
 
   /** Who gives up. */
-  remove(which: { readonly pid: Pid; readonly id: number }): AcquireCast | undefined {
-    for (const line of this.#byKey.values()) {
-      const wish = line.get(placeOf(which));
-      if (wish !== undefined) return this.#take(wish);
-    }
-    return undefined;
+  remove({ pid, id }: { readonly pid: Pid; readonly id: number }): AcquireCast | undefined {
+    const wish = this.#byPid.get(pid.key)?.get(id);
+    return wish && this.#take(wish);
   }
 
-  removeAll(isMeant: (wish: AcquireCast) => boolean = () => true): AcquireCast[] {
-    const all = Array.from(this.#byKey.values(), (line) => [...line.values()]).flat();
-    return all.filter(isMeant).map((wish) => this.#take(wish));
+  /** Of that process, or of all. */
+  removeAll(pid?: Pid): AcquireCast[] {
+    const owns = pid === undefined ? [...this.#byPid.values()] : [this.#byPid.get(pid.key)];
+    return owns.flatMap((own) => Array.from(own?.values() ?? [], (wish) => this.#take(wish)));
   }
 
   #take(wish: AcquireCast): AcquireCast {
-    const line = this.#byKey.get(wish.key);
-    line?.delete(placeOf(wish));
-    if (line?.size === 0) this.#byKey.delete(wish.key);
+    removeFrom(this.#byKey, wish.key, wish);
+    const own = this.#byPid.get(wish.pid.key);
+    if (own?.delete(wish.id) === true && own.size === 0) this.#byPid.delete(wish.pid.key);
     return wish;
   }
-}
-
-function placeOf({ pid, id }: { readonly pid: Pid; readonly id: number }): string {
-  return `${pid.key} ${id}`;
 }

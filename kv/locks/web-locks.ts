@@ -90,6 +90,10 @@ async function request<T>(
 /**
  * Whose names are held and waited for in the whole cluster. Locks of `Paxtor` are among them when their keys are
  * strings; a semaphore is `shared`. Rejects with an `InvalidStateError` without a quorum.
+ *
+ * ```ts
+ * const { held, pending } = await locks.query();
+ * ```
  */
 async function query(): Promise<WebLocksSnapshot> {
   try {

@@ -27,7 +27,7 @@ import { CLUSTER } from '../server/cast.ts';
 import { guard, guardSupervisor } from '../server/gate.ts';
 import { lockServerSpec } from '../locks/lock-server.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
-import type { LockTimes } from '../locks/times.ts';
+import { LOCK_TIMES, type LockTimes } from '../locks/times.ts';
 
 const CLUSTER_STARTED: Atom = nameAtom('$clusterStarted');
 const CLUSTER_FAILED: Atom = nameAtom('$clusterFailed');
@@ -71,12 +71,12 @@ export async function startClusterRoot(node: LocalNode, tree: TreeOptions, parts
     return given;
   });
   if (answer === null) {
-    const text = `the store of ${name.name} has not started within ${ROOT_START_MS} ms`;
+    const text = `the store of ${name} has not started within ${ROOT_START_MS} ms`;
     throw new QuorateError('timeout', `${text}: see whether its state folder can be read and written`);
   }
   if (isTagged(answer, CLUSTER_STARTED, 2)) return answer[1] as Pid;
   if (isTagged(answer, CLUSTER_FAILED, 3)) throw new QuorateError(String(answer[1]), String(answer[2]));
-  throw new QuorateError('start_failed', `the cluster's part of ${name.name} ended while it started`);
+  throw new QuorateError('start_failed', `the cluster's part of ${name} ended while it started`);
 }
 
 /** Body of the root process. `starter` gets `{$clusterStarted, Root}` or `{$clusterFailed, Code, Message}`. */
@@ -153,10 +153,12 @@ export async function openStorage(self: Self, { stateDir }: CheckedClusterOption
 }
 
 async function startTree(self: Self, tree: TreeOptions, storage: RecordStorage, env: Env): Promise<Pid> {
-  // its log lines go to those who watch the cluster
-  const args = { options: tree.options, storage, env, log: () => undefined, running: new Map() };
-  const cluster = clusterChild(args, (own) => guardSupervisor(own, 'the supervisor of the store'));
   const { locks } = tree;
+  // one that keeps no locks itself is a member for those of others
+  const ofLocks = { bucket: LOCK_BUCKET, takeoverMs: (locks ?? LOCK_TIMES).takeoverMs };
+  // its log lines go to those who watch the cluster
+  const args = { options: tree.options, locks: ofLocks, storage, env, log: () => undefined, running: new Map() };
+  const cluster = clusterChild(args, (own) => guardSupervisor(own, 'the supervisor of the store'));
   const buckets = tree.buckets.map((spec) =>
     spec.bucket === LOCK_BUCKET && locks !== null
       ? Bucket.childSpec({ ...spec, env, more: (shared) => [lockServerSpec(shared, locks)] })

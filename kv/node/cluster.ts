@@ -7,6 +7,7 @@ import { scheduler } from '../../runtime/node/default.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged } from '../../runtime/term/tuple.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
@@ -19,7 +20,7 @@ import { randomId } from '../cluster/random-id.ts';
 import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
-import { aborted } from '../errors.ts';
+import { aborted, StoreError } from '../errors.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
 import { onAbort } from '../operations/run-request.ts';
 import { CLUSTER } from '../server/cast.ts';
@@ -124,6 +125,8 @@ async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
   try {
     return await runProcess(scheduler(), ask);
   } catch (error) {
+    if (error instanceof CallError && error.why === Exit.shutdown)
+      throw new StoreError('stopped', 'unknown', 'this node was stopped meanwhile; steps that were taken stay');
     if (!(error instanceof CallError) || error.code !== 'noproc') throw error;
     throw new QuorateError(
       'no_cluster',
@@ -141,7 +144,13 @@ function checkResize(clusterSize: number): void {
 }
 
 export const Cluster: {
-  /** The configured size: the number of seats, not the number of nodes that are connected. */
+  /**
+   * The configured size: the number of seats, not the number of nodes that are connected.
+   *
+   * ```ts
+   * const seats = await Cluster.clusterSize();
+   * ```
+   */
   clusterSize(): Promise<number>;
   /**
    * Changes the number of seats, one agreed step at a time; every bucket of this node follows each step before the
@@ -151,6 +160,10 @@ export const Cluster: {
    * have that size, and every connected member votes. Rejects with `badarg`, `no_cluster`, `resize_conflict` when
    * another resize went the other way, `timeout` (after 60 s, or `timeoutMs`) saying what is awaited: steps that were
    * taken stay.
+   *
+   * ```ts
+   * await Cluster.resizeCluster(5);
+   * ```
    */
   resizeCluster(clusterSize: number, options?: RequestOptions): Promise<void>;
   /**
@@ -159,6 +172,10 @@ export const Cluster: {
    * client from then on, or be gone for good. If `leaving` is a founder that never took its seat, a vacant one is given
    * away. Rejects as `resizeCluster`, with `member_already` when `joining` has a seat, `no_member` when `leaving` has
    * none.
+   *
+   * ```ts
+   * await Cluster.replaceMember('n3@old.example', 'n4@new.example');
+   * ```
    */
   replaceMember(leaving: string, joining: string, options?: RequestOptions): Promise<void>;
   /**
@@ -167,15 +184,27 @@ export const Cluster: {
    * else comes back joins as a new member. The reset is logged, and stays in the cluster's configurations for ever
    * (`status().resets`). Never use it while the other members may be alive elsewhere. Rejects with `wrong_cluster`,
    * `not_connected`, `badarg`, `no_cluster`.
+   *
+   * ```ts
+   * await Cluster.forceReset({ cluster: '5f2c9a1e77d04b36', members: ['n1@127.0.0.1'] });
+   * ```
    */
   forceReset(reset: { readonly cluster: string; readonly members: readonly string[] }): Promise<void>;
   /**
    * How this node sees the cluster, and in words what is awaited and would help. Rejects with `no_cluster` when the
    * service does not run.
+   *
+   * ```ts
+   * const { hasQuorum, waits } = await Cluster.status();
+   * ```
    */
   status(): Promise<ClusterStatus>;
   /**
    * The service as a child of a supervisor, for nodes that were not started by `startQuorate`. Exactly one per node.
+   *
+   * ```ts
+   * await Supervisor.startLink({ children: [Cluster.childSpec({ clusterSize: 3 })] });
+   * ```
    */
   childSpec(options?: ClusterOptions): ChildSpec;
 } = {

@@ -16,11 +16,13 @@ import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
+import { assertNodeOptions } from '../../runtime/node/options.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import { ANCHOR } from '../operations/lifetime.ts';
 import { followCluster, type ClusterEvents } from './cluster.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-tree.ts';
@@ -65,7 +67,7 @@ export interface Quorate {
   readonly node: LocalNode;
   /**
    * The functions of the store as this node's, for programs that run several. With one node the imported ones are the
-   * same.
+   * same. Locks, singletons and schedules are those of the node in whose `node.run` they are used.
    */
   readonly kv: typeof PaxosKV;
   readonly registers: typeof Register;
@@ -157,6 +159,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets, storage);
   const tree: TreeOptions = { options: checked, buckets: own, locks: lockTimes(locks) };
   const finder = isDiscovery(join) ? finderOf(options.name, join) : null;
+  assertNodeOptions(nodeOptions, 'startQuorate');
   let running: RunningQuorate | null = null;
   const probes =
     health === undefined
@@ -215,7 +218,7 @@ class RunningQuorate implements Quorate {
     const { env, recordStorage, globalNames = true } = options;
     const logger = loggerOf(options);
     this.node = node;
-    this.#stopping = new Stopping(node.name.name);
+    this.#stopping = new Stopping(node.name);
     this.#tree = tree;
     this.#foreign = foreign;
     this.#hasGlobalNames = globalNames;
@@ -226,14 +229,14 @@ class RunningQuorate implements Quorate {
     this.#events.on('status', (status) => {
       if (this.status?.configuration == null && status.configuration !== null) {
         const line = survivalLine(tree, foreign, status.configuration.seats);
-        writeLog(logger, 'info', line, { node: node.name.name });
+        writeLog(logger, 'info', line, { node: node.name });
       }
       this.status = status;
       this.#noteReady();
     });
     this.#observatory = new Observatory(node, () => this.#measure(tree.buckets));
     this.#events.on('log', (level, text) => {
-      writeLog(logger, level, text, { node: node.name.name });
+      writeLog(logger, level, text, { node: node.name });
       this.#observatory.onLog(level, text);
     });
   }
@@ -248,6 +251,7 @@ class RunningQuorate implements Quorate {
     await this.#observatory.start();
     if (this.#finder !== null) this.#look(this.#finder);
     const caller = await startCaller(this.node);
+    this.node.register(ANCHOR, caller.pid);
     this.kv = boundTo(caller, PaxosKV);
     this.registers = boundTo(caller, Register);
     this.versions = boundTo(caller, Versions);
@@ -387,11 +391,8 @@ class RunningQuorate implements Quorate {
     const down = await self.receive(isDown(self.monitor(part)));
     if (this.#stopped !== null || (part === root && this.#root !== root)) return;
     this.#isOver = true;
-    tellListeners(
-      this.#events,
-      'log',
-      'error',
-      `the store of this node ended: ${explainReason(down.reason).text}; stop the node and start it again`,
-    );
+    const text = `the store of this node ended: ${explainReason(down.reason).text}`;
+    const remedy = 'it comes back by itself if its thread was lost; else stop the node and start it again';
+    tellListeners(this.#events, 'log', 'error', `${text}; ${remedy}`);
   }
 }

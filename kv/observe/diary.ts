@@ -71,7 +71,7 @@ export class Diary {
 
   /** Several nodes may live in one program. */
   #isOwn({ node, creation }: Pid): boolean {
-    return node === this.#node.name && creation === this.#node.creation;
+    return node === this.#node.nodeName && creation === this.#node.creation;
   }
 
   #onCrash({ pid, registeredName, initialCall, reason, stack }: CrashReport): void {
@@ -99,7 +99,7 @@ export class Diary {
   }
 
   #onSlow({ node, thread, durationMs, ended }: LongScheduleReport): void {
-    if (node !== this.#node.name.name || !ended) return;
+    if (node !== this.#node.name || !ended) return;
     const text = `did not get to its event loop for ${Math.round(durationMs)} ms`;
     this.add({ kind: 'slow', subject: `thread ${thread}`, text });
   }

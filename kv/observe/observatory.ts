@@ -30,7 +30,7 @@ export class Observatory {
   }
 
   async #figures(): Promise<NodeFigures> {
-    const node = this.#node.name.name;
+    const node = this.#node.name;
     const nowAtMs = this.#node.scheduler.env.systemTime();
     return nodeFigures(await this.#measure(), { node, nowAtMs, happened: this.#diary.lines });
   }
@@ -41,7 +41,7 @@ export class Observatory {
   }
 
   async serve(options: ObserveOptions): Promise<ObserverPage> {
-    const page = await serveObserver(this.#node, this.#node.name.name, options);
+    const page = await serveObserver(this.#node, this.#node.name, options);
     this.#pages.add(page);
     if (this.#isOver) await page.stop();
     return page;

@@ -25,6 +25,15 @@ export type Applied =
   /** It gave what cannot be stored, or would change what never changes, or comes too late. */
   | { readonly kind: 'refused'; readonly error: StoreError };
 
+/** From a change of our own: written also when it is what was there, for the lifetime and the guard that go with it. */
+export class Anew {
+  readonly value: unknown;
+
+  constructor(value: unknown) {
+    this.value = value;
+  }
+}
+
 export function applyChange(change: ChangeFunction, cell: Cell | null): Applied {
   const isThere = cell !== null && cell.live;
   const before = isThere ? (cell.value as string) : null;
@@ -32,9 +41,11 @@ export function applyChange(change: ChangeFunction, cell: Cell | null): Applied 
   // everybody.
   try {
     const given = decodeValue(before);
-    const next: unknown = change(given);
+    const made = change(given);
+    const next = made instanceof Anew ? made.value : made;
     if (next === null && !isThere) return { kind: 'keep', value: null };
-    if (isThere && next === given && isAsBefore(next, before)) return { kind: 'keep', value: before };
+    const mayBeSame = isThere && (made === given || (cell.once && made === next));
+    if (mayBeSame && isAsBefore(next, given, before)) return { kind: 'keep', value: before };
     if (isThere && cell.once) return { kind: 'refused', error: writeOnce(false) };
     return checkNext(next);
   } catch (error) {
@@ -57,9 +68,9 @@ export function refusedBy(cell: Cell | null, guard: Guard | null): Applied {
   return { kind: 'refused', error: fenced(cell?.guard, guard) };
 }
 
-/** It is the very thing that was given: was it changed in place? */
-function isAsBefore(next: unknown, before: string | null): boolean {
-  if (typeof next !== 'object' || next === null) return true;
+/** Also the very thing that was given may have been changed in place. */
+function isAsBefore(next: unknown, given: unknown, before: string | null): boolean {
+  if (typeof next !== 'object' || next === null) return next === given;
   const encoded = encodeValue(next);
   return encoded.ok && encoded.value === before; // whoever stores what cannot be stored any more says why
 }

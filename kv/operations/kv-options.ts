@@ -53,7 +53,10 @@ export interface WatchOptions {
 export interface Lifetimes {
   /** The key goes when that process ends. */
   readonly pid?: Pid;
-  /** The key goes when that node goes down or disconnects. */
+  /**
+   * The key goes when that node goes down or disconnects. Members on disk that were down at the same time notice that
+   * only of keys that the node has bound to itself.
+   */
   readonly node?: Atom | string;
   /** The key goes when the present incarnation of that key of the same bucket goes. */
   readonly key?: unknown;

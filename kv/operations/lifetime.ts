@@ -1,9 +1,13 @@
 /** The lifetimes that a caller gave, as a cell has them. */
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { ReadLifetimes, CommonOptions } from './kv-options.ts';
-import { presentEnv } from '../../runtime/node/default.ts';
+import { findScheduler, presentEnv } from '../../runtime/node/default.ts';
 import type { Cell, Key, Lifetime } from '../paxos/messages.ts';
 import { plain, type Style } from './results.ts';
 import { runRequest } from './run-request.ts';
+
+/** A process that is there as long as its node. */
+export const ANCHOR: Atom = nameAtom('Quorate.Anchor');
 
 interface Given {
   /** Null when none was given. */
@@ -24,7 +28,7 @@ export function withLifetime<T>(
   const { timeoutMs, pid, node, otherKey, until } = read;
   if (otherKey !== null) return boundToKey(read, otherKey, options).then(run);
   const isGiven = pid !== null || node !== null || until !== null;
-  return run({ lifetime: isGiven ? { pid, node, key: null, until } : null, timeoutMs });
+  return run({ lifetime: isGiven ? anchored({ pid, node, key: null, until }) : null, timeoutMs });
 }
 
 /** Bound to the present incarnation of the other key; when that is not there the lifetime is over already. */
@@ -35,7 +39,14 @@ async function boundToKey(read: ReadLifetimes, otherKey: Key, options: CommonOpt
   const cell = await runRequest(bucket, { kind: 'get', key: otherKey, timeoutMs }, options, liveCell);
   const leftMs = Math.max(0, deadline - env.now());
   if (cell === null) return { lifetime: { pid, node, key: null, until: 0 }, timeoutMs: leftMs };
-  return { lifetime: { pid, node, key: { key: otherKey, created: cell.created }, until }, timeoutMs: leftMs };
+  return { lifetime: anchored({ pid, node, key: { key: otherKey, created: cell.created }, until }), timeoutMs: leftMs };
+}
+
+/** Only a node itself knows which run of it is meant. */
+function anchored(lifetime: Lifetime): Lifetime {
+  const { pid, node, key, until } = lifetime;
+  const anchor = node === null || pid !== null ? undefined : findScheduler()?.whereis(ANCHOR);
+  return anchor?.node.name === node ? { pid, node, key, until, anchor } : lifetime;
 }
 
 /** What a read found, null when nothing is there. */

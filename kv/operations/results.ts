@@ -3,7 +3,7 @@
  * on an abort and where `noQuorum: 'fail'` asks for it. Everything else resolves to the plain value, or rejects with
  * StoreError. Codes and outcomes are the same, see `errors.ts`.
  */
-import { noQuorum, unkept, unknownOutcome, type StoreError, type StoreErrorCode } from '../errors.ts';
+import { noQuorum, unkept, unknownOutcome, StoreError, type StoreErrorCode } from '../errors.ts';
 import type { Invalid } from '../key.ts';
 import { tokenOf, ZERO } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
@@ -88,4 +88,10 @@ export function found<T>(value: T, cell: Cell | null): Found<T> {
 export function failureOf(outcome: Outcome | { readonly kind: 'unkept' }, bucket: string): StoreError {
   if (outcome.kind === 'unkept') return unkept(bucket);
   return outcome.kind === 'no_quorum' ? noQuorum(bucket) : unknownOutcome(bucket);
+}
+
+/** For a `catch` of those who answer with results. */
+export function asFailed(error: unknown): Failed {
+  if (error instanceof StoreError) return toFailed(error, false);
+  throw error;
 }

@@ -102,12 +102,17 @@ export async function runHere<T>(
   const at = presentScheduler();
   const { env } = at;
   const deadline = env.now() + request.timeoutMs;
-  for (;;) {
+  for (let wasHere = false; ; wasHere = true) {
     if (options.signal?.aborted === true) throw aborted('not-applied');
+    if (wasHere && !isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
     const engine = engineHere(at, bucket, request.key);
-    if (engine === null) return null;
-    const settled = await runOn(engine, env, { ...request, timeoutMs: deadline - env.now() }, options.signal);
-    if (settled.kind === 'ended') return null;
+    if (engine === null && !wasHere) return null;
+    const settled =
+      engine && (await runOn(engine, env, { ...request, timeoutMs: deadline - env.now() }, options.signal));
+    if (settled === null || settled.kind === 'ended') {
+      await pauseBefore(deadline, RESTART_MS, env, options.signal, () => restarting(bucket));
+      continue;
+    }
     if (settled.kind === 'lost') return explainLoss(at, bucket);
     if (settled.kind !== 'no_quorum' || options.noQuorum !== 'retry') return finish(settled, bucket, options, style);
     await pauseBefore(deadline, RETRY_MS, env, options.signal, () => noQuorumInTime(bucket));
@@ -206,6 +211,7 @@ async function runPatiently<T>(
       await pauseBefore(deadline, RESTART_MS, env, signal, () => restarting(bucket));
     } else if (settled.kind === 'lost') return explainLoss(at, bucket);
     else if (settled.kind === 'no_quorum' && options.noQuorum === 'retry') {
+      wasHere = true;
       await pauseBefore(deadline, RETRY_MS, env, signal, () => noQuorumInTime(bucket));
     } else return finish(settled, bucket, options, style);
   }

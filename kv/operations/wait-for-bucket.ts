@@ -1,8 +1,9 @@
 /** Waiting until a bucket of this node works. */
+import { hasStopped } from '../../runtime/node/default.ts';
 import type { Atom } from '../../runtime/term/atom.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { probeKeys, readiness } from '../bucket/routes.ts';
-import { aborted, StoreError } from '../errors.ts';
+import { aborted, stopped, StoreError } from '../errors.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
 import type { Style } from './results.ts';
 import { pause, presentScheduler, RETRY_MS, runRequest } from './run-request.ts';
@@ -14,8 +15,8 @@ const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
 /**
  * Resolves when the bucket answers, a quorum of its members said so just now, and this node's own member votes in every
  * partition, if the node has a seat or one is free for it. Rejects with `timeout`, saying what is awaited, `aborted`,
- * `no_node`, and `invalid_value`. Without `timeoutMs` it waits for ever; with 0 it says whether the bucket is up now,
- * for which the members get half a second to answer.
+ * `stopped`, `no_node` and `invalid_value`. Without `timeoutMs` it waits for ever; with 0 it says whether the bucket
+ * is up now, for which the members get half a second to answer.
  *
  * ```ts
  * await waitForBucket('Sessions', { timeoutMs: 10_000 });
@@ -26,7 +27,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
   if (!read.ok) throw new StoreError('invalid_value', 'not-applied', `waitForBucket: ${read.path}: ${read.message}`);
   const { bucket: name, timeoutMs } = read.value;
   const { signal } = options;
-  let at = presentScheduler();
+  const at = presentScheduler();
   const { env } = at;
   const deadline = env.now() + timeoutMs;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(RETRY_MS, 1.5 * pauseMs)) {
@@ -39,7 +40,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
       throw new StoreError('timeout', 'not-applied', `bucket ${name} was not up in time: ${why}`);
     }
     await pause(env, pauseMs, signal);
-    at = presentScheduler(); // a node that was stopped meanwhile has nothing to wait for
+    if (hasStopped(at)) throw stopped(name, 'not-applied');
   }
 }
 

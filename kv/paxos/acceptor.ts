@@ -242,9 +242,9 @@ function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): voi
   }
 }
 
-function createEntry(acceptor: Acceptor, p: Ballot, acceptedAt: Ballot, fast: boolean, cell: Cell): Entry {
+function createEntry(acceptor: Acceptor, promised: Ballot, acceptedAt: Ballot, fast: boolean, cell: Cell): Entry {
   return {
-    promised: p,
+    promised,
     acceptedAt,
     fast,
     cell,
@@ -255,8 +255,8 @@ function createEntry(acceptor: Acceptor, p: Ballot, acceptedAt: Ballot, fast: bo
   };
 }
 
-function take(acceptor: Acceptor, entry: Entry, p: Ballot, acceptedAt: Ballot, fast: boolean, cell: Cell): void {
-  entry.promised = p;
+function take(acceptor: Acceptor, entry: Entry, promised: Ballot, acceptedAt: Ballot, fast: boolean, cell: Cell): void {
+  entry.promised = promised;
   entry.acceptedAt = acceptedAt;
   entry.fast = fast;
   entry.cell = cell;
@@ -305,9 +305,9 @@ function promise(acceptor: Acceptor, m: Prepare, entry: Entry, effects: Acceptor
 }
 
 /** A refusal promises nothing, so it needs no sync. */
-function nack(acceptor: Acceptor, b: Ballot, p: Ballot, effects: AcceptorEffect[]): void {
+function nack(acceptor: Acceptor, b: Ballot, promised: Ballot, effects: AcceptorEffect[]): void {
   const { place: from, epoch, clock, floor } = acceptor;
-  effects.push({ kind: 'reply', message: { kind: 'nack', from, epoch, ballot: b, clock, promised: p, floor } });
+  effects.push({ kind: 'reply', message: { kind: 'nack', from, epoch, ballot: b, clock, promised, floor } });
 }
 
 function replyDurably(

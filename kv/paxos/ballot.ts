@@ -38,15 +38,15 @@ export function floorAbove(b: Ballot): Ballot {
 }
 
 /** The parts that the last tokens had: most of them come from one proposer in one epoch. */
-const last = { e: -1, epoch: '', p: -1, proposer: '' };
+const last = { epoch: -1, epochText: '', proposer: -1, proposerText: '' };
 
 /**
  * Fencing token: epoch, round and proposer with 14 hexadecimal digits each, so that texts compare as the ballots do.
  */
-export function tokenOf({ epoch: e, round: r, proposer: p }: Ballot): string {
-  if (e !== last.e) [last.e, last.epoch] = [e, hex(e)];
-  if (p !== last.p) [last.p, last.proposer] = [p, hex(p)];
-  return last.epoch + hex(r) + last.proposer;
+export function tokenOf({ epoch, round, proposer }: Ballot): string {
+  if (epoch !== last.epoch) [last.epoch, last.epochText] = [epoch, hex(epoch)];
+  if (proposer !== last.proposer) [last.proposer, last.proposerText] = [proposer, hex(proposer)];
+  return last.epochText + hex(round) + last.proposerText;
 }
 
 export function isToken(value: unknown): value is string {

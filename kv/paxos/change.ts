@@ -159,7 +159,8 @@ function bindAt(given: Bind | Lifetime | null, b: Ballot): Bind | null {
 }
 
 /** Spelt out: on Node 20 a spread with a further field behind it takes as long as a whole vote. */
-export function withLife({ pid, node, key, until, tickets }: Lifetime, life: Ballot): Bind {
+export function withLife({ pid, node, key, until, anchor, tickets }: Lifetime, life: Ballot): Bind {
+  if (anchor !== undefined) return { pid, node, key, until, anchor, life };
   return tickets === undefined ? { pid, node, key, until, life } : { pid, node, key, until, tickets, life };
 }
 

@@ -36,6 +36,8 @@ export interface Lifetime {
   readonly key: { readonly key: Key; readonly created: Ballot } | null;
   /** System time in milliseconds. */
   readonly until: number | null;
+  /** A process that lives as long as `node` does: by it members that were down too tell that it was started again. */
+  readonly anchor?: Pid;
   /** The queue of a lock: each is a lifetime of its own, and the key ends with the last one. */
   readonly tickets?: readonly Ticket[];
 }

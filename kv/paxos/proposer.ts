@@ -34,9 +34,9 @@ import type { Operation } from './operation.ts';
 import { PROPOSER_LIMITS } from './proposer-state.ts';
 import type { Proposer, ProposerEffects, ProposerLimits } from './proposer-state.ts';
 
-export function createProposer(p: number, limits: ProposerLimits = PROPOSER_LIMITS): Proposer {
+export function createProposer(number: number, limits: ProposerLimits = PROPOSER_LIMITS): Proposer {
   return {
-    number: p,
+    number,
     limits,
     clock: 0,
     config: null,

@@ -94,7 +94,7 @@ interface Lookup {
 const MERGED_AT_ONCE = 200;
 
 /**
- * Takes over what `prev.r` or more sealed members of the former epoch (of a forced configuration: all its members)
+ * Takes over what enough sealed members of the former epoch (of a forced configuration: all its members)
  * hold, and makes the acceptor active. `states` are whole (all pages), one per member, the own sealed one among them if
  * there is one.
  */

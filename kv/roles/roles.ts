@@ -142,6 +142,7 @@ export function commit(acceptors: readonly Acceptor[], key: unknown, ballot: Bal
   }
 }
 
+/** What the acceptor holds for the key: nothing, a value that it has accepted, or one that it knows to be chosen. */
 export function statusOf(acceptor: Acceptor, key: unknown): InstanceStatus {
   return entryStatus(acceptor.keys.get(encoded(key)));
 }

@@ -14,7 +14,7 @@ import type { Acceptor, Chosen } from './roles.ts';
 const FRAMING = { lengthBytes: 4, frameBytesMax: 2 * VALUE_BYTES_MAX } as const;
 const ANSWER_MS = 2000;
 
-export interface AcceptorServer {
+export interface ServedAcceptor {
   readonly host: string;
   readonly port: number;
   readonly acceptor: Acceptor;
@@ -51,7 +51,7 @@ interface Answer {
  *
  * `ports` are free ones by default. Rejects with what Node says of a port that cannot be had; then none is served.
  */
-export async function serveAcceptors(count: number, ports: readonly number[] = []): Promise<AcceptorServer[]> {
+export async function serveAcceptors(count: number, ports: readonly number[] = []): Promise<ServedAcceptor[]> {
   const acceptors = startAcceptors(count);
   const serving = await Promise.allSettled(acceptors.map((acceptor, i) => serve(acceptor, ports[i] ?? 0)));
   const served = serving.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
@@ -61,7 +61,7 @@ export async function serveAcceptors(count: number, ports: readonly number[] = [
   throw failed.reason;
 }
 
-function serve(acceptor: Acceptor, port: number): Promise<AcceptorServer> {
+function serve(acceptor: Acceptor, port: number): Promise<ServedAcceptor> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);

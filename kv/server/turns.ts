@@ -6,10 +6,16 @@ import type { Env } from '../../runtime/env.ts';
 
 const TURN_MS = 2;
 
+/** Does one step. True: there was none left. */
+type Job = () => boolean;
+
 export class Turns {
   readonly #env: Env;
   readonly #signal: AbortSignal;
   readonly #afterTurn: () => void;
+  readonly #waiting: Set<Job> = new Set();
+  #leftMs: number = TURN_MS;
+  #isArmed = false;
 
   /** Nothing goes on after the `signal`. `afterTurn` follows what was put off, and so has no caller to return to. */
   constructor(env: Env, signal: AbortSignal, afterTurn: () => void = () => undefined) {
@@ -18,18 +24,43 @@ export class Turns {
     this.#afterTurn = afterTurn;
   }
 
-  /** Begins at once: a few are done when it returns. Of many, `step` has to look whether it is still right. */
+  /** At once as long as all together take little time. `step` has to look whether it is still right. */
   each<T>(items: Iterable<T>, step: (item: T) => void): void {
     const rest = items[Symbol.iterator]();
-    const work = (): void => {
-      const untilMs = this.#env.now() + TURN_MS;
-      for (let next = rest.next(); next.done !== true; next = rest.next()) {
-        step(next.value);
-        if (this.#env.now() >= untilMs) return this.next(work);
-      }
-    };
-    work();
+    this.#work(() => {
+      const next = rest.next();
+      if (next.done !== true) step(next.value);
+      return next.done === true;
+    });
   }
+
+  #work(job: Job): void {
+    for (let nowMs = this.#env.now(); this.#leftMs > 0;) {
+      const beforeMs = nowMs;
+      const isDone = job();
+      nowMs = this.#env.now();
+      this.#leftMs -= nowMs - beforeMs;
+      if (isDone) return;
+    }
+    this.#waiting.add(job);
+    this.#arm();
+  }
+
+  #arm(): void {
+    if (!this.#isArmed) this.next(this.#onTurn);
+    this.#isArmed = true;
+  }
+
+  /** One that is not done goes behind the others. */
+  readonly #onTurn = (): void => {
+    this.#isArmed = false;
+    this.#leftMs = TURN_MS;
+    for (const job of this.#waiting) {
+      if (this.#leftMs <= 0) return this.#arm();
+      this.#waiting.delete(job);
+      this.#work(job);
+    }
+  };
 
   /** After what has arrived meanwhile. */
   readonly next = (work: () => void): void => {

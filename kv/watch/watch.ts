@@ -27,6 +27,10 @@ import { endOfWatch, Watcher, type WatchEvent, type WatchPlan } from './watcher.
  *
  * The first `next()` rejects with `invalid_value` or `no_node`; with `no_bucket` when this node does not run the
  * bucket.
+ *
+ * ```ts
+ * for await (const event of PaxosKV.watch('visits')) if (event.kind === 'value') console.log(event.value);
+ * ```
  */
 export function watch<T = unknown>(
   what: unknown,

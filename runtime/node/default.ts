@@ -21,20 +21,25 @@ export function releaseDefaultScheduler(scheduler: Scheduler): void {
   if (defaultScheduler === scheduler) defaultScheduler = null;
 }
 
+export function hasStopped(scheduler: Scheduler): boolean {
+  return stopped.has(scheduler);
+}
+
 export function hasDefaultScheduler(): boolean {
   return defaultScheduler !== null;
 }
 
-function presentScheduler(): Scheduler | null {
+export function findScheduler(): Scheduler | null {
   const self = currentSelf();
   return self === undefined ? defaultScheduler : innerOf(self).scheduler;
 }
 
 /** The scheduler of the calling process, or of the thread's node. @throws `no_node` */
 export function scheduler(): Scheduler {
-  const found = presentScheduler();
+  const found = findScheduler();
   if (found === null || stopped.has(found)) {
-    const what = 'no node runs in this thread: start one with `await LocalNode.start()` first';
+    const what =
+      'no node runs in this thread: start one first, with startQuorate, or with LocalNode.start for processes alone';
     throw new QuorateError('no_node', what + describeCopies());
   }
   return found;
@@ -44,7 +49,7 @@ export function scheduler(): Scheduler {
  * Time, timers and randomness of the calling process's node, or of the thread's node; the real ones where no node runs.
  */
 export function presentEnv(): Env {
-  return presentScheduler()?.env ?? realEnv;
+  return findScheduler()?.env ?? realEnv;
 }
 
 /**

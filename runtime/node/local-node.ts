@@ -53,7 +53,9 @@ const LONG_SCHEDULE_MS = 500;
 const RESTART_NETWORK_MS = 1000;
 
 export class LocalNode {
-  readonly name: Atom;
+  readonly name: string;
+  /** The same as terms have it: `pid.node`, `self.nodeName`. */
+  readonly nodeName: Atom;
   readonly creation: number;
   /** The thread that holds the connections; 0 is the one that started the node. */
   readonly systemThread: number;
@@ -90,7 +92,8 @@ export class LocalNode {
     const { threads = 1, implicitSelf = true, env = realEnv, placement = 'caller', resolveFrom } = options;
     this.#options = options;
     this.#env = env;
-    this.name = name;
+    this.name = name.name;
+    this.nodeName = name;
     this.creation = createCreation(env);
     this.systemThread = threads > 0 ? 1 : 0;
     const { creation, systemThread } = this;
@@ -129,6 +132,10 @@ export class LocalNode {
   /**
    * Starts a node. Rejects with `badarg` (what is wrong with an option), `name_taken`, `port_in_use`,
    * `epmd_unreachable`.
+   *
+   * ```ts
+   * const node = await LocalNode.start({ name: 'app@127.0.0.1', cookie: 'secret' });
+   * ```
    */
   static async start(options: NodeOptions = {}): Promise<LocalNode> {
     assertOwnThread();
@@ -205,7 +212,7 @@ export class LocalNode {
 
   /** Sends a message in the name of nobody. */
   send(to: Destination, message: unknown): void {
-    this.scheduler.send(makePid(this.name, this.creation, 0, 0), to, message);
+    this.scheduler.send(makePid(this.nodeName, this.creation, 0, 0), to, message);
   }
 
   whereis(name: string | Atom): Pid | undefined {
@@ -307,7 +314,7 @@ export class LocalNode {
     return new Threads({
       open,
       count,
-      nodeName: this.name,
+      nodeName: this.nodeName,
       creation: this.creation,
       systemThread: this.systemThread,
       implicitSelf,
@@ -325,7 +332,7 @@ export class LocalNode {
         this.#emit('thread', thread, 'replaced', undefined);
       },
       onLongSchedule: (found, pid) => {
-        const report: LongScheduleReport = { node: this.name.name, ...found, pid };
+        const report: LongScheduleReport = { node: this.name, ...found, pid };
         this.#emit('longSchedule', report);
         longScheduleChannel.publish(report);
       },
@@ -343,7 +350,7 @@ export class LocalNode {
         break;
       } catch (error) {
         const message = `network not restarted: ${String(error)}`;
-        distChannel.publish({ node: this.name.name, peer: this.name.name, code: 'restart_failed', message });
+        distChannel.publish({ node: this.name, peer: this.name, code: 'restart_failed', message });
         await new Promise<void>((resolve) => this.#env.setTimer(RESTART_NETWORK_MS, resolve, true));
       }
     }
@@ -352,7 +359,7 @@ export class LocalNode {
 
   async #startNetwork(): Promise<void> {
     const { resolve } = this.#options;
-    const options = networkOptions({ nodeName: this.name.name, creation: this.creation }, this.#options);
+    const options = networkOptions({ nodeName: this.name, creation: this.creation }, this.#options);
     if (this.#threads === null) await this.#startOwnNetwork(options);
     else {
       let resolver = null;

@@ -142,89 +142,83 @@ const TLS: Readonly<Record<keyof TlsOptions, true>> = {
   verifyHost: true,
 };
 
-export function assertNodeOptions(options: NodeOptions): void {
-  assertKnown(options, NODE_OPTIONS, 'LocalNode.start');
-  assertFlags(options, ['hidden', 'implicitSelf', 'keepFloats'], 'LocalNode.start');
-  assertPlaces(options);
+/** `of`: what the caller has called. */
+export function assertNodeOptions(options: NodeOptions, of = 'LocalNode.start'): void {
+  assertKnown(options, NODE_OPTIONS, of);
+  assertFlags(options, ['hidden', 'implicitSelf', 'keepFloats'], of);
+  assertPlaces(of, options);
   const { name, cookie, threads = 1, env, transport } = options;
   if (!Number.isInteger(threads) || threads < 0 || threads >= THREADS_MAX) {
-    throw new BadArgumentError(
-      `LocalNode.start: threads must be a whole number from 0 to ${THREADS_MAX - 1}, not ${threads}`,
-    );
+    throw new BadArgumentError(`${of}: threads must be a whole number from 0 to ${THREADS_MAX - 1}, not ${threads}`);
   }
   if (name !== undefined && (typeof cookie !== 'string' || cookie === '')) {
-    throw new BadArgumentError(
-      'LocalNode.start: a node with a name needs a cookie, a non-empty string that all nodes share',
-    );
+    throw new BadArgumentError(`${of}: a node with a name needs a cookie, a non-empty string that all nodes share`);
   }
   if (threads > 0 && (env !== undefined || transport !== undefined)) {
-    throw new BadArgumentError('LocalNode.start: env and transport can be given only with threads: 0');
+    throw new BadArgumentError(`${of}: env and transport can be given only with threads: 0`);
   }
   if (options.tls !== undefined && transport !== undefined) {
-    throw new BadArgumentError('LocalNode.start: tls is a transport of its own; give tls or transport');
+    throw new BadArgumentError(`${of}: tls is a transport of its own; give tls or transport`);
   }
-  assertKnown(options.limits, LIMITS, 'LocalNode.start: limits');
+  assertKnown(options.limits, LIMITS, `${of}: limits`);
   for (const [limit, value] of Object.entries(options.limits ?? {})) {
     if (typeof value !== 'number' || !(value > 0)) {
-      throw new BadArgumentError(`LocalNode.start: limits.${limit} must be a positive number, not ${String(value)}`);
+      throw new BadArgumentError(`${of}: limits.${limit} must be a positive number, not ${String(value)}`);
     }
   }
-  assertThreadOptions(options);
-  assertLogger(options.logger, 'LocalNode.start');
+  assertThreadOptions(of, options);
+  assertLogger(options.logger, of);
   if (options.epmd === false && !options.listen?.port) {
-    throw new BadArgumentError('LocalNode.start: epmd: false needs listen.port, the same on all nodes');
+    throw new BadArgumentError(`${of}: epmd: false needs listen.port, the same on all nodes`);
   }
   if (options.epmd !== undefined && options.resolve !== undefined) {
-    throw new BadArgumentError('LocalNode.start: epmd and resolve are two ways to find nodes; give one of them');
+    throw new BadArgumentError(`${of}: epmd and resolve are two ways to find nodes; give one of them`);
   }
 }
 
-function assertPlaces({ listen = {}, modules = {}, epmd, tls, ...times }: NodeOptions): void {
-  assertKnown(listen, { host: true, port: true }, 'LocalNode.start: listen');
-  if (epmd !== false) assertKnown(epmd, EPMD, 'LocalNode.start: epmd');
-  assertKnown(tls, TLS, 'LocalNode.start: tls');
+function assertPlaces(of: string, { listen = {}, modules = {}, epmd, tls, ...times }: NodeOptions): void {
+  assertKnown(listen, { host: true, port: true }, `${of}: listen`);
+  if (epmd !== false) assertKnown(epmd, EPMD, `${of}: epmd`);
+  assertKnown(tls, TLS, `${of}: tls`);
   const { port } = listen;
   if (port !== undefined && (!Number.isInteger(port) || port < 0 || port > 65_535)) {
-    throw new BadArgumentError(`LocalNode.start: listen.port must be a port from 0 to 65535, not ${String(port)}`);
+    throw new BadArgumentError(`${of}: listen.port must be a port from 0 to 65535, not ${String(port)}`);
   }
   for (const name of ['netTicktimeMs', 'silenceMs'] as const) {
     const ms: unknown = times[name];
     if (ms !== undefined && !(typeof ms === 'number' && ms > 0))
-      throw new BadArgumentError(`LocalNode.start: ${name} must be a number > 0, not ${String(ms)}`);
+      throw new BadArgumentError(`${of}: ${name} must be a number > 0, not ${String(ms)}`);
   }
-  assertOptions(modules, 'LocalNode.start: modules');
+  assertOptions(modules, `${of}: modules`);
   for (const [name, exported] of Object.entries(modules)) {
     const isModule = typeof (exported as unknown) === 'object' && (exported as unknown) !== null;
-    if (!isModule) throw new BadArgumentError(`LocalNode.start: modules.${name} must be an object of functions`);
+    if (!isModule) throw new BadArgumentError(`${of}: modules.${name} must be an object of functions`);
     for (const [fn, value] of Object.entries(exported)) {
       if (typeof (value as unknown) !== 'function')
-        throw new BadArgumentError(`LocalNode.start: modules.${name}.${fn} must be a function, not ${typeof value}`);
+        throw new BadArgumentError(`${of}: modules.${name}.${fn} must be a function, not ${typeof value}`);
     }
   }
 }
 
-function assertThreadOptions({ threads = 1, placement, offloadThreads, longScheduleMs, ...more }: NodeOptions): void {
+function assertThreadOptions(
+  of: string,
+  { threads = 1, placement, offloadThreads, longScheduleMs, ...more }: NodeOptions,
+): void {
   const isThread = Number.isInteger(placement) && (placement as number) >= 0 && (placement as number) <= threads;
   if (placement !== undefined && !isThread && !PLACEMENTS.includes(placement)) {
     throw new BadArgumentError(
-      `LocalNode.start: placement must be ${PLACEMENTS.join(', ')} or a thread from 0 to ${threads}, not ${String(placement)}`,
+      `${of}: placement must be ${PLACEMENTS.join(', ')} or a thread from 0 to ${threads}, not ${String(placement)}`,
     );
   }
   if (offloadThreads !== undefined && (!Number.isInteger(offloadThreads) || offloadThreads < 1)) {
-    throw new BadArgumentError(
-      `LocalNode.start: offloadThreads must be a whole number from 1, not ${String(offloadThreads)}`,
-    );
+    throw new BadArgumentError(`${of}: offloadThreads must be a whole number from 1, not ${String(offloadThreads)}`);
   }
   if (longScheduleMs !== undefined && !(longScheduleMs >= 10)) {
-    throw new BadArgumentError(
-      `LocalNode.start: longScheduleMs must be a number from 10, not ${String(longScheduleMs)}`,
-    );
+    throw new BadArgumentError(`${of}: longScheduleMs must be a number from 10, not ${String(longScheduleMs)}`);
   }
   const { threadMemoryLimitMb: limitMb } = more;
   if (limitMb !== undefined && (!Number.isInteger(limitMb) || limitMb < 16)) {
-    throw new BadArgumentError(
-      `LocalNode.start: threadMemoryLimitMb must be a whole number from 16, not ${String(limitMb)}`,
-    );
+    throw new BadArgumentError(`${of}: threadMemoryLimitMb must be a whole number from 16, not ${String(limitMb)}`);
   }
   for (const [option, url] of [
     ['resolveFrom', more.resolveFrom],
@@ -232,9 +226,7 @@ function assertThreadOptions({ threads = 1, placement, offloadThreads, longSched
     ...(more.preload ?? []).map((one) => ['preload', one] as const),
   ] as const) {
     if (url !== undefined && !URL.canParse(String(url))) {
-      throw new BadArgumentError(
-        `LocalNode.start: ${option} must be a URL such as import.meta.url, not ${String(url)}`,
-      );
+      throw new BadArgumentError(`${of}: ${option} must be a URL such as import.meta.url, not ${String(url)}`);
     }
   }
 }

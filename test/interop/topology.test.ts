@@ -76,7 +76,7 @@ for (const hidden of isThorough ? [true, false] : [true]) {
       const ref = self.monitor(theirs);
       programs[B]?.kill();
       assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
-      await settles(async () => node.nodes().join() === A && (await connected(self, A)).join() === node.name.name);
+      await settles(async () => node.nodes().join() === A && (await connected(self, A)).join() === node.name);
     });
   });
 
@@ -85,9 +85,9 @@ for (const hidden of isThorough ? [true, false] : [true]) {
     const { node } = await startWorld(t, hidden);
     await node.run(async (self) => {
       // An answer after it would connect again.
-      await call(self, A, 'timer', 'apply_after', [50, atom('erlang'), atom('disconnect_node'), [node.name]]);
+      await call(self, A, 'timer', 'apply_after', [50, atom('erlang'), atom('disconnect_node'), [node.nodeName]]);
       await settles(async () => node.nodes().join() === B && (await connected(self, B)).includes(A));
-      assert.deepEqual(await connected(self, B), [A, node.name.name]);
+      assert.deepEqual(await connected(self, B), [A, node.name]);
     });
   });
 
@@ -97,8 +97,8 @@ for (const hidden of isThorough ? [true, false] : [true]) {
     await node.run(async (self) => {
       assert.equal(await call(self, A, 'erlang', 'disconnect_node', [atom(B)]), true);
       await settles(async () => [...node.nodes()].sort().join() === `${A},${B}`);
-      assert.ok((await connected(self, A)).includes(node.name.name));
-      assert.ok((await connected(self, B)).includes(node.name.name));
+      assert.ok((await connected(self, A)).includes(node.name));
+      assert.ok((await connected(self, B)).includes(node.name));
     });
   });
 

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { foundConfig, nextConfig } from '../../kv/cluster/config.ts';
 import { createCluster, stepCluster } from '../../kv/cluster/core.ts';
 import { ownHello } from '../../kv/cluster/evidence.ts';
-import { createRecord, NO_VOTE } from '../../kv/cluster/record/record.ts';
+import { chainOf, completeSince, createRecord, NO_VOTE } from '../../kv/cluster/record/record.ts';
 import type { ClusterEffect, ClusterInput, ClusterState } from '../../kv/cluster/state.ts';
 import { helloFor, type Hello } from '../../kv/cluster/messages/hello.ts';
+import type { Incarnation } from '../../kv/paxos/messages.ts';
 import { configOf } from './paxos/small-cluster.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
+const OPTIONS = { settings: { founders: NAMES, clusterSize: 3 }, mayFound: true, join: [], proposer: 1 };
 
 function createNode(name: string): (input: ClusterInput, now?: number) => ClusterEffect[] {
   const state: ClusterState = createCluster({
     record: createRecord(name, `record of ${name}`),
-    settings: { founders: NAMES, clusterSize: 3 },
-    mayFound: true,
-    join: [],
-    proposer: 1,
+    ...OPTIONS,
   });
   return (input, now = 0) => stepCluster(state, input, { now, random: () => 0.5, newId: () => 'id' });
 }
@@ -84,9 +84,7 @@ test('a Hello has the configurations that its receiver lacks, however many there
     const system = { configs: all.slice(0, epoch), vote: NO_VOTE };
     const buckets = { b: { configs: system.configs.slice(-8), vote: NO_VOTE, complete: epoch - 2 } };
     const record = { ...createRecord('n1', 'r'), system, buckets };
-    return ownHello(
-      createCluster({ record, settings: { founders: NAMES, clusterSize: 3 }, mayFound: true, join: [], proposer: 1 }),
-    );
+    return ownHello(createCluster({ record, ...OPTIONS }));
   };
   const countsFor = (theirs: Hello | null): unknown => {
     const { configs, buckets } = helloFor(helloAt(1000), theirs);
@@ -97,4 +95,22 @@ test('a Hello has the configurations that its receiver lacks, however many there
   assert.deepEqual(countsFor(helloAt(900)), [100, 8]);
   assert.deepEqual(countsFor({ ...helloAt(1000), cluster: 'another' }), [1000, 8]);
   assert.deepEqual(countsFor(null), [1000, 8]);
+});
+
+test('while a new member merges, one that stops does not make the configuration complete (7.11)', () => {
+  const memberOf = (name: string): Incarnation => ({ name, id: name, boot: 1 });
+  const first = foundConfig({ cluster: 'c', clusterSize: 3, members: NAMES.map(memberOf), bucket: 'b' });
+  const second = nextConfig(first, { kind: 'replace', member: memberOf('n4'), leaving: 'n3' });
+  const voting = (name: string, isStopping: boolean): ClusterState => {
+    const record = { ...createRecord(name, name), buckets: { b: { configs: [first, second], vote: NO_VOTE } } };
+    const here = { boot: 1, partitions: 1, isKept: false, activeIn: 2, votesIn: [2], merged: [100], troubles: [] };
+    return { ...createCluster({ ...OPTIONS, record, running: new Map([['b', here]]) }), isStopping };
+  };
+  const completeWith = (isStopping: boolean): number => {
+    const state = voting('n1', false);
+    const message = { kind: 'hello', hello: ownHello(voting('n2', isStopping)), ask: false } as const;
+    stepCluster(state, { kind: 'message', from: 'n2', message }, { now: 0, random: () => 0.5, newId: () => 'id' });
+    return completeSince(chainOf(state.record, 'b'));
+  };
+  assert.deepEqual([completeWith(false), completeWith(true)], [2, 1]);
 });

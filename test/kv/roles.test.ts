@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { describe, it } from 'node:test';
-import { PaxosKV, PaxosRoles, type AcceptorServer, type InstanceStatus } from '../../kv/index.ts';
+import { PaxosKV, PaxosRoles, type ServedAcceptor, type InstanceStatus } from '../../kv/index.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
@@ -81,7 +81,7 @@ it('with null for a value runPaxos reads: it finds what is chosen, and chooses n
 
 it('acceptors are served on ports: two of three are enough, one is not, and what is no request harms none', async () => {
   const servers = await PaxosRoles.serveAcceptors(3);
-  const [a, b, c] = servers as [AcceptorServer, AcceptorServer, AcceptorServer];
+  const [a, b, c] = servers as [ServedAcceptor, ServedAcceptor, ServedAcceptor];
   try {
     const noise = connect(a.port, a.host).on('error', () => undefined);
     await new Promise((resolve) => noise.on('close', resolve).write(Buffer.from([0, 0, 0, 2, 131, 7])));

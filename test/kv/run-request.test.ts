@@ -212,7 +212,7 @@ test('waiting for a bucket whose members do not answer ends in time, and at once
 test('who waits for a bucket hears of the end of the node, and that nothing was done', async () => {
   await withInside(async (cluster) => {
     const alone = await cluster.start(1);
-    const waiting = assert.rejects(PaxosKV.waitForBucket(), fails('no_node', 'not-applied'));
+    const waiting = assert.rejects(PaxosKV.waitForBucket(), fails('stopped', 'not-applied'));
     await alone.stop();
     await waiting;
   });

@@ -23,7 +23,7 @@ async function startOn(
   const runs: Ran[] = [];
   for (const { node } of nodes) {
     const start = (): void => {
-      Schedule.start('job', when, (run) => (runs.push({ ...run, node: node.name.name }), job(run)), options);
+      Schedule.start('job', when, (run) => (runs.push({ ...run, node: node.name }), job(run)), options);
     };
     await node.run(start);
   }
@@ -58,7 +58,7 @@ async function crashUnderJob(cluster: InsideCluster, options: ScheduleOptions): 
   // it may be this node that dies
   on(nodes[0] as Quorate, () => Schedule.run('job')).catch(() => undefined);
   await eventually(() => runs.length === 1);
-  const runner = nodes.find(({ node }) => node.name.name === runs[0]?.node) as Quorate;
+  const runner = nodes.find(({ node }) => node.name === runs[0]?.node) as Quorate;
   await cluster.crash(runner);
   return [runs, nodes.find((one) => one !== runner) as Quorate];
 }
@@ -98,7 +98,7 @@ test('a node that stops tells its job, and waits for it; the others go on', asyn
       ended.push(tick);
     });
     await eventually(() => runs.length === 1);
-    const runner = nodes.find(({ node }) => node.name.name === runs[0]?.node) as Quorate;
+    const runner = nodes.find(({ node }) => node.name === runs[0]?.node) as Quorate;
     await runner.stop();
     assert.deepEqual(ended, [runs[0]?.tick]);
     await eventually(() => runs.length > 5);

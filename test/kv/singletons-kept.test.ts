@@ -62,7 +62,7 @@ async function treesOf(child: ChildSpec): Promise<readonly Pid[]> {
 }
 
 function isAlive(pid: Pid): boolean {
-  const at = cluster.nodes.find(({ node }) => node.name === pid.node);
+  const at = cluster.nodes.find(({ node }) => node.nodeName === pid.node);
   return at?.node.isAlive(pid) === true;
 }
 

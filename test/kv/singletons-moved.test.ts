@@ -104,7 +104,7 @@ test('a move hands over the state, and every call of any node reaches the one or
 test('what comes while it ends is kept for the next one, in its order', async () => {
   const name = Paxtor.name('kept', Diary);
   const { node } = await on(1, () => Paxtor.whereis(name));
-  const at = cluster.nodes.findIndex((one) => one.node.name === node) + 1;
+  const at = cluster.nodes.findIndex((one) => one.node.nodeName === node) + 1;
   await on(at, () => Diary.call(name, 'first'));
   const lines = Array.from({ length: 100 }, (_, i) => `${i}`);
   await whileItLeaves(

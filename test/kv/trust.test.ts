@@ -6,14 +6,20 @@ import { fieldsOf } from '../../kv/bucket/fields.ts';
 import { AcceptorEngine } from '../../kv/bucket/acceptor/acceptor-engine.ts';
 import { localBucket } from '../../kv/bucket/local.ts';
 import { pushReply, replyTerm, type RequestBatch } from '../../kv/bucket/wire.ts';
-import { PaxosKV, type Quorate } from '../../kv/index.ts';
+import { PaxosKV, Paxtor, Register, type Quorate } from '../../kv/index.ts';
+import { CLUSTER } from '../../kv/server/cast.ts';
+import { REFUSED } from '../../kv/server/gate.ts';
 import type { LocalNode, Self } from '../../runtime/index.ts';
 import type { ProcessState } from '../../runtime/process/process-state.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
+import { isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
-import { GenServer } from '../../supervisors/index.ts';
+import { GenServer, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
+import { packArguments, packSpec, unpack } from '../../supervisors/supervisor/sent-starts.ts';
+import { inProcess } from '../kit/scheduler.ts';
 import { eventually, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 
 const a = nameAtom;
@@ -33,7 +39,7 @@ function storeProcesses({ node }: Quorate): Map<string, ProcessState> {
 }
 
 async function startAlone(cluster: InsideCluster): Promise<Quorate> {
-  const quorate = await cluster.start(1, { clusterSize: 1 });
+  const quorate = await cluster.start(1, { clusterSize: 1, join: () => [] });
   await quorate.node.run(() => PaxosKV.waitForBucket('PaxosKV'));
   assert.equal((await quorate.node.run(() => PaxosKV.put('kept', 1))).ok, true);
   return quorate;
@@ -49,6 +55,7 @@ function wrongTerms(self: Self, to: ProcessState): unknown[] {
     ...requests,
     ...requests.map((request) => tuple(a('$gen_call'), from, request)),
     ...requests.map((message) => tuple(a('$gen_cast'), message)),
+    ...['figures', 'status'].map((kind) => tuple(a('$gen_call'), from, { kind, more: 2n ** 70n })),
     tuple(a('$gen_call'), 1, 2),
     tuple(a('$gen_call'), tuple(to.pid, 1), { kind: 'status' }),
     ...system,
@@ -230,3 +237,37 @@ test('nobody else can answer for a member: a put without a quorum is not ok, wha
     assert.deepEqual(await putAmongForgers(cluster, 'key', true), { ok: true, value: 1 });
   });
 });
+
+test('a size that no cluster can have is refused where it arrives', (t) =>
+  withInside(async (cluster) => {
+    await startAlone(cluster);
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    for (const clusterSize of [0, 2 ** 50]) {
+      const call = { kind: 'request', request: { kind: 'resize', clusterSize }, timeoutMs: 100 };
+      assert.deepEqual(await peer.run(() => GenServer.call(tuple(CLUSTER, a(cluster.name(1))), call)), REFUSED);
+    }
+  }));
+
+test('what a peer has left in the store for a singleton names no module to load', () =>
+  withInside(async (cluster) => {
+    const { node } = await startAlone(cluster);
+    const handed = { children: [{ id: 1, start: { module: 'data:text/javascript,', exported: 'f' } }] };
+    const start = (self: Self, init: unknown): Promise<Pid> => Supervisor.startLink(init as SupervisorInit, { self });
+    await node.run(async () => {
+      await Register.set(tuple(a('$handed_over'), 'pool'), { handed, casts: [] }, { bucket: 'Paxtor' });
+      await assert.rejects(Paxtor.whereis(Paxtor.name('pool', { id: 'pool', start })), /notsup|another node/);
+    });
+  }));
+
+test(
+  'what is from a peer stays so on its way to a supervisor of this node',
+  inProcess(async (self) => {
+    const given = { cause: {} };
+    markForeign(new Error('', given));
+    const spec = { id: 1, start: { module: 'own', exported: 'f', args: [given.cause] } };
+    const { start } = unpack(copyTerm(await packSpec(self, self.pid, spec))) as typeof spec;
+    const [argument] = unpack(copyTerm(await packArguments(self, self.pid, [given.cause]))) as unknown[];
+    assert.deepEqual([start, start.args[0], argument].map(isForeign), [false, true, true]);
+  }),
+);

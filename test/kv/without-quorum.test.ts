@@ -1,7 +1,7 @@
 /** Nobody waits for ever for what a node that is cut off, or stopped, cannot give. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, startQuorate } from '../../kv/index.ts';
+import { Cluster, once, PaxosKV, Paxtor, Register, startQuorate, type StoreError } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { startProgram } from '../kit/programs.ts';
@@ -45,4 +45,33 @@ test('a program that waits for that and is told to end ends by the signal, witho
   await program.printed(/waits/);
   program.kill('SIGTERM');
   assert.deepEqual([await program.ended(), program.output()], ['SIGTERM', 'waits\n']);
+});
+
+test('whatever waits for a quorum when its node is stopped ends with stopped', () =>
+  simulate({}, async (cluster) => {
+    const [n1] = cluster.nodes;
+    cluster.cut(n1);
+    await cluster.advance(10_000);
+    const patient = { noQuorum: 'retry' } as const;
+    const codes = await n1.run(() =>
+      [
+        PaxosKV.put('key', 1, patient).then((result) => result.ok || result.error),
+        Register.set('key', 1, patient),
+        Register.change('key', () => 1, patient),
+        once('job', () => 1),
+        Cluster.resizeCluster(5),
+      ].map((waiting) => waiting.catch(({ code }: StoreError) => code)),
+    );
+    const ends: unknown[] = [];
+    for (const [i, code] of codes.entries()) void code.then((one) => (ends[i] = one));
+    await cluster.advance(200);
+    await cluster.stop(n1);
+    await cluster.advance(1000);
+    assert.deepEqual(ends, Array(codes.length).fill('stopped'));
+  }));
+
+test('without a node those who answer with results do so, and a start that is refused is named as it was called', async () => {
+  for (const result of [await PaxosKV.keys({ strict: true }), await PaxosKV.instanceStatus('key')])
+    assert.equal(result.ok || result.error, 'no_node');
+  await assert.rejects(startQuorate({ ...ONE_OF_THREE, name: 'n1@127.0.0.1', threads: -1 }), /startQuorate: threads/);
 });

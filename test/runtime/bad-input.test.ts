@@ -209,7 +209,7 @@ describe('bad input', () => {
       const dead = self.spawn(() => 1);
       const elsewhere = other.spawn(waiting);
       const farRef = await other.run((there) => there.makeRef());
-      await node.connect(other.name);
+      await node.connect(other.nodeName);
       const gone = self.monitor(dead);
       await self.receive(quorate.isDown(gone));
       await fn({ self, alive, dead, elsewhere, named, farRef });
@@ -249,7 +249,7 @@ describe('bad input', () => {
 
   test('a spawn request that is refused says so in its reply, since it has returned by then', () =>
     inWorld(async ({ self }) => {
-      const ref = self.spawnRequest('unknown', 'f', [], { node: other.name });
+      const ref = self.spawnRequest('unknown', 'f', [], { node: other.nodeName });
       const reply = (await self.receive((m) => Array.isArray(m) && ref.equals(m[1]), { timeoutMs: 5000 })) as unknown[];
       assert.deepEqual([...reply].slice(2), [atom('error'), atom('notsup')]);
     }));

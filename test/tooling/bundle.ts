@@ -1,5 +1,5 @@
 /**
- * Makes dist/package/, which is what users get: all modules of a folder in one file, and its types in another. `npm
+ * Makes dist/package/, which is what users get: all modules of a folder in one file, and the types in another. `npm
  * pack` runs this before it packs; the repository itself runs from the compiler's output in dist/.
  *
  * Threads load modules of this library by their URL. Each module that is named so has a file at its own place, with its
@@ -131,6 +131,7 @@ async function writeRequired(folder: string, entries: readonly string[]): Promis
     .replaceAll(PAGE, PAGE.replace(/js$/, 'cjs'))
     .replace(/\bimport\(("[^"]+")\)/g, 'Promise.resolve(require($1))');
   writeFileSync(join(folder, 'required.cjs'), text);
+  renameSync(join(folder, 'types.d.ts'), join(folder, 'types.d.cts'));
   for (const [index, entry] of entries.entries()) {
     const file = join(folder, entry);
     const required = relative(dirname(file), join(folder, 'required.cjs')).replaceAll('\\', '/');
@@ -159,6 +160,8 @@ async function write(
   const bundle = await rollup({ input, external: /^[^./]/, plugins: [plugin], onLog });
   const manualChunks = (id: string): string | undefined => {
     const place = placeOf(id);
+    // an entry that had types of another in its file would export them too, under one letter each
+    if (extension === '.d.ts') return Object.values(input).includes(id) ? undefined : 'types';
     if (STANDS_ALONE.test(place)) return undefined;
     return LOADER.test(place) ? 'loader' : place.split('/')[0];
   };

@@ -18,7 +18,7 @@ import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Turns } from '../../server/turns.ts';
 import { beatenTerm, OBSERVATIONS_MAX, type Beat } from '../beats.ts';
 import { Joining } from './joining.ts';
-import { Lifetimes } from './lifetime-watch.ts';
+import { LifetimeWatch } from './lifetime-watch.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { Missed } from './missed.ts';
 import { Snapshots, type SnapshotAsk, type SnapshotPage } from './snapshots.ts';
@@ -41,7 +41,7 @@ export class AcceptorEngine implements LocalAcceptor {
   readonly #snapshots: Snapshots;
   readonly #shared: Shared;
   readonly #self: Self;
-  readonly #lifetimes: Lifetimes;
+  readonly #lifetimes: LifetimeWatch;
   readonly #tickets: TicketWatch;
   readonly #turns: Turns;
   readonly #effects: AcceptorEffect[] = [];
@@ -68,7 +68,7 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#snapshots = new Snapshots(shared.env);
     this.#turns = new Turns(shared.env, self.signal, this.#rest);
     const witness = { core, effects: this.#effects, turns: this.#turns, carryOut: this.#rest };
-    this.#lifetimes = new Lifetimes(shared, self, witness);
+    this.#lifetimes = new LifetimeWatch(shared, self, witness);
     this.#tickets = new TicketWatch(shared, self, witness);
     this.upkeep = new Upkeep(shared, core);
     shared.table.owner = self.pid;

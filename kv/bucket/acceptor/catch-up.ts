@@ -11,6 +11,7 @@ import { acceptorName } from '../../cluster/messages/view.ts';
 import { isLower } from '../../paxos/ballot.ts';
 import type { Ballot, Config, Key, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
+import { guard } from '../../server/gate.ts';
 import { readPart } from '../listing.ts';
 import type { Needs } from '../shared.ts';
 import { SHARDS, type KeyTable } from './key-table.ts';
@@ -36,6 +37,7 @@ export async function catchUp(
   { seats, members }: Config,
   missing: Missing,
 ): Promise<void> {
+  guard(self, `who catches up with ${bucket}`, { messages: () => true });
   let waiting = members.map(({ name }) => name).filter((name) => name !== self.nodeName.name);
   // those who chose it are a quorum, without this member
   let left = waiting.length - quorumSize(seats) + 1;

@@ -19,6 +19,7 @@ import type { Acceptor } from '../../paxos/acceptor.ts';
 import { describeBallot } from '../../paxos/ballot.ts';
 import { isIncarnationGone } from '../../paxos/lifetimes.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
+import type { Turns } from '../../server/turns.ts';
 import type { Needs } from '../shared.ts';
 import { fieldsOf, readAll, readBallot, writeBallot } from '../fields.ts';
 
@@ -103,17 +104,17 @@ export class FarKeys {
     if (known.size === 0) this.#askers.delete(key);
   }
 
-  sweep(): void {
+  sweep(turns: Turns): void {
     const { bucket, partitions } = this.#shared;
     const acceptors = Array.from({ length: partitions }, (_, i) =>
       this.#self.whereis(nameAtom(acceptorName(bucket, i))),
     );
     const alive = new Set(acceptors.map((pid) => pid?.key));
-    for (const [key, known] of this.#askers) {
+    turns.each(this.#askers, ([key, known]) => {
       this.onKeyChanged(key);
       for (const [at, { pid }] of known) if (!alive.has(pid.key)) known.delete(at);
       if (known.size === 0) this.#askers.delete(key);
-    }
+    });
   }
 }
 

@@ -50,7 +50,7 @@ interface Moment {
   readonly watches: Set<Watch>;
 }
 
-export class Lifetimes {
+export class LifetimeWatch {
   readonly #env: Env;
   readonly #self: Self;
   readonly #witness: Witness;
@@ -76,10 +76,11 @@ export class Lifetimes {
     if (before !== undefined) this.#drop(before);
     const { bind } = cell;
     if (bind === null) return;
+    const pid = bind.pid ?? bind.anchor;
     const watch: Watch = {
       key,
       life: bind.life,
-      owner: bind.pid === null ? null : this.#ownerOf(bind.pid),
+      owner: pid === undefined ? null : this.#ownerOf(pid),
       node: bind.node,
       otherKey: bind.key?.key ?? null,
       otherVer: bind.key?.created ?? null,
@@ -139,7 +140,7 @@ export class Lifetimes {
     this.#witness.turns.each(this.#byKey.values(), (bound) =>
       this.#each(bound, (watch) => watch.isOver || this.#lookAtOther(watch)),
     );
-    this.#far.sweep();
+    this.#far.sweep(this.#witness.turns);
   }
 
   /** The table was emptied. */

@@ -137,7 +137,7 @@ function assertKept(bucket: string, me: Incarnation | null): Incarnation {
   if (me !== null) return me;
   throw new QuorateError(
     'kept_on_disk',
-    `bucket ${bucket} keeps its values on this node's disk: start it with storage: 'disk', or give them up: ` +
+    `bucket ${bucket} keeps its values on this node's disk: start it with storage: 'disk' (--disk), or give them up: ` +
       'quorate reset makes the stopped nodes of this machine forget their values and their cluster',
   );
 }

@@ -47,8 +47,9 @@ export class AcceptorDisk {
   #batches = 0;
   #logBytes = 0;
   #checkpointBytes = 0;
-  /** What the checkpoint has beyond the table's own reckoning, and another one would not get rid of now. */
   #uncountedBytes = 0;
+  /** The last one failed: there is another attempt when the log has grown by as much as may be wasted. */
+  #isOwed = false;
   #last: LogEnd = NO_LOG;
   readonly #mark: Mark;
   /** What a checkpoint takes for which there was no room. */
@@ -107,8 +108,9 @@ export class AcceptorDisk {
   }
 
   /** Goes on in a new log, after a restart that found the others whole. */
-  async resume({ checkpointBytes, logBytes, last }: Former): Promise<void> {
+  async resume({ checkpointBytes, uncountedBytes, logBytes, last }: Former): Promise<void> {
     this.#checkpointBytes = checkpointBytes;
+    this.#uncountedBytes = uncountedBytes;
     this.#last = last;
     this.#isWhole = true;
     try {
@@ -217,7 +219,8 @@ export class AcceptorDisk {
   #isWasteful(): boolean {
     if (this.#isCompacting) return false;
     const liveBytes = this.#kept.acceptor.keys.bytes + this.#uncountedBytes;
-    return this.#checkpointBytes + this.#logBytes - liveBytes > Math.max(this.#logBytesLeast, liveBytes * WASTE_MAX);
+    const wasted = this.#logBytes + (this.#isOwed ? 0 : this.#checkpointBytes - liveBytes);
+    return wasted > Math.max(this.#logBytesLeast, liveBytes * WASTE_MAX);
   }
 
   async #writeTo(log: WritableFile, content: Uint8Array): Promise<void> {
@@ -285,19 +288,19 @@ export class AcceptorDisk {
   async #compact(): Promise<void> {
     const turn = ++this.#checkpoints;
     const former = this.#log;
-    this.#uncountedBytes = this.#checkpointBytes - this.#kept.acceptor.keys.bytes; // should it fail
+    this.#isOwed = true;
     try {
       const log = await this.#beginLog();
       // the whole table is being written anew meanwhile
       if (turn !== this.#checkpoints) return await log.close();
       this.#log = log;
     } catch {
-      this.#logBytes = 0; // the former one goes on: there is another attempt when it is as long again
+      this.#logBytes = 0; // the former one goes on
       return;
     }
     await former?.close().catch(() => undefined);
     this.#isCompacting = true;
-    // when it fails the logs go on without it: there is another attempt when this one is as long
+    // when it fails the logs go on without it
     const over = (): void => {
       this.#isCompacting = false;
       this.#flush();
@@ -352,6 +355,7 @@ export class AcceptorDisk {
     await this.#folder.sync();
     this.#checkpointBytes = size;
     this.#uncountedBytes = size - bytes;
+    this.#isOwed = false;
     this.#wantedBytes = 0;
     for (const old of await this.#folder.list()) if (numberOf(old) < number) await this.#folder.remove(old);
     return true;

@@ -7,6 +7,8 @@ import { writeRecord } from './records.ts';
 /** Where a log goes on after those that were there. */
 export interface Former {
   readonly checkpointBytes: number;
+  /** Those of them that the table does not reckon with, as for histories and lifetimes. */
+  readonly uncountedBytes: number;
   /** Of the logs since. */
   readonly logBytes: number;
   /** The last log that holds anything, and how many of its batches count. */

@@ -36,6 +36,7 @@ export async function recover(folder: Folder): Promise<Recovered | null> {
   const recovery = new Recovery();
   const { end, size } = await readFile(folder, `checkpoint-${newest}`, recovery);
   if (end !== 'whole' || !recovery.isWhole) throw new DamagedError(`${folder.place}/checkpoint-${newest} is damaged`);
+  const uncountedBytes = size - (recovery.acceptor?.keys.bytes ?? 0);
   const damaged = (name: string): Error => new DamagedError(`${folder.place}/${name} is damaged`);
   const batchesOf = new Map<number, number>();
   let last = NO_LOG;
@@ -54,7 +55,7 @@ export async function recover(folder: Folder): Promise<Recovered | null> {
   if (short !== undefined) throw damaged(`log-${short.log}`);
   const acceptor = recovery.end();
   if (acceptor === null) return null;
-  return { acceptor, doubts: recovery.doubts, checkpointBytes: size, logBytes, last };
+  return { acceptor, doubts: recovery.doubts, checkpointBytes: size, uncountedBytes, logBytes, last };
 }
 
 /** Of which member the folder has the state; null: of none that can be read. */

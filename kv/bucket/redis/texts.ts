@@ -10,6 +10,7 @@
 import { ZERO } from '../../paxos/ballot.ts';
 import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Ballot, Cell, Config, Entry, Holding, Observation } from '../../paxos/messages.ts';
+import { quorumSize } from '../../paxos/quorum.ts';
 import { fieldsOf, malformed, readAll, readCell, readCellHead, writeCell } from '../fields.ts';
 
 const EPOCH_DIGITS = 8;
@@ -104,7 +105,7 @@ export function readConfigText(text: string, bucket: string): Config {
     epoch: Number(epoch),
     seats,
     members: ids.map((id) => ({ name: id, id, boot: 1 })),
-    mergeSize: seats - Math.floor(seats / 2),
+    mergeSize: seats - quorumSize(seats) + 1,
     uniform: false,
     mergeAll: false,
     prev: null,

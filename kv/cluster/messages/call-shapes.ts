@@ -16,13 +16,13 @@ import {
   union,
 } from '../../server/shape.ts';
 import type { Shape } from '../../server/shape.ts';
-import { isConfig, isIncarnation } from './system-shape.ts';
+import { isConfig, isIncarnation, isSeats } from './system-shape.ts';
 
 const MEMBERS_MAX = 1000;
 const isLevel: Shape = (value) => value === 'info' || value === 'error';
 
 const byOperators = {
-  resize: { clusterSize: isCount },
+  resize: { clusterSize: isSeats },
   replaceMember: { leaving: isName, joining: isName },
   force: { cluster: isText, members: listOf(isName, MEMBERS_MAX) },
 };

@@ -76,6 +76,8 @@ export function mergedOf({ partitions, merged }: RunningBucket): number {
 export interface Settings {
   readonly founders: readonly NodeName[];
   readonly clusterSize: number;
+  /** Where locks are kept, and how long after the last word of its members somebody may still believe in one. */
+  readonly locks?: { readonly bucket: string; readonly takeoverMs: number } | undefined;
 }
 
 export function describeSelf(

@@ -26,6 +26,7 @@ const NODES_MAX = 1000;
 
 /** What a bucket can be called, so that its processes have names. */
 const isBucketName: Shape = (value) => isText(value) && isName(acceptorName(value as string, PARTITIONS_MAX));
+export const isSeats: Shape = (value) => isCount(value) && value !== 0 && (value as number) <= SEATS_MAX;
 const isBallot: Shape = object({ epoch: isCount, round: isCount, proposer: isCount });
 export const isIncarnation: Shape = object({ name: isName, id: isText, boot: isCount });
 export const isConfig: Shape = object({
@@ -61,7 +62,7 @@ const isHello: Shape = object({
   clusterSize: isCount,
   active: isFlag,
   stopping: isFlag,
-  resizing: orNull(isCount),
+  resizing: orNull(isSeats),
   cluster: orNull(isText),
   epoch: isCount,
   configs: listOf(isConfig),

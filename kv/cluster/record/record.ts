@@ -55,6 +55,8 @@ export interface BootRecord {
    * merge.
    */
   readonly sealed?: boolean;
+  /** Of a cluster of one: another node has been connected at some time. */
+  readonly hadCompany?: true;
   readonly system: Chain;
   readonly buckets: Readonly<Record<string, Chain>>;
 }
@@ -212,6 +214,11 @@ function standingIn(record: BootRecord, config: Config): Pick<BootRecord, 'activ
   if (config.epoch === 1) return { active: hasRecord(config, record), sealed: false };
   if (hasRecord(config, record) && was && !config.mergeAll) return { active: true, sealed: false };
   return { active: false, sealed: was };
+}
+
+/** The only node that its cluster has ever seen. */
+export function wasAlwaysAlone({ system: { configs }, hadCompany }: BootRecord): boolean {
+  return hadCompany !== true && configs.length === 1 && configs[0]?.seats === 1;
 }
 
 /** Was this record a member once, and is not any more? It needs another id before it may be a member again. */

@@ -169,7 +169,8 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
     return `bucket ${bucket} has no quorum: ${present.length} of ${newest.seats}; start ${list(missing)}`;
   }
   if (everyStateIsGone(state, own, bucket)) {
-    return `bucket ${bucket} was lost by all its members: it begins anew, empty, when ${q} nodes run it`;
+    const also = bucket === state.settings.locks?.bucket ? ' and whoever had a lock must have stopped' : '';
+    return `bucket ${bucket} was lost by all its members: it begins anew, empty, when ${q} nodes run it${also}`;
   }
   const holders = stateHolders(state, own, bucket);
   const away = holders.filter((name) => !present.some((m) => m.name === name));

@@ -33,7 +33,7 @@ export async function serveResponder(args: string[]): Promise<void> {
     hidden: !visible,
   });
   process.stdin.on('end', () => process.exit(0)).resume();
-  process.stdout.write(`ready ${node.name.name}\n`);
+  process.stdout.write(`ready ${node.name}\n`);
 }
 
 interface ResponderOptions {

@@ -104,7 +104,7 @@ function openNode(node: LocalNode, agents: readonly Pid[], peers: KitPeers | nul
     isAlive: (pid) => isAliveThere(node, pid),
     async end(pids) {
       await peers?.killAll();
-      const own = pids.filter((pid) => pid.node === node.name);
+      const own = pids.filter((pid) => pid.node === node.nodeName);
       await node.run(async (self) => {
         const waiting = own.map((pid) => isDown(self.monitor(pid)));
         for (const pid of own) self.exit(pid, Exit.kill);
@@ -121,7 +121,7 @@ async function startAgents(node: LocalNode, threads: number): Promise<Pid[]> {
 }
 
 async function isAliveThere(node: LocalNode, pid: Pid): Promise<boolean> {
-  if (pid.node === node.name) return (await node.processInfo(pid)) !== undefined;
+  if (pid.node === node.nodeName) return (await node.processInfo(pid)) !== undefined;
   return node.nodes().includes(pid.node.name) && !(await isGoneThere(node, pid));
 }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Session } from '../../../kv/cli/session.ts';
 import { runTerminal } from '../../../kv/cli/terminal.ts';
 import { until } from '../../kit/wait.ts';
@@ -19,4 +20,23 @@ test('Ctrl-C ends an endless loop in the shell, and not the node, which listens 
   input.end();
   await ended;
   assert.equal(stops, 0);
+});
+
+test('Ctrl-C ends a loop that awaits what the package answers', async () => {
+  let [printed, asked] = ['', 0];
+  const input = new PassThrough();
+  const output = Object.assign(new PassThrough(), { isTTY: true }).on('data', (text) => (printed += String(text)));
+  const bindings = { Store: { get: () => nextTurn(++asked < 1e6) } };
+  const session = { name: 'n1', bindings, historyFile: '', runInside: (fn: () => void) => fn() };
+  const ended = runTerminal({ session, input, output, signal: new AbortController().signal, onShow: () => undefined });
+  input.write('while (await Store.get());\n');
+  await until(() => asked > 10);
+  input.write('\x03');
+  await until(() => printed.includes('interrupted'), 'the loop to be left');
+  const before = asked;
+  input.write('await Store.get() && await Store.get() && 6000 * 7\n');
+  await until(() => printed.includes('42000'), 'the shell to go on');
+  assert.equal(asked, before + 2);
+  input.end();
+  await ended;
 });

@@ -61,7 +61,9 @@ export class Faults {
       case 'crash':
         return this.#crash(site, fault.isTold, forMs);
       case 'blackout':
-        return this.#blackout(forMs);
+        return this.#blackout(sites, forMs);
+      case 'membersOut':
+        return this.#blackout(sites.slice(0, this.#world.parameters.clusterSize), forMs / 4);
       case 'stop':
         return this.#stop(site, forMs);
       case 'freeze':
@@ -120,9 +122,9 @@ export class Faults {
     this.#later(RESTART_MS + forMs, () => this.#world.start(site));
   }
 
-  /** All machines lose power; they come back one after the other. */
-  #blackout(forMs: number): void {
-    const { sites, random } = this.#world;
+  /** These machines lose power; they come back one after the other. */
+  #blackout(sites: readonly Site[], forMs: number): void {
+    const { random } = this.#world;
     this.#world.note(-1, 'blackout');
     for (const site of sites) {
       if (site.life !== null) this.counts.crashes += 1;

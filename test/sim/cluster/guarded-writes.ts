@@ -21,7 +21,7 @@ export class GuardedWrites {
   readonly counts = { written: 0, fenced: 0 };
   readonly #world: World;
   /** By the number of the lock: the highest token of a write that was answered. */
-  readonly #highest: Map<number, string> = new Map();
+  #highest: Map<number, string> = new Map();
   readonly #open: Set<Writer> = new Set();
 
   constructor(world: World) {
@@ -30,6 +30,11 @@ export class GuardedWrites {
 
   get openCount(): number {
     return [...this.#open].filter(({ life }) => !life.isOver).length;
+  }
+
+  /** The registers are gone, and what they remembered with them. */
+  onDataLost(): void {
+    this.#highest = new Map();
   }
 
   write(writer: Writer): void {
@@ -43,7 +48,8 @@ export class GuardedWrites {
   async #write({ ask, hold, isLast }: Writer): Promise<void> {
     const { key, token, isExclusive, signal } = hold;
     const unaware = { key, token, isExclusive, signal, state: 'held' } as Hold;
-    const before = this.#highest.get(ask.key) ?? '';
+    const highest = this.#highest;
+    const before = highest.get(ask.key) ?? '';
     try {
       await this.#world.system.Register.set(`guarded by ${ask.key}`, ask.id, { holding: unaware });
     } catch (error) {
@@ -55,6 +61,7 @@ export class GuardedWrites {
     }
     this.counts.written += 1;
     this.#world.note(ask.place, `write of ask ${ask.id}`, token);
+    if (highest !== this.#highest) return;
     if (token < before)
       this.#world.fail(
         new Violation(`ask ${ask.id} wrote with the token ${token}, after ${before} had written under lock ${ask.key}`),

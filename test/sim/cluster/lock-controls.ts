@@ -76,4 +76,14 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     ),
     scenario: 'cluster/locks',
   },
+  {
+    ...control(
+      'anew-at-once',
+      '10.11: members that have forgotten all tickets wait until their holders have stopped',
+      'kv/cluster/bucket-plan',
+      '? locks.takeoverMs : 0',
+      '? 0 : 0',
+    ),
+    scenario: 'cluster/lock-amnesia',
+  },
 ];

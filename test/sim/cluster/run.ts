@@ -39,7 +39,10 @@ class Run {
     this.world = world;
     this.history = new History();
     this.workload = new Workload(world, this.history);
-    this.checks = new Checks(world, () => this.workload.onDataLost());
+    this.checks = new Checks(world, () => {
+      this.workload.onDataLost();
+      this.locks?.writes.onDataLost();
+    });
     this.operators = new Operators(world, this.checks);
     this.faults = new Faults(world, this.checks, this.operators, (site) => this.workload.onSkewed(site));
     this.forger = new Forger(world);

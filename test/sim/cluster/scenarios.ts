@@ -198,6 +198,15 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       plot: drawPlot,
     },
   ),
+  createClusterScenario('lock-amnesia', 'whole nodes; those without a seat hold locks while all members restart', {
+    sizes: [1, 3],
+    surplus: [2, 2],
+    operations: [0, 0],
+    busyMs: [500, 1500],
+    faultMsMax: 800,
+    locks: { asks: [20, 50] },
+    faults: { membersOut: [1, 1], nodeSplit: [0, 2] },
+  }),
   createClusterScenario('everything', 'whole nodes; all faults at once, parameters drawn from the seed', {
     isLong: true,
     surplus: [0, 1],
