@@ -5,7 +5,7 @@
 import { canonicalKey, decodeCanonicalKey } from '../runtime/codec/canonical.ts';
 import { termToText, textToTerm } from '../runtime/codec/terms.ts';
 import { hasCode, type NotSendableError } from '../runtime/errors.ts';
-import { isAtomName } from '../runtime/term/atom.ts';
+import { canBeName } from '../runtime/term/atom.ts';
 
 /** Largest encoded value. */
 export const VALUE_BYTES_MAX: number = 1024 * 1024;
@@ -32,10 +32,7 @@ export function invalid(path: string, message: string): { readonly ok: false } &
 export function encodeKey(key: unknown): Checked<string> {
   // whatever was left out by mistake would be one and the same
   if (key === undefined) return invalid('key', 'the key is undefined');
-  return checked<string>('key', () => {
-    const encoded = canonicalKey(key, true);
-    return encoded.length <= VALUE_BYTES_MAX ? { ok: true, value: encoded } : tooLarge('key', encoded.length);
-  });
+  return checked('key', () => storable('key', key, canonicalKey(key, true), decodeKey));
 }
 
 export function decodeKey(key: string): unknown {
@@ -44,10 +41,7 @@ export function decodeKey(key: string): unknown {
 
 /** The value as it is stored, small enough. */
 export function encodeValue(value: unknown): Checked<string> {
-  return checked<string>('value', () => {
-    const encoded = termToText(value, 'value');
-    return encoded.length <= VALUE_BYTES_MAX ? { ok: true, value: encoded } : tooLarge('value', encoded.length);
-  });
+  return checked('value', () => storable('value', value, termToText(value, 'value'), decodeValue));
 }
 
 /** The value of a cell: a new one each time, so that callers may change it. Null when nothing is there. */
@@ -57,7 +51,7 @@ export function decodeValue(encoded: unknown): unknown {
 
 /** Can there be an atom, and so a node or a bucket, of that name? */
 export function isName(name: unknown): name is string {
-  return typeof name === 'string' && name !== '' && isAtomName(name);
+  return typeof name === 'string' && name !== '' && canBeName(name);
 }
 
 function checked<T>(root: string, check: () => Checked<T>): Checked<T> {
@@ -71,6 +65,19 @@ function checked<T>(root: string, check: () => Checked<T>): Checked<T> {
   }
 }
 
-function tooLarge(root: string, bytes: number): Checked<never> {
-  return invalid(root, `the ${root} has ${bytes} bytes when encoded, at most ${VALUE_BYTES_MAX} are stored`);
+/** No smaller term can be more than readers take on. */
+const SURELY_READ_BYTES = 16 * 1024;
+
+/** Throws what its readers would. */
+function storable(
+  root: string,
+  given: unknown,
+  encoded: string,
+  decode: (encoded: string) => unknown,
+): Checked<string> {
+  const bytes = encoded.length;
+  if (bytes > VALUE_BYTES_MAX)
+    return invalid(root, `the ${root} has ${bytes} bytes when encoded, at most ${VALUE_BYTES_MAX} are stored`);
+  if (bytes > SURELY_READ_BYTES && typeof given === 'object' && !ArrayBuffer.isView(given)) decode(encoded);
+  return { ok: true, value: encoded };
 }

@@ -81,6 +81,8 @@ async function findAnswering(node: LocalNode, names: readonly string[]): Promise
   node.on('unreachable', (name, reason) => {
     if (reason === 'bad_cookie') strangers.push(name);
   });
+  // whoever holds the name of one that is down gets no proof that would open an Erlang node
+  await node.scheduler.outside.reserveNames(names.map(nameAtom));
   for (const name of names) if (await node.connect(name)) return name;
   if (strangers.length === 0) throw nobody(names);
   throw new CommandError(

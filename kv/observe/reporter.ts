@@ -7,7 +7,6 @@ import { runProcess } from '../../runtime/process/run.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { termKey } from '../../runtime/term/map-keys.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { Next, replyTo, Supervisor } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From } from '../../supervisors/index.ts';
@@ -59,6 +58,12 @@ export const isQuestion: Shape = union({
   process: { id: isShort },
 });
 
+/** Without whatever else a peer has put into it. */
+function keyOf(question: Question): string {
+  if (question.kind === 'processes') return `${question.kind} ${question.by} ${question.find}`;
+  return question.kind === 'process' ? `${question.kind} ${question.id}` : question.kind;
+}
+
 export interface ReporterArgs {
   readonly node: LocalNode;
   readonly diary: Diary;
@@ -83,7 +88,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
   protected override onCall(question: Question, from: From<never>): CallResult<null, null> {
     const { self } = this;
     const answer = (found: unknown): void => void (self.signal.aborted || replyTo(self, from as From, found));
-    this.#fresh.get(termKey(question), () => this.#find(question)).then(answer, () => answer(null));
+    this.#fresh.get(keyOf(question), () => this.#find(question)).then(answer, () => answer(null));
     return Next.noreply(null);
   }
 

@@ -7,6 +7,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { isPid } from '../../runtime/term/pid.ts';
+import { assertSendable } from '../../runtime/term/sendable.ts';
 import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { castTo, CLUSTER } from './cast.ts';
@@ -31,13 +32,24 @@ export function guard(self: Self, what: string, { calls = NOTHING, messages = NO
     if (isTagged(message, GEN_CALL, 3)) {
       const caller = message[1];
       // an answer goes back to who asked, or anybody could have this process send what he wants to whom he wants
-      const isCaller = isTuple(caller) && caller.length === 2 && isPid(caller[0]) && caller[0].giver === null;
+      const isCaller =
+        isTuple(caller) && caller.length === 2 && isPid(caller[0]) && caller[0].giver === null && isSendable(caller);
       if (isCaller && calls(message[2])) return true;
       if (isCaller) replyTo(self, caller as unknown as From, REFUSED);
     } else if (from !== null && messages(message, from.name)) return true;
     refused.add(from?.name ?? 'an old node');
     return false;
   };
+}
+
+/** Or the answer to it would end who gives it. */
+function isSendable(caller: unknown): boolean {
+  try {
+    assertSendable(caller, 'caller');
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 const ASKED_OF_SUPERVISORS: readonly unknown[] = [nameAtom('which_children'), nameAtom('count_children')];

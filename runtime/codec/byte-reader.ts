@@ -139,7 +139,8 @@ export abstract class ByteReader {
   /** @internal about so much memory is going to be taken, or gone through again */
   spend(bytes: number): void {
     this.memoryLeft -= bytes;
-    if (this.memoryLeft < 0) this.fail('a term would take much more memory than it has bytes, and more than one may');
+    if (this.memoryLeft < 0)
+      this.fail('a term would take much more memory or time than it has bytes, and more than one may');
   }
 
   /** @internal a text that the engine does not hash may be compared with all such that came before it */

@@ -1,33 +1,33 @@
 /**
  * Keys that are numbers, as Maps and Sets spread them over their buckets. The engine hashes text with a secret of its
  * own, but integers and floats by fixed functions, and of a large integer only the last 64 bits: whoever knows them can
- * send thousands of keys that share one bucket, each of which is compared with all before it. Such keys are refused; no
- * others ever crowd like that, even if a later engine hashes them otherwise.
+ * send thousands of keys that share one bucket, each of which is compared with all before it. That is paid for from
+ * what a message may cost: some thousands are taken, as networks of IPv6 are such numbers.
  */
 const UNCHECKED_MAX = 64;
-/** By chance two keys share a bucket; that so many do happens in no machine's life. */
-const CROWD_MAX = 32;
+/** Of one comparison, as if it were bytes. */
+const COMPARING_COST = 16;
 const BUCKETS_MAX = 2 ** 22;
 const UINT32_MAX = 0xffff_ffff;
 
 const floatBytes = new DataView(new ArrayBuffer(8));
 
 export class KeySpread {
-  readonly #counts: Uint8Array | null;
+  readonly #counts: Uint32Array | null;
 
   /** @param size how many keys there will be */
   constructor(size: number) {
     const buckets = 2 ** Math.max(0, Math.ceil(Math.log2(size)) - 1);
-    this.#counts = size <= UNCHECKED_MAX ? null : new Uint8Array(Math.min(buckets, BUCKETS_MAX));
+    this.#counts = size <= UNCHECKED_MAX ? null : new Uint32Array(Math.min(buckets, BUCKETS_MAX));
   }
 
-  /** False: too many keys before it have the same bucket. */
-  take(key: unknown): boolean {
+  /** Of comparing it with the keys before it that have the same bucket. */
+  costOf(key: unknown): number {
     const counts = this.#counts;
-    if (counts === null || (typeof key !== 'number' && typeof key !== 'bigint')) return true;
+    if (counts === null || (typeof key !== 'number' && typeof key !== 'bigint')) return 0;
     const bucket = hashOf(key) & (counts.length - 1);
     counts[bucket] = (counts[bucket] as number) + 1;
-    return (counts[bucket] as number) <= CROWD_MAX;
+    return ((counts[bucket] as number) - 1) * COMPARING_COST;
   }
 }
 

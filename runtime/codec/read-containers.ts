@@ -73,6 +73,9 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
   return value === NOT_A_FORM ? elements : value;
 }
 
+/** Of each element of a tail that came in another form: it is copied once more for each list around it. */
+const TAIL_COST = 32;
+
 /** A list whose tail is a list goes on in it, without nesting: a chain of a million cells is one array. */
 export function readList(reader: ByteReader, left: number): unknown {
   const elements: unknown[] = [];
@@ -85,6 +88,7 @@ export function readList(reader: ByteReader, left: number): unknown {
     reader.position--;
     const tail = reader.value(left);
     if (Array.isArray(tail) && !(tail instanceof Tuple)) {
+      reader.spend(TAIL_COST * tail.length);
       for (const item of tail) elements.push(item);
       return elements;
     }

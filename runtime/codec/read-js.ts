@@ -57,9 +57,8 @@ function buildUtf16(value: unknown): unknown {
 
 function buildSet(reader: ByteReader, items: readonly unknown[]): unknown {
   const spread = new KeySpread(items.length);
-  return items.every((item) => spread.take(reader.asKey(item)))
-    ? new Set(items)
-    : reader.fail('a set whose numbers all hash alike');
+  for (const item of items) reader.spend(spread.costOf(reader.asKey(item)));
+  return new Set(items);
 }
 
 /**
@@ -68,7 +67,9 @@ function buildSet(reader: ByteReader, items: readonly unknown[]): unknown {
  */
 function buildRegExp(reader: ByteReader, source: unknown, flags: unknown): unknown {
   if (typeof source !== 'string' || typeof flags !== 'string') return NOT_A_FORM;
-  reader.patternsLeft -= source.length;
+  // there a property may stand for thousands of strings, which takes a hundred times as long
+  const properties = flags.includes('v') ? source.split('\\p').length - 1 : 0;
+  reader.patternsLeft -= source.length + 500 * properties;
   if (reader.patternsLeft < 0) return NOT_A_FORM;
   try {
     return new RegExp(source, flags);

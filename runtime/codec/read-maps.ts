@@ -13,6 +13,9 @@ import type { ByteReader } from './byte-reader.ts';
 
 /** Of each byte of a key inside of a key: it is gone through once more for each map around it. */
 const INNER_KEY_COST = 256;
+/** To compare a key of many parts takes so many times what it takes to read it. */
+const LARGE_KEY_TIMES = 16;
+const LARGE_KEY_BYTES = 256;
 
 /** `asMap`: a Map whatever its keys are. */
 export function readMap(reader: ByteReader, left: number, asMap: boolean): object {
@@ -52,11 +55,17 @@ function readKey(reader: ByteReader, left: number): unknown {
     return reader.asKey(readKeyBinary(reader));
   }
   if (tag === Tag.NEW_FLOAT || tag === Tag.FLOAT_TEXT || isAtomTag(tag)) return reader.value(left);
-  const { keepFloats, position } = reader;
+  const { keepFloats, position, memoryLeft } = reader;
   reader.keepFloats = true;
   const key = reader.value(Math.min(left, KEY_DEPTH_MAX));
   reader.keepFloats = keepFloats;
-  if (left < KEY_DEPTH_MAX && typeof key === 'object') reader.spend(INNER_KEY_COST * (reader.position - position));
+  const bytes = reader.position - position;
+  if (left < KEY_DEPTH_MAX) {
+    if (typeof key === 'object') reader.spend(INNER_KEY_COST * bytes);
+  } else if (!reader.isOwnNode && bytes > LARGE_KEY_BYTES) {
+    // no more than its bytes can weigh: the keys inside of it have paid for being compared
+    reader.spend(LARGE_KEY_TIMES * Math.min(memoryLeft - reader.memoryLeft, INNER_KEY_COST * bytes));
+  }
   return reader.asKey(key);
 }
 
@@ -136,7 +145,7 @@ class MapBuilder {
   }
 
   add(key: unknown, tag: number | undefined, value: unknown): void {
-    if (!this.#spread.take(key)) this.#reader.fail('a map whose numbers as keys all hash alike');
+    this.#reader.spend(this.#spread.costOf(key));
     if ((typeof key === 'object' && key !== null) || typeof key === 'bigint') this.#hasObjects = true;
     if (typeof key === 'number' && Number.isInteger(key)) {
       this.#addWhole(key, tag === Tag.NEW_FLOAT || tag === Tag.FLOAT_TEXT, value);

@@ -41,6 +41,7 @@ export class TermReader extends ByteReader {
         this.spend(CONTAINER_BYTES);
         return readTuple(this, tag, left - 1);
       case Tag.NIL:
+        if (left <= 0) this.tooDeep();
         this.spend(EMPTY_LIST_BYTES);
         return [];
       case Tag.LIST:
@@ -70,6 +71,7 @@ function readRare(reader: TermReader, tag: number, left: number): unknown {
     case Tag.LARGE_BIG:
       return readBigint(reader, tag);
     case Tag.STRING:
+      if (left <= 0) reader.tooDeep();
       return readStringList(reader);
     case Tag.BIT_BINARY:
       return readBits(reader);

@@ -1,10 +1,10 @@
 /**
  * The parts that terms are made of: atoms, identities, headers, and the containers that JavaScript shares with Erlang.
  */
-import { nameAtom, type Atom } from '../term/atom.ts';
+import { isAtomName, nameAtom, type Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
-import { isAtomName, REFUSED, TOO_DEEP } from '../term/sendable.ts';
+import { REFUSED, TOO_DEEP } from '../term/sendable.ts';
 import { ByteWriter } from './byte-writer.ts';
 import * as Tag from './tags.ts';
 import { writeText } from './write-text.ts';

@@ -83,9 +83,14 @@ export function nameAtom<const N extends string>(name: N): Atom<N> {
   return made as Atom<N>;
 }
 
-/** Would `nameAtom` take it? No atom is made. */
+/** Would `atom` take it? No atom is made. @internal */
 export function isAtomName(name: string): boolean {
-  return !OWN_VALUES.includes(name) && refusalOf(name) === null;
+  return refusalOf(name) === null;
+}
+
+/** Would `nameAtom` take it? No atom is made. */
+export function canBeName(name: string): boolean {
+  return !OWN_VALUES.includes(name) && isAtomName(name);
 }
 
 /** How many names are held now; the decoder bounds what a peer may add. */

@@ -4,14 +4,14 @@
  *
  * Like the encoder it keeps no path and no ancestors; `assertSendable` explains a refusal.
  */
-import { Atom } from './atom.ts';
+import { Atom, isAtomName } from './atom.ts';
 import { errorFields, rebuildError } from './error-fields.ts';
 import { kindOf, typedArrayClasses, typedArrayName, type TypedArray } from './kind.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX } from './map-keys.ts';
 import { BitString, emptyStruct, ImproperList, significantBytes, type Float } from './opaque.ts';
 import { Pid } from './pid.ts';
 import { Ref } from './ref.ts';
-import { assertSendable, DEPTH_BEFORE_CHECK, DEPTH_MAX, isAtomName, REFUSED, TOO_DEEP, unstable } from './sendable.ts';
+import { assertSendable, DEPTH_BEFORE_CHECK, DEPTH_MAX, REFUSED, TOO_DEEP, unstable } from './sendable.ts';
 import { setField } from './set-field.ts';
 import { Tuple } from './tuple.ts';
 

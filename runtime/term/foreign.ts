@@ -2,10 +2,14 @@
  * Arguments of starts that another node asked for. They are data: a child specification among them cannot name a module
  * to load here. The objects are remembered and not marked, so that code sees them as they are.
  */
+import { Atom } from './atom.ts';
+import { Pid } from './pid.ts';
+import { Ref } from './ref.ts';
+
 const foreign = new WeakSet<object>();
 let isAny = false;
 
-/** From now on every object in `value` is known to have come from another node. */
+/** From now on every container in `value` is known to have come from another node. */
 export function markForeign(value: unknown): void {
   isAny = true;
   for (const found of objectsIn(value)) foreign.add(found);
@@ -26,7 +30,10 @@ export function hasForeign(value: unknown): boolean {
 function objectsIn(value: unknown): Set<object> {
   const found = new Set<object>();
   const add = (item: unknown): void => {
-    if (typeof item === 'object' && item !== null) found.add(item);
+    if (typeof item !== 'object' || item === null) return;
+    // these are the same objects in what is this node's own, and name nothing to load
+    if (item instanceof Atom || item instanceof Pid || item instanceof Ref) return;
+    if (!Array.isArray(item) || item.length > 0) found.add(item);
   };
   add(value);
   // A Set that grows while it is walked is walked to its new end.

@@ -6,7 +6,7 @@
  * nesting deeper than a decoder takes. Levels are counted as it does, those of the wire, on which some values nest
  * twice: what a process could receive it can send on.
  */
-import { ATOM_CHARACTERS_MAX, nameAtom } from './atom.ts';
+import { isAtomName, nameAtom } from './atom.ts';
 import { NotSendableError } from '../errors.ts';
 import { errorFields } from './error-fields.ts';
 import { kindOf } from './kind.ts';
@@ -36,12 +36,6 @@ export function assertSendable(value: unknown, root: string): void {
 /** For a value that was refused by a quick walk and passes here: it changes while it is read. @internal */
 export function unstable(root: string): NotSendableError {
   return new NotSendableError('a value that changes while it is read', root);
-}
-
-/** True for a property name of a struct: it becomes an atom. @internal */
-export function isAtomName(name: string): boolean {
-  if (name.length > ATOM_CHARACTERS_MAX && [...name].length > ATOM_CHARACTERS_MAX) return false;
-  return !/\p{Surrogate}/u.test(name);
 }
 
 /** Something in a container, and how the path goes on to it. */

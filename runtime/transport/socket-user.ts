@@ -11,18 +11,22 @@ let reading: Promise<string> | null = null;
 let next: Promise<string> | null = null;
 
 /** The number of the user; null: unknown. */
-export async function userOfSocket({ remoteAddress, remotePort, localPort }: Socket): Promise<number | null> {
-  const address = /(?:\d+\.){3}\d+$/.exec(remoteAddress ?? '')?.[0];
-  if (address === undefined || remotePort === undefined || localPort === undefined) return null;
-  const bytes = address.split('.').map(Number).reverse();
-  const other = `${Buffer.from(bytes).toString('hex')}:${portText(remotePort)}`.toUpperCase();
-  // state, queues, timer, retransmissions, then the user
-  const line = new RegExp(`${other} [0-9A-F]+:${portText(localPort)} \\S+ \\S+ \\S+ \\S+ +(\\d+)`);
+export async function userOfSocket(socket: Socket): Promise<number | null> {
+  const [other, own] = [
+    endText(socket.remoteAddress, socket.remotePort),
+    endText(socket.localAddress, socket.localPort),
+  ];
+  if (other === null || own === null) return null;
+  // established (one that is over is said to be root's), queues, timer, retransmissions, then the user
+  const line = new RegExp(`${other} [0-9A-F]*${own} 01 \\S+ \\S+ \\S+ +(\\d+)`);
   const user = line.exec(await readTables())?.[1];
   return user === undefined ? null : Number(user);
 }
 
-const portText = (port: number): string => port.toString(16).toUpperCase().padStart(4, '0');
+function endText(address = '', port = 0): string | null {
+  const bytes = /(?:\d+\.){3}\d+$/.exec(address)?.[0].split('.').map(Number).reverse();
+  return bytes ? `${Buffer.from(bytes).toString('hex')}:${port.toString(16).padStart(4, '0')}`.toUpperCase() : null;
+}
 
 /** As they are from now on. One reading at a time, however many ask: the tables are as long as others make them. */
 function readTables(): Promise<string> {

@@ -4,11 +4,13 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { encodeKey, encodeValue } from '../../kv/key.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { decodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
+import { KEY_DEPTH_MAX } from '../../runtime/term/map-keys.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 const size32 = (size: number): Buffer => hex(size.toString(16).padStart(8, '0'));
@@ -155,6 +157,7 @@ const text = (size: number, end = ''): Buffer =>
   Buffer.concat([hex('6d'), size32(size), Buffer.from(end.padStart(size, 'a'))]);
 const nested = (times: number, inner: Buffer, wrap: (inner: Buffer) => Buffer[]): Buffer =>
   Array.from({ length: times }).reduce<Buffer>((bytes) => Buffer.concat(wrap(bytes)), inner);
+const BYTE_LIST = Buffer.concat([hex('6b ffff'), Buffer.alloc(0xffff)]);
 const FUN_HEAD = hex(
   `00 ${'00'.repeat(16)} 00000000 00000001 77016d 6100 6100 58 7703614068 00000001 00000000 00000001`,
 );
@@ -165,6 +168,17 @@ const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
     nested(60, text(1_000_000 * part), (key) => [hex('74 00000002 6100 6100'), key, hex('6101')]),
   'funs within funs': (part) =>
     nested(600 * part, text(1_000_000), (one) => [hex('70'), size32(4 + FUN_HEAD.length + one.length), FUN_HEAD, one]),
+  'numbers that hash alike': (part) =>
+    Buffer.concat([hex('74'), size32(count * part), ...mapped.slice(0, count * part)]),
+  'tails within tails': (part) =>
+    nested(300 * part, BYTE_LIST, (tail) => [hex('6c 00000001 6101 6803 7703246a73 77056c6f63616c'), tail]),
+  'a key of many parts': (part) =>
+    Buffer.concat([
+      hex('74 00000002 6100 6100 69'),
+      size32(100 * part),
+      ...Array<Buffer>(100 * part).fill(BYTE_LIST),
+      hex('6101'),
+    ]),
   'keys that are too long to be hashed': (part) => {
     const pairs = Array.from({ length: 500 * part }, (_, i) => [text(16_400, `${i}`), hex('6101')]);
     return Buffer.concat([hex('74'), size32(pairs.length), ...pairs.flat()]);
@@ -177,3 +191,17 @@ for (const [what, make] of Object.entries(AGAIN_AND_AGAIN)) {
     assert.throws(() => decodeTerm(Buffer.concat([hex('83'), make(1)])), isBad);
   });
 }
+
+test('a key is read only as deep as it can be sent on, whatever form its innermost list has', () => {
+  for (const list of ['6a', '6b 0001 01']) {
+    const within = (tuples: number): Buffer => keyed(nested(tuples, hex(list), (one) => [hex('6801'), one]));
+    copyTerm(decodeTerm(within(KEY_DEPTH_MAX - 1)));
+    assert.throws(() => decodeTerm(within(KEY_DEPTH_MAX)), isBad);
+  }
+});
+
+test('the store takes no value or key that could not be read again', () => {
+  const networks = (length: number): Set<bigint> => new Set(Array.from({ length }, (_, i) => BigInt(i + 1) << 64n));
+  const [few, many] = [networks(70), networks(9000)];
+  for (const encode of [encodeValue, encodeKey]) assert.deepEqual([encode(few).ok, encode(many).ok], [true, false]);
+});

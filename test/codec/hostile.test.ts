@@ -138,7 +138,7 @@ test('a list of a million cells, each the tail of the one before, is one list', 
 
 test('the depth that is accepted is the one that was asked for', () => {
   const nested = (levels: number): Buffer =>
-    Buffer.concat([hex('83'), Buffer.alloc(2 * levels, hex('6801')), hex('6a')]);
+    Buffer.concat([hex('83'), Buffer.alloc(2 * levels, hex('6801')), hex('6101')]);
   decodeTerm(nested(10), { depthMax: 10 });
   assert.throws(() => decodeTerm(nested(11), { depthMax: 10 }), { code: 'bad_frame' });
   decodeTerm(nested(1100));

@@ -14,7 +14,7 @@ import type { ProcessState } from '../../runtime/process/process-state.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
-import { isForeign, markForeign } from '../../runtime/term/foreign.ts';
+import { hasForeign, isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { GenServer, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
@@ -263,11 +263,13 @@ test('what a peer has left in the store for a singleton names no module to load'
 test(
   'what is from a peer stays so on its way to a supervisor of this node',
   inProcess(async (self) => {
-    const given = { cause: {} };
+    const given = { cause: { module: 'theirs' } };
     markForeign(new Error('', given));
     const spec = { id: 1, start: { module: 'own', exported: 'f', args: [given.cause] } };
     const { start } = unpack(copyTerm(await packSpec(self, self.pid, spec))) as typeof spec;
     const [argument] = unpack(copyTerm(await packArguments(self, self.pid, [given.cause]))) as unknown[];
     assert.deepEqual([start, start.args[0], argument].map(isForeign), [false, true, true]);
+    markForeign([a('worker'), self.pid]);
+    assert.equal(hasForeign({ id: a('worker'), args: [self.pid] }), false);
   }),
 );
