@@ -5,6 +5,7 @@
  */
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize, sameIncarnation } from '../paxos/quorum.ts';
+import { sourcesOf } from '../paxos/transfer.ts';
 import { hasMember, hasRecord, memberNamed } from './config.ts';
 import { describeSelf, isGuest, saidOf, type BucketHello, type Hello } from './messages/hello.ts';
 import { chainOf, completeSince, idleBoot, newestOf, systemMember } from './record/record.ts';
@@ -208,10 +209,28 @@ export function everyStateIsGone(state: ClusterState, own: Config, bucket: strin
  * nobody can come any more who knows it: all that may hold something are here.
  */
 export function isHalfForgotten(state: ClusterState, own: Config, bucket: string, newest: Config): boolean {
-  const kept = newest.members.filter((member) => !isGone(state, own, bucket, member));
+  // one that has still to merge, and never can, has no memory of this configuration either
+  const isStuck = (member: Incarnation): boolean =>
+    isFetching(state, bucket, member) && !hasSources(state, own, bucket, newest);
+  const kept = newest.members.filter((member) => !isGone(state, own, bucket, member) && !isStuck(member));
   if (kept.length >= newest.mergeSize) return false;
   const here = bucketRunners(state, own, bucket).map(({ name }) => name);
   return stateHolders(state, own, bucket).every((name) => here.includes(name));
+}
+
+/** Does it say that it has not got yet what it has to merge? */
+function isFetching(state: ClusterState, bucket: string, member: Incarnation): boolean {
+  const said = member.name === state.record.name ? saidOf(ownHello(state), bucket) : bucketThere(state, bucket, member);
+  return said !== undefined && said.running && said.merged < 100 && said.unwritable !== true;
+}
+
+/** May enough be left of those from which the members of that configuration merge? */
+function hasSources(state: ClusterState, own: Config, bucket: string, config: Config): boolean {
+  if (config.prev === null || config.fresh === true) return true;
+  const { from, need } = sourcesOf(config);
+  const mayServe = (m: Incarnation): boolean =>
+    !isGone(state, own, bucket, m) && (presentBoot(state, bucket, m.name)?.id ?? m.id) === m.id;
+  return from.members.filter(mayServe).length >= need;
 }
 
 /** Members that hold state of the bucket's present chain, or may: they have not answered from a newer boot. */

@@ -10,6 +10,7 @@ import { Register } from '../keys/register.ts';
 import type { WatchEvent } from '../watch/watcher.ts';
 import { lockKeyOf, proclaimedKeyOf, type Proclaimed } from './proclaimed.ts';
 
+type Place = Pick<Proclaimed, 'token' | 'number'>;
 type Events = AsyncIterableIterator<WatchEvent<readonly Proclaimed[]>, undefined>;
 
 /**
@@ -50,9 +51,9 @@ async function* read<T>(
   events: Events,
   options: Pick<WatchOptions, 'signal'>,
 ): AsyncGenerator<Proclaimed<T>, undefined> {
-  let number: number;
+  let last: Place;
   try {
-    number = await numberBefore(name, options);
+    last = await placeBefore(name, options);
   } catch (error) {
     if (hasCode(error, 'aborted')) return undefined;
     throw error;
@@ -60,8 +61,9 @@ async function* read<T>(
   for await (const event of events) {
     if (event.kind !== 'value') continue;
     for (const said of event.value) {
-      if (said.number <= number) continue;
-      number = said.number;
+      // numbers begin again when all members have lost their memory, tokens do not
+      if (said.token < last.token || (said.token === last.token && said.number <= last.number)) continue;
+      last = said;
       yield said as Proclaimed<T>;
     }
   }
@@ -69,12 +71,12 @@ async function* read<T>(
 }
 
 /** What was said up to there is of leaders that are gone, or was replaced by the present one. */
-async function numberBefore(name: unknown, options: Pick<WatchOptions, 'signal'>): Promise<number> {
+async function placeBefore(name: unknown, options: Pick<WatchOptions, 'signal'>): Promise<Place> {
   const key = proclaimedKeyOf(name);
   const all = await Register.get<readonly Proclaimed[]>(key, { bucket: LOCK_BUCKET, noQuorum: 'retry', ...options });
   const last = all?.at(-1);
-  if (last === undefined) return 0;
+  if (last === undefined) return { token: '', number: 0 };
   const queue = await queueOf(accepted('Leader.observe', encodeKey(lockKeyOf(name))), Infinity);
   const isPresent = queue.some(({ token }) => token !== null && tokenOf(token) === last.token);
-  return isPresent ? last.number - 1 : last.number;
+  return isPresent ? { ...last, number: last.number - 1 } : last;
 }

@@ -6,7 +6,7 @@
 import type { TimerHandle } from '../../runtime/env.ts';
 import type { RemoteName, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { beatTerm, type Beaten } from '../bucket/beats.ts';
 import type { Needs } from '../bucket/shared.ts';
@@ -44,6 +44,14 @@ interface Member extends Addressee {
   toldAt: number;
 }
 
+interface Client {
+  readonly pid: Pid;
+  /** On another thread. */
+  readonly isFar: boolean;
+  /** What it was told last; null: that all is well. */
+  untilMs: number | null;
+}
+
 type Shared = Needs<'bucket' | 'partition' | 'env' | 'acceptor'>;
 
 export class Heartbeat {
@@ -59,8 +67,7 @@ export class Heartbeat {
   #fenceMs = Infinity;
   readonly #doubted: Set<Beating> = new Set();
   /** The clients of threads that have had a lock. */
-  readonly #clients: Map<string, Pid> = new Map();
-  #isDoubtful = false;
+  readonly #clients: Map<string, Client> = new Map();
   /** The members may know nothing of tickets from before it (10.11). */
   #firstEpoch = 0;
   /** How long the machine was asleep: timers and the monotonic clock stood still, the rest of the world did not. */
@@ -152,9 +159,15 @@ export class Heartbeat {
 
   /** From now on the thread of that client believes in something: `onOverdue` comes when that has to end. */
   fence(client: Pid, leftMs: number): void {
-    this.#clients.set(client.key, client);
+    const isNew = !this.#clients.has(client.key);
+    if (isNew)
+      this.#clients.set(client.key, {
+        pid: client,
+        isFar: pidThread(client) !== pidThread(this.#self.pid),
+        untilMs: null,
+      });
     this.#arm(leftMs);
-    if (isLittleLeft(this.#times, leftMs)) this.#tellSilence();
+    if (isNew || isLittleLeft(this.#times, leftMs)) this.#tellSilence();
   }
 
   /** That process has ended. */
@@ -187,7 +200,7 @@ export class Heartbeat {
     // what it has not told yet may be about any of them
     if (member.known < count) return;
     this.#pulse.answered(place, number);
-    if (this.#isDoubtful) this.#tellSilence();
+    this.#tellSilence();
   }
 
   #arm(leftMs: number): void {
@@ -244,13 +257,18 @@ export class Heartbeat {
 
   #tellSilence(): void {
     const nowMs = this.now();
-    const { fenceMs } = this.#times;
-    const untilMs = Math.max(nowMs, this.#pulse.base(nowMs) + fenceMs);
+    const { fenceMs, stopMs } = this.#times;
+    const baseMs = this.#pulse.base(nowMs);
     const soonMs = nowMs + fenceMs - doubtAfterMs(this.#times);
-    const silence = untilMs < soonMs ? { nowMs, untilMs, soonMs } : null;
-    if (silence === null && !this.#isDoubtful) return;
-    this.#isDoubtful = silence !== null;
-    for (const client of this.#clients.values()) this.#self.send(client, holdTerm(ALL, { kind: 'silence', silence }));
+    const silence = { nowMs, untilMs: Math.max(nowMs, baseMs + fenceMs), soonMs, stopMs };
+    for (const client of this.#clients.values()) {
+      // a member that is a quorum by itself hears this node also when it stands still
+      const isTold = silence.untilMs < soonMs || (client.isFar && baseMs < nowMs);
+      const untilMs = isTold ? silence.untilMs : null;
+      if (untilMs === client.untilMs && silence.untilMs >= soonMs) continue;
+      client.untilMs = untilMs;
+      this.#self.send(client.pid, holdTerm(ALL, { kind: 'silence', silence: isTold ? silence : null }));
+    }
   }
 
   #address(config: Config): void {

@@ -105,7 +105,7 @@ export class TicketHold implements Hold {
 
   get state(): HoldState {
     if (this.#state !== 'held') return this.#state;
-    return this.#tidings.ageMs() > 0 || this.#endBySilence() < Infinity ? 'doubtful' : 'held';
+    return this.#tidings.ageMs() > 0 || this.endBySilence() < Infinity ? 'doubtful' : 'held';
   }
 
   get signal(): AbortSignal {
@@ -118,16 +118,18 @@ export class TicketHold implements Hold {
 
   remainingMs(): number {
     if (this.#state !== 'held' && this.#state !== 'doubtful') return 0;
-    const endMs = Math.min(this.#endBySilence(), this.#state === 'held' ? Infinity : this.#untilMs);
+    const endMs = Math.min(this.endBySilence(), this.#state === 'held' ? Infinity : this.#untilMs);
     const leftMs = endMs === Infinity ? this.#leastMs : endMs - this.#tidings.env.now();
     return Math.max(0, leftMs - this.#tidings.ageMs());
   }
 
-  /** Infinity: not soon. */
-  #endBySilence(): number {
+  /** By the clock of this thread; Infinity: not soon. */
+  endBySilence(): number {
     const { silence } = this.#tidings;
-    if (silence === null || this.#grantedUntilMs >= silence.soonMs) return Infinity;
-    return silence.toldMs + Math.max(this.#grantedUntilMs, silence.untilMs) - silence.nowMs;
+    if (silence === null) return Infinity;
+    const untilMs = Math.max(this.#grantedUntilMs, silence.untilMs);
+    const endMs = silence.toldMs + untilMs - silence.nowMs;
+    return untilMs < silence.soonMs || endMs - this.#tidings.env.now() < this.#leastMs ? endMs : Infinity;
   }
 
   fence(key: unknown, options: RegisterOptions = {}): Promise<void> {

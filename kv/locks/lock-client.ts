@@ -9,7 +9,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { castTerm } from '../server/cast.ts';
 import { createTicket } from '../bucket/wire.ts';
@@ -20,7 +20,7 @@ import { accepted } from '../operations/kv-options.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Manner } from '../paxos/tickets.ts';
 import { TicketHold, type HoldWish, type Tidings } from './hold.ts';
-import { isHoldTerm, LOCK_BUCKET, LOCK_SERVER, type HoldEvent, type LockCast } from './messages.ts';
+import { isHoldTerm, LOCK_BUCKET, LOCK_SERVER, type HoldEvent, type LockCast, type Silence } from './messages.ts';
 
 export interface Wanted extends HoldWish {
   /** Whose end releases the lock; null: only the end of this thread does. */
@@ -89,6 +89,7 @@ class LockClient implements Tidings {
   /** System time: then all that was told was true. Also the time of a sleep shows there. */
   #toldMs = 0;
   #look: TimerHandle | null = null;
+  #fence: TimerHandle | null = null;
 
   constructor(scheduler: Scheduler, server: Pid) {
     this.#scheduler = scheduler;
@@ -171,9 +172,40 @@ class LockClient implements Tidings {
     this.#process.demonitor(monitor);
   }
 
+  #onSilence(silence: Silence | null): void {
+    this.silence = silence && { ...silence, toldMs: this.env.now() };
+    this.#fence?.cancel();
+    this.#fence = null;
+    if (silence !== null) this.#armFence(silence.untilMs - silence.nowMs);
+  }
+
+  /** The server tells when a lock is lost, unless its thread stands still while this one goes on. */
+  #armFence(leftMs: number): void {
+    const { silence, env } = this;
+    if (silence === null || pidThread(this.server) === pidThread(this.#pid)) return;
+    // if it was this one that stood still, what was told meanwhile comes first
+    const look = (): void => env.yieldTurn(() => this.silence === silence && this.#onFence(silence));
+    this.#fence = env.setTimer(leftMs, look, true);
+  }
+
+  #onFence({ stopMs }: Silence): void {
+    this.#fence = null;
+    let nextMs = Infinity;
+    for (const [id, { hold }] of this.#known) {
+      if (hold === null || hold.state === 'lost' || hold.state === 'released') continue;
+      const leftMs = hold.endBySilence() - this.env.now();
+      if (leftMs > 0) nextMs = Math.min(nextMs, leftMs, hold.remainingMs());
+      else {
+        hold.onEvent({ kind: 'lost', reason: 'silence' });
+        this.env.setTimer(stopMs, () => void this.#release(id), true);
+      }
+    }
+    if (nextMs < Infinity) this.#armFence(nextMs);
+  }
+
   #onEvent(id: number, event: HoldEvent): void {
     if (event.kind === 'checked') this.#toldMs = event.atMs;
-    if (event.kind === 'silence') this.silence = event.silence && { ...event.silence, toldMs: this.env.now() };
+    if (event.kind === 'silence') this.#onSilence(event.silence);
     const known = this.#known.get(id);
     if (known === undefined) return;
     const { wanted, settle } = known;
@@ -181,6 +213,7 @@ class LockClient implements Tidings {
       case 'held':
         if (this.#look === null) this.#toldMs = event.atMs;
         this.#lookAgain();
+        if (this.#fence === null) this.#armFence(event.leastMs);
         known.hold = new TicketHold(wanted, event, this, () => this.#release(id));
         return settle(known.hold);
       case 'unavailable':
@@ -201,6 +234,7 @@ class LockClient implements Tidings {
   #close(): void {
     this.isClosed = true;
     this.#look?.cancel();
+    this.#fence?.cancel();
     for (const { hold, fail, onReleased } of this.#known.values()) {
       if (hold === null) fail(stopped(LOCK_BUCKET, 'not-applied'));
       else hold.onEvent({ kind: 'lost', reason: 'stopped' });

@@ -84,7 +84,10 @@ export type HoldEvent =
   | { readonly kind: 'ending' }
   /** Somebody else may have it. */
   | { readonly kind: 'lost'; readonly reason: LossReason }
-  /** To all: that no quorum has answered for a while, with every beat; null: one does again. */
+  /**
+   * To all, with every beat while no quorum answers; null: one does again. Other threads than the server's are told
+   * always, so that they keep the time themselves when that stands still.
+   */
   | { readonly kind: 'silence'; readonly silence: Silence | null }
   /** To all: what was told to the thread holds, as of then. */
   | { readonly kind: 'checked'; readonly atMs: number }
@@ -102,6 +105,7 @@ export interface Silence {
   readonly untilMs: number;
   /** Who has less time than until then is in doubt. */
   readonly soonMs: number;
+  readonly stopMs: number;
 }
 
 /** In the place of an id. */

@@ -19,7 +19,7 @@ import { isTakenFrom, MOVE, NAMES_SERVER, WHERE } from './messages.ts';
 import { castTo } from '../server/cast.ts';
 import { placeFor, type SingletonPlacement } from './placement.ts';
 import { runWhenAsked } from './runner.ts';
-import { askRunner, runnerOf, startOn } from './runners.ts';
+import { AGAIN_MS_MAX, AGAIN_MS_MIN, askRunner, runnerOf, startOn } from './runners.ts';
 import type { Job } from './spec.ts';
 
 export interface Named extends Job {
@@ -40,9 +40,6 @@ interface Known {
 const OK: Atom = nameAtom('ok');
 const ERROR: Atom = nameAtom('error');
 const IGNORE: Atom = nameAtom('ignore');
-/** How soon the store is asked again, first and at most. */
-const AGAIN_MS_MIN = 2;
-const AGAIN_MS_MAX = 50;
 
 const knownOf: WeakMap<Scheduler, Map<Key, Known>> = new WeakMap();
 

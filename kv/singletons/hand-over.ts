@@ -23,8 +23,8 @@ import { castTo, CLUSTER } from '../server/cast.ts';
 import type { Job } from './spec.ts';
 
 const HANDED_OVER: Atom = nameAtom('$handed_over');
-/** Without a quorum there is no use in waiting: the lock is lost before. */
-const WRITE_MS = 2000;
+/** For members that are busy. Without a quorum the lock is lost before. */
+const WRITE_MS = 10_000;
 
 const keyOf = (key: unknown): unknown => tuple2(HANDED_OVER, key);
 

@@ -6,6 +6,7 @@
 import { GEN_CAST, isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
@@ -41,6 +42,13 @@ import { findStart, toStart } from './spec.ts';
 const isAnyDown = isDown();
 /** How long a node that stops waits for what it runs to go on elsewhere. */
 const LEAVE_MS = 20_000;
+/**
+ * So many are asked to leave at a time, or their moves would keep the members from hearing anybody's beats. While they
+ * take their time without any of them ending, as many more are asked now and then.
+ */
+const LEAVING_MAX = 32;
+const MORE_MS = 100;
+const MORE: Atom = nameAtom('$more');
 
 class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
   protected override readonly asks: Shape = isNamesRequest;
@@ -55,6 +63,9 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
   readonly #looks: Map<string, LooksCast> = new Map();
   /** Who waits until nothing runs here any more: the node stops. */
   #leaving: From<null> | null = null;
+  /** Runners that have not been asked to leave yet. */
+  #unasked: Pid[] = [];
+  #hasAnyEnded = false;
 
   protected override begin(): ReturnType<typeof Next.ok<null>> {
     this.self.setAsyncDist(true);
@@ -104,6 +115,7 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
 
   override handleInfo(message: unknown): CastResult<null> {
     if (isAnyDown(message)) this.#onEnd((message.object as Pid).key);
+    else if (message === MORE) this.#askMore();
     return Next.noreply(null);
   }
 
@@ -111,14 +123,28 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
     const looks = this.#looks.get(pid);
     if (looks !== undefined) removeFrom(this.#lookers, looks.key, looks.looker);
     this.#looks.delete(pid);
-    if (this.#runners.delete(pid)) this.#answerWhenLeft();
+    if (!this.#runners.delete(pid) || this.#leaving === null) return;
+    this.#hasAnyEnded = true;
+    this.#ask(1);
+    this.#answerWhenLeft();
   }
 
   #leave(from: From<null>): CallResult<null, null> {
     this.#leaving = from;
-    for (const runner of this.#runners.values()) this.self.exit(runner, NODE_STOPS);
+    this.#unasked = [...this.#runners.values()];
+    this.#askMore();
     this.#answerWhenLeft();
     return Next.noreply(null);
+  }
+
+  #askMore(): void {
+    if (!this.#hasAnyEnded) this.#ask(LEAVING_MAX);
+    this.#hasAnyEnded = false;
+    if (this.#unasked.length > 0) this.self.sendAfter(MORE_MS, this.self.pid, MORE);
+  }
+
+  #ask(count: number): void {
+    for (const runner of this.#unasked.splice(-count)) this.self.exit(runner, NODE_STOPS);
   }
 
   #answerWhenLeft(): void {

@@ -15,7 +15,9 @@ import type { Job } from './spec.ts';
 
 /** How long the next one may take to queue for the lock. */
 const QUEUE_MS = 5000;
-const LOOK_AGAIN_MS = 2;
+/** How soon the store is asked again, first and at most. */
+export const AGAIN_MS_MIN = 2;
+export const AGAIN_MS_MAX = 50;
 
 /** The runner that has the lock. */
 export async function runnerOf(key: Key, timeoutMs: number): Promise<Pid | null> {
@@ -57,18 +59,20 @@ export async function startNext(self: Self, job: Job): Promise<Pid | null> {
   const next = node === null ? null : await startOn(self, node, job, QUEUE_MS, true);
   if (next === null) return null;
   try {
-    await untilQueued(self, encodedLockKeyOf('Paxtor.name', job.key), next);
-    return next;
+    return (await untilQueued(self, encodedLockKeyOf('Paxtor.name', job.key), next)) ? next : null;
   } catch (error) {
     if (hasCode(error, 'timeout')) return null;
     throw error;
   }
 }
 
-/** Rejects with `timeout`. */
-async function untilQueued(self: Self, key: Key, runner: Pid): Promise<void> {
+/** False: not in time. Rejects with `timeout` without a quorum. */
+async function untilQueued(self: Self, key: Key, runner: Pid): Promise<boolean> {
   const { env } = innerOf(self).scheduler;
   const deadline = env.now() + QUEUE_MS;
-  while (!(await queueOf(key, Math.max(0, deadline - env.now()))).some(({ pid }) => samePid(pid, runner)))
-    await pause(env, LOOK_AGAIN_MS);
+  for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
+    if ((await queueOf(key, Math.max(0, deadline - env.now()))).some(({ pid }) => samePid(pid, runner))) return true;
+    if (env.now() + waitMs >= deadline) return false;
+    await pause(env, waitMs);
+  }
 }

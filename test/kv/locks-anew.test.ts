@@ -1,7 +1,7 @@
 /** A node without a seat outlives all members, and with them all that was known of its locks (PROTOCOL.md, 10.11). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, type Hold, type Quorate } from '../../kv/index.ts';
+import { Leader, Paxtor, Register, type Hold, type Quorate } from '../../kv/index.ts';
 import { simulate, type TestNode } from '../../kv/testing/index.ts';
 import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
@@ -55,4 +55,37 @@ test('nodes that stop together stay until they have given their locks back', () 
     const begunMs = cluster.now.getTime();
     await Promise.all(cluster.nodes.map((node) => cluster.stop(node)));
     assert.ok(cluster.now.getTime() - begunMs < 500, `${cluster.now.getTime() - begunMs} ms`);
+  }));
+
+test('who observes an election sees the leaders after the members have begun anew, too', () =>
+  simulate({ nodes: 2, clusterSize: 1 }, async (cluster) => {
+    const [member, client] = cluster.nodes;
+    const seen: unknown[] = [];
+    await client.run((self) =>
+      self.spawn(async () => {
+        for await (const { value } of Leader.observe('job')) seen.push(value);
+      }),
+    );
+    for (const value of ['anna', 'bert']) {
+      await member.run(() => Leader.campaign('job', value));
+      await cluster.until(() => seen.includes(value));
+      cluster.crash(member);
+      await cluster.restart(member);
+    }
+    assert.deepEqual(seen, ['anna', 'bert']);
+  }));
+
+test('a store goes on whose new member can merge from too few, since the others stopped or were cut off', () =>
+  simulate({ nodes: 4, clusterSize: 3, seeds: 3 }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    // who has seen it begin anew is not blank, and does not give up a merge by itself
+    for (const member of [n1, n2, n3]) cluster.crash(member);
+    await Promise.all([n1, n2, n3].map((member) => cluster.restart(member)));
+    await cluster.advance(3000);
+    await n1.run(() => Register.set('kept', 1));
+    cluster.cut(n3);
+    await Promise.all([cluster.stop(n2), cluster.stop(n3)]);
+    cluster.heal();
+    await Promise.all([cluster.restart(n2), cluster.restart(n3)]);
+    assert.equal(await n1.run(() => Register.get('kept')), 1);
   }));

@@ -1,10 +1,11 @@
 /** Locks and the store in processes with a thread of their own. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, startQuorate, type Quorate } from '../../kv/index.ts';
+import { Paxtor, startQuorate, type Hold, type Quorate } from '../../kv/index.ts';
 import { isDown } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
+import { standStill } from './kit/busy-holder.ts';
 
 const module = new URL('./kit/busy-holder.js', import.meta.url).href;
 
@@ -43,3 +44,31 @@ test('the thread of an isolated process that used the store and its locks ends w
     assert.equal((await kv.get('job')).ok, true);
     await until(async () => (await threads()) === before);
   }));
+
+test("a holder outlasts a standstill of its own thread, and ends by its own clock at one of the node's", async (t) => {
+  const locks = { beatMs: 100, fenceMs: 1500, stopMs: 400, takeoverMs: 2000 };
+  const both = {
+    cookie: 'secret',
+    clusterSize: 1,
+    founders: ['n1@127.0.0.1'],
+    stateDir: null,
+    bootstrap: 'new',
+  } as const;
+  const options = { ...both, logger: false, locks, epmd: { port: await freePort() } } as const;
+  const member = await startQuorate({ ...options, name: 'n1@127.0.0.1' });
+  const client = await startQuorate({ ...options, name: 'n2@127.0.0.1' });
+  t.after(() => Promise.all([client.stop(), member.stop()]));
+  await client.ready();
+  const hold = await new Promise<Hold>((resolve) =>
+    client.node.spawn(async (self) => {
+      resolve(await Paxtor.lock('job', { self }));
+      await self.receive();
+    }),
+  );
+  await client.node.run((self) => standStill(self, 2000));
+  await until(() => hold.state !== 'doubtful');
+  assert.equal(hold.state, 'held');
+  const next = member.node.run(() => Paxtor.withLock('job', () => hold.state));
+  await client.node.spawn(module, 'standStill', [3500], { thread: client.node.systemThread });
+  assert.equal(await next, 'lost');
+});

@@ -80,3 +80,25 @@ test('all holders of a thread are told together that the quorum is silent, and t
     await cluster.until(() => holds.every(({ state }) => state === 'held'));
     assert.ok(mock.callCount() < 50, `${mock.callCount()} messages, beats included`);
   }));
+
+test('a node that stops hands its singletons over some at a time, and more while they take long', async () => {
+  const mostAtOnce = async (endMs: number): Promise<number> => {
+    let [ending, most, ended] = [0, 0, 0];
+    const live = async (own: Self): Promise<void> => {
+      own.trapExit(true);
+      await own.receive();
+      most = Math.max(most, ++ending);
+      await own.receive({ timeoutMs: endMs, otherwise: null });
+      [ending, ended] = [ending - 1, ended + 1];
+    };
+    const spec = { id: 'one', start: (self: Self) => self.spawnLink(live) };
+    await simulate({ nodes: 1, clusterSize: 1 }, async (cluster) => {
+      const [n1] = cluster.nodes;
+      await n1.run(() => Promise.all(KEYS.slice(0, 200).map((key) => Paxtor.whereis(Paxtor.name(key, spec)))));
+      await cluster.stop(n1);
+    });
+    assert.equal(ended, 200);
+    return most;
+  };
+  assert.deepEqual([await mostAtOnce(10), await mostAtOnce(4000)], [32, 200]);
+});

@@ -23,9 +23,9 @@ import { writeRecord, type DiskRecord } from './records.ts';
 
 /**
  * The files are replaced by a checkpoint when they hold so much more than is live, and not for less than a megabyte:
- * with the one that is being written that is less than three times. A log of new keys has nothing to be left out.
+ * with the one that is being written that is less than three times. A log of new keys has little to be left out.
  */
-const WASTE_MAX = 0.75;
+const WASTE_MAX = 0.5;
 const LOG_BYTES_LEAST = 1024 * 1024;
 const AGAIN_MS = 500;
 const AGAIN_MAX_MS = 8000;

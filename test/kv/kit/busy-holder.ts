@@ -18,3 +18,8 @@ export async function putAndTell(self: Self, bucket: string, owner: Pid): Promis
 export async function useAndEnd(_self: Self, key: string): Promise<void> {
   await Paxtor.withLock(key, () => PaxosKV.put(key, 'done'));
 }
+
+/** Holds its thread up for so long. */
+export function standStill(_self: Self, ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}

@@ -46,7 +46,7 @@ export class Checks {
 
   /** May this machine lose its memory now, so that the others can still go on and give it back? */
   canSpare(site: Site): boolean {
-    if (this.#world.parameters.storage === 'disk') return true;
+    if (this.#world.parameters.storage === 'disk' || this.#world.parameters.isReckless) return true;
     const isSpare = (config: Config, bucket: string): boolean => {
       const others = this.#world.sites.filter((other) => other !== site && this.#holds(other, bucket, config));
       if (!config.members.some(({ name }) => name === site.name)) {
@@ -133,7 +133,7 @@ export class Checks {
       this.#newest.set(chain, config);
     if (config.fresh === true && chain !== CLUSTER_CHAIN) this.#onFreshDecided(chain, config);
     // machines fail so that the others can always give back what is lost, or all is
-    if (config.forced === true)
+    if (config.forced === true && !this.#world.parameters.isReckless)
       throw new Violation(`${chain} goes on with what is left, and need not have lost anything`);
   }
 

@@ -207,6 +207,15 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     locks: { asks: [20, 50] },
     faults: { membersOut: [1, 1], nodeSplit: [0, 2] },
   }),
+  createClusterScenario('ruin', 'whole nodes, too many of which lose their memory: when all are back it goes on', {
+    isLong: true,
+    isReckless: true,
+    sizes: [3],
+    surplus: [0, 2],
+    operations: [0, 0],
+    busyMs: [300, 6000],
+    faults: { blackout: [0, 1], stop: [1, 4], crash: [0, 3], nodeSplit: [0, 2], replace: [0, 1], grow: [0, 1] },
+  }),
   createClusterScenario('everything', 'whole nodes; all faults at once, parameters drawn from the seed', {
     isLong: true,
     surplus: [0, 1],
