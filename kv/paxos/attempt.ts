@@ -19,11 +19,16 @@ const JUMP_MAX = 10;
 /** How often the back-off doubles: enough for some dozens of proposers that want the same key at once. */
 const DOUBLINGS_MAX = 6;
 
+/** Are enough members connected for an attempt? */
+export function hasQuorum({ config, connected }: Proposer): boolean {
+  return config !== null && countBits(connected) >= quorumSize(config.seats);
+}
+
 /** Begins the next attempt of an operation, or ends it for want of members. */
 export function attempt(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const config = proposer.config;
   proposer.running.delete(operation.ballot.round);
-  if (config === null || countBits(proposer.connected) < quorumSize(config.seats)) {
+  if (config === null || !hasQuorum(proposer)) {
     if (!operation.isExposed) return answer(proposer, operation, { kind: 'no_quorum' }, out);
     return backOff(proposer, operation, nowMs, out);
   }

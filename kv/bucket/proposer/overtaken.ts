@@ -2,6 +2,7 @@
  * Puts that came at the same time as another one's, and wait for what that one gets chosen. They ask again as soon as
  * it surely is, and not when their time is up.
  */
+import { hasQuorum } from '../../paxos/attempt.ts';
 import { isLower } from '../../paxos/ballot.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { Operation } from '../../paxos/operation.ts';
@@ -27,10 +28,10 @@ export class Overtaken {
     this.#operations.delete(key);
   }
 
-  /** The one that can ask again now; it is no longer here then. */
+  /** The one that can ask again now; it is no longer here then. Without a quorum it would be back at once. */
   take(key: Key): Operation | null {
     const operation = this.#operations.get(key);
-    if (operation === undefined || !this.#isDecided(operation)) return null;
+    if (operation === undefined || !hasQuorum(this.#core) || !this.#isDecided(operation)) return null;
     this.#operations.delete(key);
     return operation.phase === 'waiting' ? operation : null;
   }

@@ -9,10 +9,10 @@
 import type { TimerHandle } from '../../../runtime/env.ts';
 import { reasonOf } from '../../../runtime/process/exit.ts';
 import type { Self } from '../../../runtime/process/self.ts';
-import { wake } from '../../paxos/attempt.ts';
+import { hasQuorum, wake } from '../../paxos/attempt.ts';
 import { isLower } from '../../paxos/ballot.ts';
-import { quorumSize, sameIncarnation } from '../../paxos/quorum.ts';
-import { countBits, type Operation } from '../../paxos/operation.ts';
+import { sameIncarnation } from '../../paxos/quorum.ts';
+import type { Operation } from '../../paxos/operation.ts';
 import {
   cancelOperation,
   createProposer,
@@ -159,9 +159,7 @@ export class ProposerEngine implements LocalProposer {
   }
 
   hasQuorum(): boolean {
-    const { config, connected } = this.core;
-    if (config === null) return false;
-    return countBits(connected) >= quorumSize(config.seats);
+    return hasQuorum(this.core);
   }
 
   get runningCount(): number {

@@ -1,6 +1,7 @@
 /** Whole operations on the step functions: the textbook duels, repair, and what each operation costs. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { Overtaken } from '../../../kv/bucket/proposer/overtaken.ts';
 import { createChange, createCollect, createErase, createPut, createRead } from '../../../kv/paxos/operation.ts';
 import { TOMBSTONE } from '../../../kv/paxos/change.ts';
 import { observe } from '../../../kv/paxos/lifetimes.ts';
@@ -8,6 +9,7 @@ import { stepConfig, stepConnected } from '../../../kv/paxos/proposer.ts';
 import { createAcceptor } from '../../../kv/paxos/acceptor.ts';
 import { adopt } from '../../../kv/paxos/transfer.ts';
 import { resultOf, SmallCluster } from './small-cluster.ts';
+import type { Needs } from '../../../kv/bucket/shared.ts';
 import type { Acceptor } from '../../../kv/paxos/acceptor.ts';
 import type { Change } from '../../../kv/paxos/change.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
@@ -107,6 +109,20 @@ describe('the tutorial cases', () => {
     }
     assert.equal(resultOf(cluster.outcomeOf(x)), 'y');
     assert.equal(resultOf(cluster.outcomeOf(y)), 'y');
+  });
+
+  it('the loser is not woken early without a quorum: it would back off and be woken without end', () => {
+    const cluster = new SmallCluster(3);
+    const x = cluster.start(0, createPut('k', 'x', null));
+    cluster.drop(to(0, 1, 2));
+    cluster.finish(2, createChange('k', add));
+    const proposer = cluster.proposers[0] as Proposer;
+    const overtaken = new Overtaken({ table: { core: cluster.acceptors[0] } } as Needs<'table'>, proposer);
+    for (const place of [1, 2]) stepConnected(proposer, place, false, 0, []);
+    overtaken.add(x);
+    assert.equal(overtaken.take('k'), null);
+    proposer.connected = 0b011;
+    assert.equal(overtaken.take('k'), x);
   });
 });
 
