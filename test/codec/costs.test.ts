@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeKey, encodeValue } from '../../kv/key.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
-import { decodeTerm } from '../../runtime/codec/terms.ts';
+import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
@@ -151,6 +151,12 @@ test('more regular expressions than a message needs stay the tuples that they ar
   assert.ok(process.cpuUsage(from).user < 30_000_000);
   const made = (all as unknown[]).filter((one) => one instanceof RegExp);
   assert.ok(made.length > 0 && made.length < 10);
+});
+
+test('so does one that names many properties of strings', () => {
+  const carried = (times: number): unknown => decodeTerm(encodeTerm(new RegExp('\\p{Basic_Emoji}'.repeat(times), 'v')));
+  assert.ok(carried(2) instanceof RegExp);
+  assert.ok(!(carried(20) instanceof RegExp));
 });
 
 const text = (size: number, end = ''): Buffer =>

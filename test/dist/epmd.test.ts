@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { after, test } from 'node:test';
 import { realEnv } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
@@ -9,6 +11,7 @@ import type { EpmdAsk, EpmdRegisterResult, EpmdRegistered } from '../../runtime/
 import { createEpmdDirectory, epmdPortOf } from '../../runtime/dist/epmd-directory.ts';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
+import { userOfSocket } from '../../runtime/transport/socket-user.ts';
 import { MemoryNetwork } from '../kit/memory-network.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { NO_EVENTS, type Connection, type Transport } from '../../runtime/transport/transport.ts';
@@ -162,6 +165,22 @@ test('a TCP connection within the machine knows whose program is at its other en
     [1, 2, 3].map(() => process.getuid?.()),
   );
   for (const connection of dialled) connection.destroy();
+});
+
+test('a connection that its program has closed does not pass for one of root', linux, async () => {
+  const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const dialled = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  const [socket] = (await once(server, 'connection')) as [Socket];
+  try {
+    assert.equal(await userOfSocket(socket), process.getuid?.());
+    dialled.destroy();
+    await once(socket.resume(), 'end');
+    assert.equal(await userOfSocket(socket), null);
+  } finally {
+    for (const end of [dialled, socket]) end.destroy();
+    server.close();
+  }
 });
 
 test('a directory serves EPMD itself when none runs, and a second one uses it', async () => {

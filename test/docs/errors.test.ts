@@ -16,7 +16,15 @@ const PLACES: readonly RegExp[] = [
 ];
 
 /** What is found there, and is no code: reasons of gaps and of lost locks, parts of messages. */
-const OTHERS: ReadonlySet<string> = new Set(['ended', 'value', 'missed', 'forgotten', 'refused', 'unknown_field']);
+const OTHERS: ReadonlySet<string> = new Set([
+  'ended',
+  'silence',
+  'value',
+  'missed',
+  'forgotten',
+  'refused',
+  'unknown_field',
+]);
 
 function codesOf(source: string): string[] {
   const code = source.replace(/^ *(?:\/\/|\/?\*).*$/gm, '');

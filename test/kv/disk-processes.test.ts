@@ -201,7 +201,7 @@ test('a bucket on disks is destroyed, and is empty when it is started again', as
   await node.ask('put', 'k', 1, { bucket });
   await assert.rejects(node.ask('destroyBucket', bucket), { code: 'bucket_runs' });
   await node.ask('stopBucket', bucket);
-  await assert.rejects(node.ask('startBucket', bucket), { message: /storage: 'disk', or give them up/ });
+  await assert.rejects(node.ask('startBucket', bucket), { message: /storage: 'disk' \(--disk\), or give them up/ });
   await start();
   assert.deepEqual(await node.ask('get', 'k', { bucket }), { ok: true, value: 1 });
   await node.ask('stopBucket', bucket);

@@ -131,14 +131,16 @@ test('the thread that started the node notices its own long turn when it is over
 });
 
 test('threads that are busy but get to their event loop are not reported', async (t) => {
-  const node = await LocalNode.start({ threads: 1, longScheduleMs: 400 });
+  const node = await LocalNode.start({ threads: 1, longScheduleMs: 2000 });
   t.after(() => node.stop());
   const { reports } = collect(node);
   await node.run(async (self) => {
-    const pid = await self.spawn(placed, 'blockWhenTold', [self.pid], { thread: 1 });
-    await self.receive((message) => message === atom('ready'), PATIENCE);
-    self.send(pid, 50);
-    await self.receive((message) => message === atom('unblocked'), PATIENCE);
+    for (let busyMs = 0; busyMs < 2500; busyMs += 100) {
+      const pid = await self.spawn(placed, 'blockWhenTold', [self.pid], { thread: 1 });
+      await self.receive((message) => message === atom('ready'), PATIENCE);
+      self.send(pid, 100);
+      await self.receive((message) => message === atom('unblocked'), PATIENCE);
+    }
   });
   assert.deepEqual(
     reports.filter(({ thread }) => thread === 1),
