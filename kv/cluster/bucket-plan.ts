@@ -7,7 +7,7 @@
  *   or the step brings one nearer.
  * - A joiner proposes its own seat, a node that stops gives up its own; everything else is for the members in turn.
  */
-import type { Config, NodeName } from '../paxos/messages.ts';
+import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import {
   ConfigStepError,
@@ -34,6 +34,7 @@ import {
   ownBoot,
   presentMembers,
   reachableMembers,
+  salvagers,
   stateHolders,
   votingMembers,
 } from './evidence.ts';
@@ -87,7 +88,8 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
   }
   if (isHalfForgotten(state, own, bucket, newest)) {
     const holders = stateHolders(state, own, bucket);
-    const members = [...runners].sort((a, b) => Number(holders.includes(b.name)) - Number(holders.includes(a.name)));
+    const rank = ({ name }: Incarnation): number => (holders.includes(name) ? 0 : 1);
+    const members = [...salvagers(state, own, bucket)].sort((a, b) => rank(a) - rank(b));
     return members.length >= quorumSize(newest.seats)
       ? {
           chain: bucket,

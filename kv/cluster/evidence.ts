@@ -96,9 +96,19 @@ export function isMergedInto(own: Config, { name, id, active, epoch }: Hello): b
  * names.
  */
 export function bucketRunners(state: ClusterState, own: Config, bucket: string): readonly Incarnation[] {
+  return runnersAmong(state, own.members, bucket);
+}
+
+/** Those, and nodes that still hold values of the bucket though they have lost their seats in the cluster. */
+export function salvagers(state: ClusterState, own: Config, bucket: string): readonly Incarnation[] {
+  const holders = formerMembers(state, bucket).filter((member) => !isGone(state, own, bucket, member));
+  return runnersAmong(state, new Map([...holders, ...own.members].map((m) => [m.name, m])).values(), bucket);
+}
+
+function runnersAmong(state: ClusterState, nodes: Iterable<Incarnation>, bucket: string): readonly Incarnation[] {
   const here = state.running.get(bucket);
   const runners: Incarnation[] = [];
-  for (const { name, id } of own.members) {
+  for (const { name, id } of nodes) {
     if (name === state.record.name) {
       if (here !== undefined && id === state.record.id && !isLeaving(state, bucket))
         runners.push({ name, id, boot: here.boot });
@@ -214,7 +224,7 @@ export function isHalfForgotten(state: ClusterState, own: Config, bucket: string
     isFetching(state, bucket, member) && !hasSources(state, own, bucket, newest);
   const kept = newest.members.filter((member) => !isGone(state, own, bucket, member) && !isStuck(member));
   if (kept.length >= newest.mergeSize) return false;
-  const here = bucketRunners(state, own, bucket).map(({ name }) => name);
+  const here = salvagers(state, own, bucket).map(({ name }) => name);
   return stateHolders(state, own, bucket).every((name) => here.includes(name));
 }
 

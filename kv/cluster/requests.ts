@@ -12,13 +12,14 @@ import {
   helloOf,
   isComplete,
   isGone,
+  isKept,
   newcomers,
   ownBoot,
   presentMembers,
   reachableMembers,
   resizingTo,
+  stateHolders,
   votingMembers,
-  isKept,
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
 import { explainMerging, mergingMembers } from './merging.ts';
@@ -213,7 +214,9 @@ function mustStay(state: ClusterState, own: Config | null, bucket: string | null
   if (bucket === null) return [...state.running.keys()].some((one) => mustStay(state, own, one));
   const newest = newestOf(chainOf(state.record, bucket));
   const me = ownBoot(state, bucket);
-  if (own === null || newest === null || me === null || !state.record.active) return false;
+  if (own === null || newest === null || me === null) return false;
+  // one that has handed its seat in the cluster over holds the values until the bucket has followed
+  if (!state.record.active && !stateHolders(state, own, bucket).includes(me.name)) return false;
   if (reachableMembers(state, own).length < quorumSize(own.seats)) return false;
   const q = quorumSize(newest.seats);
   const others = presentMembers(state, bucket, newest).filter((m) => m.name !== me.name);
