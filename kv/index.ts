@@ -99,6 +99,6 @@ export type { Quorate } from './node/quorate.ts';
 export type { NodeBucket, QuorateOptions } from './node/quorate-options.ts';
 export type { Logger, LogLevel, LogMethods } from '../runtime/log.ts';
 export type { Discovery } from './node/discovery.ts';
-export type { BucketStorage } from './bucket/shared.ts';
+export type { BucketStorage } from './bucket/partition.ts';
 export type { NodeName } from './paxos/messages.ts';
 export type { Ready } from './node/ready.ts';

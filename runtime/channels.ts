@@ -12,9 +12,9 @@
  * | `quorate:dist` | a connection was refused or closed for a reason of its own | `DistReport` |
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
-import type { RemoteName } from './process/self.ts';
 import type { Atom } from './term/atom.ts';
 import type { Pid } from './term/pid.ts';
+import type { TupleOf } from './term/tuple.ts';
 
 /**
  * One for each crash. Ends that were meant (`normal`, `shutdown`, `{shutdown, _}`), `exit` from a process that is no
@@ -35,7 +35,7 @@ export interface CrashReport {
   readonly messageQueueLen: number;
   readonly links: readonly Pid[];
   /** What it monitored: pids and names. */
-  readonly monitors: readonly (Pid | RemoteName)[];
+  readonly monitors: readonly (Pid | TupleOf<readonly [name: Atom, node: Atom]>)[];
   readonly monitoredBy: readonly Pid[];
   readonly trapExit: boolean;
   /** Of a server only: a plain process has no state but its own variables, and takes its messages where it likes. */

@@ -13,14 +13,14 @@ import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } f
 import { PARTITIONS_MAX } from '../cluster/partitions.ts';
 import { acceptorName } from '../cluster/messages/view.ts';
 import { destroyKept } from './acceptor/take-boot.ts';
-import { foreignOf, INTENSITY, partitionSpecs, tripleOf } from './partition.ts';
+import { foreignOf, INTENSITY, partitionSpecs, tripleOf } from './partition-tree.ts';
 import { hashOf } from './redis/client.ts';
 import { RedisMembers } from './redis/members.ts';
 import { RedisStorage } from './redis/storage.ts';
 import { readiness } from './routes.ts';
 import { seatSpec } from './seat-server.ts';
-import type { SweepTimes } from './acceptor/table.ts';
-import { createShared, type BucketShared, type BucketStorage } from './shared.ts';
+import type { SweepTimes } from './table.ts';
+import { createPartition, type Partition, type BucketStorage } from './partition.ts';
 
 export interface BucketOptions {
   /** The name of the bucket, the same on all nodes. Names that begin with `$` are kept for the cluster. */
@@ -46,7 +46,7 @@ export interface BucketOptions {
   /** @internal time and randomness, for tests: then all partitions run on the thread that starts the bucket */
   readonly env?: Env;
   /** @internal more processes around its table, which start last; only with one partition */
-  readonly more?: (shared: BucketShared) => readonly ChildSpec[];
+  readonly more?: (shared: Partition) => readonly ChildSpec[];
   /** @internal how soon the sweep acts, for tests */
   readonly sweepTimes?: SweepTimes;
 }
@@ -74,7 +74,7 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
       const children = [...partitionSpecs({ ...options, storage, env }, partitions), seat];
       return { ...INTENSITY, strategy: 'oneForAll', children };
     }
-    const shared = createShared(
+    const shared = createPartition(
       { bucket, partitions, partition: 0, boot: null, ownerPid: null, storage, sweepTimes },
       env,
     );

@@ -14,8 +14,8 @@ import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import { isNoAnswer, readiness } from './routes.ts';
 import type { Selector } from './selector.ts';
-import type { Names } from './shared.ts';
-import { SHARDS, shardAt } from './acceptor/key-table.ts';
+import type { Names } from './partition.ts';
+import { SHARDS, shardAt } from './memory/key-table.ts';
 import { readPart } from './listing.ts';
 
 const ANSWER_MS = 2000;

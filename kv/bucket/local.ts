@@ -5,16 +5,16 @@
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import type { Key } from '../paxos/messages.ts';
-import type { BucketShared } from './shared.ts';
+import type { Partition } from './partition.ts';
 
 interface Here {
   readonly partitions: number;
-  readonly shared: (BucketShared | undefined)[];
+  readonly shared: (Partition | undefined)[];
 }
 
 const here: WeakMap<Scheduler, Map<string, Here>> = new WeakMap();
 
-export function keepLocal(at: Scheduler, shared: BucketShared): void {
+export function keepLocal(at: Scheduler, shared: Partition): void {
   const { bucket, partition, partitions } = shared;
   let buckets = here.get(at);
   if (buckets === undefined) here.set(at, (buckets = new Map()));
@@ -23,7 +23,7 @@ export function keepLocal(at: Scheduler, shared: BucketShared): void {
   known.shared[partition] = shared;
 }
 
-export function dropLocal(at: Scheduler, shared: BucketShared): void {
+export function dropLocal(at: Scheduler, shared: Partition): void {
   const buckets = here.get(at);
   const known = buckets?.get(shared.bucket);
   if (known?.shared[shared.partition] !== shared) return;
@@ -32,11 +32,11 @@ export function dropLocal(at: Scheduler, shared: BucketShared): void {
 }
 
 /** The partition of a bucket that has a key, if it runs on this thread. */
-export function localOf(at: Scheduler, bucket: string, key: Key): BucketShared | undefined {
+export function localOf(at: Scheduler, bucket: string, key: Key): Partition | undefined {
   const known = here.get(at)?.get(bucket);
   return known?.shared[partitionOf(key, known.partitions)];
 }
 
-export function localBucket(at: Scheduler, bucket: string, partition = 0): BucketShared | undefined {
+export function localBucket(at: Scheduler, bucket: string, partition = 0): Partition | undefined {
   return here.get(at)?.get(bucket)?.shared[partition];
 }

@@ -1,142 +1,148 @@
 /**
- * The processes of one partition of a bucket: learner, acceptor and proposer under a supervisor that holds their table.
- * Partitions of one bucket live on different threads of the node, where there are some.
+ * What the parts of one partition of a bucket know of each other; they are on one thread. Each server puts its own part
+ * in when it starts, and it is gone with its process; the others say which they need, and may find none.
  */
-import { realEnv, type Env } from '../../runtime/env.ts';
-import { hasCode, QuorateError } from '../../runtime/errors.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
+import type { Env } from '../../runtime/env.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { Supervisor, type ChildSpec, type StartError, type SupervisorInit } from '../../supervisors/index.ts';
-import { acceptorName, learnerName, proposerName } from '../cluster/messages/view.ts';
-import { guardSupervisor } from '../server/gate.ts';
-import { AcceptorServer } from './acceptor/acceptor-server.ts';
-import { takeBoot } from './acceptor/take-boot.ts';
-import { LearnerServer } from './learner/learner-server.ts';
-import { ProposerServer } from './proposer/proposer-server.ts';
-import type { SweepTimes } from './acceptor/table.ts';
-import {
-  createShared,
-  type BucketShared,
-  type BucketStorage,
-  type ForeignMembers,
-  type PartitionOptions,
-} from './shared.ts';
+import type { BucketView } from '../cluster/messages/view.ts';
+import type { Acceptor } from '../paxos/acceptor.ts';
+import type { Cell, Key, RecordId, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
+import type { Operation } from '../paxos/operation.ts';
+import type { Proposer } from '../paxos/proposer-state.ts';
+import { createTable, SWEEP_TIMES, type SweepTimes, type Table } from './table.ts';
+import type { Selector } from './selector.ts';
 
-export const INTENSITY: Pick<SupervisorInit, 'intensity' | 'periodMs'> = { intensity: 5, periodMs: 5000 };
-
-/** A thread that died is replaced within this time; until then nothing can be started on it. */
-const THREAD_WAIT_MS = 5000;
-const THREAD_RETRY_MS = 50;
-const NAME_WAIT_MS = 2000;
-
-/** Learner, acceptor and proposer around one table. The supervisor that runs this holds it. */
-export function tripleOf(shared: BucketShared): SupervisorInit {
-  const { bucket, partition } = shared;
-  const withHolder = (start: (self: Self) => Promise<Pid>) => (self: Self) => {
-    guardSupervisor(self, bucket);
-    shared.holderPid = self.pid;
-    return start(self);
-  };
-  const children: ChildSpec[] = [
-    {
-      id: 'learner',
-      start: withHolder((self) => LearnerServer.startLink(shared, { self, name: learnerName(bucket, partition) })),
-    },
-    {
-      id: 'acceptor',
-      start: withHolder((self) => AcceptorServer.startLink(shared, { self, name: acceptorName(bucket, partition) })),
-    },
-    {
-      id: 'proposer',
-      start: withHolder((self) => ProposerServer.startLink(shared, { self, name: proposerName(bucket, partition) })),
-    },
-  ];
-  return { ...INTENSITY, strategy: 'oneForOne', children };
+export interface LocalAcceptor {
+  readonly core: Acceptor;
+  readonly upkeep: LocalUpkeep;
+  /** A request of the proposer on this thread; the reply, if it has one. */
+  local(message: RegisterRequest): RegisterReply | null;
 }
 
-/** Only the proposer: the members are elsewhere. */
-export function foreignOf(bucket: string, foreign: ForeignMembers, env: Env): SupervisorInit {
-  const options = { bucket, partitions: 1, partition: 0, boot: null, ownerPid: null, storage: 'memory' } as const;
-  const shared = createShared(options, env, foreign);
-  const start = (self: Self): Promise<Pid> => {
-    guardSupervisor(self, bucket);
-    shared.holderPid = self.pid;
-    return ProposerServer.startLink(shared, { self, name: proposerName(bucket) });
-  };
-  return { ...INTENSITY, strategy: 'oneForOne', children: [{ id: 'proposer', start }] };
+/** What the acceptor asks of its node's proposer on its own account. */
+export interface LocalUpkeep {
+  /** How many chores are waiting or being done. */
+  readonly size: number;
+  readonly tombstones: number;
+  collectLater(key: Key): void;
 }
 
-interface PartitionArgs extends PartitionOptions {
-  readonly env?: Env;
+export interface LocalProposer {
+  readonly core: Proposer;
+  readonly runningCount: number;
+  /** Starts an operation, whose tag gets its outcome. */
+  run(operation: Operation): void;
+  /** The caller gives up. */
+  cancel(operation: Operation): void;
+  /** A reply of this node's own acceptor that had to wait for its disk. */
+  heard(reply: RegisterReply): void;
+  /** Are enough members connected for anything to be decided? */
+  hasQuorum(): boolean;
+  /** Is every member of the bucket connected? Only then can anything be forgotten. */
+  isWhole(): boolean;
+  /** Another proposer told this node's acceptor of its value: to accept it, or that it is chosen. */
+  overheard(message: RegisterRequest): void;
 }
 
-class PartitionSupervisor extends Supervisor<PartitionArgs> {
-  static readonly module: string = import.meta.url;
-  static readonly exported: string = 'PartitionSupervisor';
-
-  override init({ env = realEnv, ...options }: PartitionArgs): SupervisorInit {
-    return tripleOf(createShared(options, env));
-  }
+/** Hears from the acceptor what those who watch are to be told. */
+export interface LocalLearner {
+  readonly isWatched: boolean;
+  offered(message: RegisterRequest): void;
+  learned(key: Key, cell: Cell): void;
+  forgotten(key: Key): void;
+  gap(reason: 'restarted' | 'merged'): void;
 }
 
-export { PartitionSupervisor };
+export interface Names {
+  readonly keys: readonly Key[];
+  /** Null: these were the last. */
+  readonly next: string | null;
+}
 
-interface BucketSettings {
+/** Members that are no nodes: other programs keep what acceptors keep, and this speaks with them. */
+export interface ForeignMembers {
+  /**
+   * Begins to tell of them; what they answer goes to the proposer. Resolves to what callers are to use in its place.
+   * Rejects when they cannot be members.
+   */
+  open(proposer: LocalProposer, onView: (view: BucketView) => void): Promise<LocalProposer>;
+  /** `places` has the bits of the members that are asked. */
+  send(places: number, message: RegisterRequest): void;
+  /** What a member holds for a key, as `writePart` has it. Null: it does not answer. */
+  held(member: RecordId, key: Key): Promise<Uint8Array | null>;
+  /**
+   * Some of the selected keys (null: of all), ended ones among them, and one or the other twice. `after` is `next` of
+   * those before, or empty. Null: too few members answer.
+   */
+  names(selector: Selector | null, after: string): Promise<Names | null>;
+  /** The cells of these keys that a quorum agrees on, as `writePart` has them. Null: too few members answer. */
+  agreedOn(keys: readonly Key[]): Promise<Uint8Array | null>;
+  close(): void;
+}
+
+/** Whoever serves the locks of a bucket on this node hears here how their queues change. */
+export interface LockDesk {
+  /** How many have a lock here, or wait for one. */
+  readonly size: number;
+  /** This node's acceptor knows that the cell is chosen. */
+  onLearned(key: Key, cell: Cell): void;
+  /** This node's proposer took tickets out that had ended. */
+  onErased(key: Key, cell: Cell): void;
+}
+
+interface Parts {
+  acceptor: LocalAcceptor | null;
+  proposer: LocalProposer | null;
+  learner: LocalLearner | null;
+  /** Null: no locks are kept in this bucket. */
+  locks: LockDesk | null;
+}
+
+export interface PartitionOptions {
   readonly bucket: string;
-  readonly env?: Env;
+  readonly partitions: number;
+  readonly partition: number;
+  /**
+   * With several partitions: the boot that all of them have, taken by the bucket's supervisor. Null: the acceptor asks
+   * for its own.
+   */
+  readonly boot: number | null;
+  /** The bucket's supervisor: while it lives, the bucket runs. Null: the one that holds the table. */
+  readonly ownerPid: Pid | null;
   readonly sweepTimes?: SweepTimes | undefined;
-  readonly storage?: BucketStorage | undefined;
+  readonly storage: BucketStorage;
 }
 
-/** The partitions as children of the bucket's supervisor, which starts and ends them together. */
-export function partitionSpecs(
-  { bucket, env = realEnv, sweepTimes, storage = 'memory' }: BucketSettings,
-  partitions: number,
-): ChildSpec[] {
-  let boot = 0;
-  return Array.from({ length: partitions }, (_, partition) => ({
-    id: `partition ${partition}`,
-    type: 'supervisor' as const,
-    start: async (self: Self): Promise<Pid> => {
-      guardSupervisor(self, bucket);
-      if (partition === 0) boot = await takeBoot(self, { bucket, partitions, storage, env });
-      const args: PartitionArgs = { bucket, partitions, partition, boot, ownerPid: self.pid, storage, sweepTimes };
-      if (env !== realEnv) return PartitionSupervisor.startLink({ ...args, env }, { self });
-      await waitForNames(self, bucket, partition);
-      return startSomewhere(self, args);
-    },
-  }));
+/** What survives: with `memory` the end of some of the members, with `disk` that of all. */
+export type BucketStorage = 'memory' | 'disk';
+
+export interface Partition extends Readonly<Parts>, PartitionOptions {
+  readonly sweepTimes: SweepTimes;
+  /** Null: its members are nodes, this one among them. */
+  readonly foreign: ForeignMembers | null;
+  readonly env: Env;
+  readonly table: Table;
 }
 
-/** Processes of a partition outlive for a moment a supervisor that died with another thread. */
-async function waitForNames(self: Self, bucket: string, partition: number): Promise<void> {
-  for (const name of [acceptorName, proposerName, learnerName].map((of) => nameAtom(of(bucket, partition)))) {
-    const pid = self.whereis(name);
-    if (pid === undefined) continue;
-    const ref = self.monitor(pid);
-    await self.receive(isDown(ref), { timeoutMs: NAME_WAIT_MS, otherwise: null });
-    self.demonitor(ref, { flush: true });
-  }
+/** Some of it, to look at. */
+export type Needs<K extends keyof Partition> = Pick<Partition, K>;
+
+export function createPartition(options: PartitionOptions, env: Env, foreign: ForeignMembers | null = null): Partition {
+  const parts: Parts = { acceptor: null, proposer: null, learner: null, locks: null };
+  const { sweepTimes = SWEEP_TIMES } = options;
+  return { ...options, ...parts, sweepTimes, foreign, env, table: createTable() };
 }
 
-/** On the next of the node's threads; a thread that just died is passed over, or waited for. */
-async function startSomewhere(self: Self, args: PartitionArgs): Promise<Pid> {
-  const until = realEnv.now() + THREAD_WAIT_MS;
-  for (;;) {
-    try {
-      return await PartitionSupervisor.startLink(args, { self, thread: 'roundRobin' });
-    } catch (error) {
-      if (!isThreadGone(error) || realEnv.now() > until) throw error;
-    }
-    await new Promise<void>((resolve) => realEnv.setTimer(THREAD_RETRY_MS, resolve));
-  }
-}
-
-function isThreadGone(error: unknown): boolean {
-  if (error instanceof QuorateError && hasCode(error, 'thread_ended')) return true;
-  const { reason } = error as StartError;
-  return reason === Exit.noproc || reason === Exit.killed || reason === Exit.noconnection;
+/** The only way in which a partition changes: the others find the part until the signal of its process aborts. */
+export function takePart<K extends keyof Parts>(
+  shared: Parts,
+  name: K,
+  part: NonNullable<Parts[K]>,
+  signal: AbortSignal,
+): void {
+  const parts: Record<K, Parts[K] | null> = shared;
+  parts[name] = part;
+  signal.addEventListener('abort', () => {
+    if (parts[name] === part) parts[name] = null;
+  });
 }

@@ -16,7 +16,7 @@ import type { Outcome } from '../paxos/decide.ts';
 import { createChange, createPut, createRead, type Operation } from '../paxos/operation.ts';
 import { fenceChange, guarded } from '../paxos/guard.ts';
 import type { Guard, Lifetime } from '../paxos/messages.ts';
-import { sized } from './proposer/admission.ts';
+import { sized } from './admission.ts';
 import {
   FieldReader,
   malformed,

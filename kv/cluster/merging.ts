@@ -6,7 +6,7 @@ import type { Config, NodeName } from '../paxos/messages.ts';
 import { quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { bucketRunners, bucketThere, votingMembers } from './evidence.ts';
 import { mergedOf, troubleOf } from './messages/hello.ts';
-import { list } from './words/list-names.ts';
+import { list } from './list-names.ts';
 import { chainOf, newestOf } from './record/record.ts';
 import type { ClusterState } from './state.ts';
 

@@ -1,6 +1,6 @@
 /** The end of a node's locks: code that works under one may finish. */
 import { samePid } from '../../runtime/term/pid.ts';
-import type { Needs } from '../bucket/shared.ts';
+import type { Needs } from '../bucket/partition.ts';
 import { pause } from '../operations/run-request.ts';
 import type { Entries } from './entries.ts';
 import type { Entry } from './entry.ts';

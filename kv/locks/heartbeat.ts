@@ -9,7 +9,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { beatTerm, type Beaten } from '../bucket/beats.ts';
-import type { Needs } from '../bucket/shared.ts';
+import type { Needs } from '../bucket/partition.ts';
 import { acceptorName, type BucketView } from '../cluster/messages/view.ts';
 import { createTicket, sealOf, type Addressee } from '../bucket/wire.ts';
 import type { Ballot, Config, Incarnation } from '../paxos/messages.ts';

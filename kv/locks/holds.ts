@@ -8,7 +8,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { samePid, type Pid } from '../../runtime/term/pid.ts';
 import type { Settled } from '../bucket/requests.ts';
-import type { LockDesk, Needs } from '../bucket/shared.ts';
+import type { LockDesk, Needs } from '../bucket/partition.ts';
 import { describeBallot } from '../paxos/ballot.ts';
 import { newestChange, type Change } from '../paxos/change.ts';
 import type { Ballot, Cell, Key, Ticket } from '../paxos/messages.ts';

@@ -12,9 +12,9 @@ import type { Call, CallResult, CastResult, ChildSpec, From, InitResult } from '
 import { Attachment } from '../bucket/attach.ts';
 import { isBeatenTerm, readBeaten } from '../bucket/beats.ts';
 import { takeOrDrop } from '../server/cast.ts';
-import type { ViewCast } from '../bucket/acceptor/acceptor-server.ts';
-import { takePart, type BucketShared } from '../bucket/shared.ts';
+import { takePart, type Partition } from '../bucket/partition.ts';
 import { isViewCast } from '../cluster/messages/call-shapes.ts';
+import type { ViewCast } from '../cluster/messages/view.ts';
 import type { Taken } from '../server/gate.ts';
 import { union, type Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
@@ -30,7 +30,7 @@ interface DrainRequest {
 }
 
 interface LockServerArgs {
-  readonly shared: BucketShared;
+  readonly shared: Partition;
   readonly times: LockTimes;
 }
 
@@ -124,6 +124,6 @@ export async function drainLocks(self: Self): Promise<void> {
 }
 
 /** The last to start, and the first to end: it gives back what the node holds while the bucket still works. */
-export function lockServerSpec(shared: BucketShared, times: LockTimes): ChildSpec {
+export function lockServerSpec(shared: Partition, times: LockTimes): ChildSpec {
   return { id: 'locks', start: (self) => LockServer.startLink({ shared, times }, { self, name: LOCK_SERVER }) };
 }

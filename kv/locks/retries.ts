@@ -3,7 +3,7 @@
  * part at a time.
  */
 import type { Env, TimerHandle } from '../../runtime/env.ts';
-import { AT_ONCE } from '../bucket/proposer/admission.ts';
+import { AT_ONCE } from '../bucket/admission.ts';
 
 const AGAIN_MS = 20;
 /** Where others never end, at least so many go on. */

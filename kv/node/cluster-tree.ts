@@ -14,7 +14,7 @@ import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
-import type { BucketStorage } from '../bucket/shared.ts';
+import type { BucketStorage } from '../bucket/partition.ts';
 import { HAND_OVER_MS } from '../cluster/requests.ts';
 import { LEAVE_MS } from '../bucket/seat-server.ts';
 import type { ClusterArgs } from '../cluster/cluster-args.ts';

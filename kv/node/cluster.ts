@@ -12,7 +12,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged } from '../../runtime/term/tuple.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { clusterChild, openStorage } from './cluster-tree.ts';
-import type { ClusterNews } from '../cluster/messages/calls.ts';
+import type { ClusterNews } from '../cluster/calls.ts';
 import type { ClusterArgs } from '../cluster/cluster-args.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import { checkClusterOptions, type CheckedClusterOptions, type ClusterOptions } from '../cluster/options.ts';

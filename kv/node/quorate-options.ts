@@ -6,7 +6,7 @@ import { assertFlags, assertKnown } from '../../runtime/process/assert-options.t
 import { isAtom, type Atom } from '../../runtime/term/atom.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { RedisStorage } from '../bucket/redis/storage.ts';
-import type { BucketStorage } from '../bucket/shared.ts';
+import type { BucketStorage } from '../bucket/partition.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';

@@ -1,6 +1,6 @@
 /** What the log says when a node starts: which ends the values of its buckets survive. */
 import { RedisStorage } from '../bucket/redis/storage.ts';
-import { list } from '../cluster/words/list-names.ts';
+import { list } from '../cluster/list-names.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import type { TreeOptions } from './cluster-tree.ts';

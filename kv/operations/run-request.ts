@@ -12,7 +12,7 @@ import { follower, type Follower } from '../../runtime/process/follower.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { isBucketHere, runElsewhere, type Cancel } from '../bucket/client.ts';
 import { localOf } from '../bucket/local.ts';
-import type { LocalProposer } from '../bucket/shared.ts';
+import type { LocalProposer } from '../bucket/partition.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../bucket/requests.ts';
 import { aborted, noBucket, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { decodeKey } from '../key.ts';

@@ -8,7 +8,7 @@ import type { Ref } from '../term/ref.ts';
 import type { ServerFace } from './crash.ts';
 import { Receiver, type Turns } from './receiver.ts';
 import type { MonitorOptions, ProcessFunction, ProcessInfo, RemoteName, Self } from './self.ts';
-import type { Link } from './relations/signals.ts';
+import type { Link } from './exit-rules.ts';
 
 /** A monitor that the process holds. */
 export interface HeldMonitor {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { AcceptorDisk } from '../../kv/bucket/disk/acceptor-disk.ts';
-import { bucketFolder } from '../../kv/bucket/disk/kept-table.ts';
+import { bucketFolder } from '../../kv/bucket/acceptor/kept-table.ts';
 import { tidy } from '../../kv/bucket/disk/log-files.ts';
 import { DamagedError, recover } from '../../kv/bucket/disk/recover.ts';
 import { createAcceptor, stepAcceptor, type Acceptor, type AcceptorEffect } from '../../kv/paxos/acceptor.ts';

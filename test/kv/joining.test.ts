@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Joining } from '../../kv/bucket/acceptor/joining.ts';
 import { readSnapshot, readSnapshotAsk, Snapshots, type SnapshotPage } from '../../kv/bucket/acceptor/snapshots.ts';
-import { createShared } from '../../kv/bucket/shared.ts';
+import { createPartition } from '../../kv/bucket/partition.ts';
 import type { BucketView } from '../../kv/cluster/messages/view.ts';
 import { foundConfig, nextConfig } from '../../kv/cluster/config.ts';
 import { createAcceptor, stepAcceptor, type Acceptor } from '../../kv/paxos/acceptor.ts';
@@ -75,7 +75,7 @@ class Transfer {
       ownerPid: null,
       storage: 'memory' as const,
     };
-    this.joining = new Joining(createShared(options, this.#env), self as unknown as Self, next, first, 1);
+    this.joining = new Joining(createPartition(options, this.#env), self as unknown as Self, next, first, 1);
   }
 
   /** As at every look of the acceptor. */

@@ -1,9 +1,9 @@
 /** The table of a member with many keys is a Map, whatever sleeps in it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KeyTable, SHARDS } from '../../kv/bucket/acceptor/key-table.ts';
+import { KeyTable, SHARDS } from '../../kv/bucket/memory/key-table.ts';
 import { pageTerm } from '../../kv/bucket/acceptor/snapshots.ts';
-import { TextMap } from '../../kv/bucket/acceptor/text-map.ts';
+import { TextMap } from '../../kv/bucket/memory/text-map.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
 import { EMPTY } from '../../kv/paxos/change.ts';
 import { isSettled, PlainEntries, type Entries } from '../../kv/paxos/entries.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { statusLine, type Sight } from '../../kv/cluster/words/status-line.ts';
+import { statusLine, type Sight } from '../../kv/cluster/status-line.ts';
 import type { ClusterStatus, MemberStatus } from '../../kv/index.ts';
 
 /** As n1 sees a cluster of three with these others, and these clients. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { TextMap, type Written } from '../../kv/bucket/acceptor/text-map.ts';
+import { TextMap, type Written } from '../../kv/bucket/memory/text-map.ts';
 import { Random } from '../../kv/testing/random.ts';
 
 const written = (text: string): Written => ({ buffer: Buffer.from(text, 'latin1'), position: text.length });

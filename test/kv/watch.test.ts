@@ -214,11 +214,11 @@ test('what was changed while hints were lost is found by looking, and the change
     const shared = localBucket(a.node.scheduler, 'PaxosKV');
     assert.ok(shared);
     const { learner } = shared;
-    shared.learner = null; // this node's acceptor tells nobody
+    Object.assign(shared, { learner: null }); // this node's acceptor tells nobody
     for (const value of [2, 3]) await b.node.run(() => Register.set('key', value));
     assert.equal(await told(watching), 'gap: missed');
     assert.deepEqual(await told(watching), ['key', 3]);
-    shared.learner = learner;
+    Object.assign(shared, { learner });
     await watching.return?.();
   });
 });

@@ -1,8 +1,9 @@
 /** Keeps the repository tidy, and shows for each rule that it catches what it is there to catch. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { findCircles } from './circles.ts';
 import { readRepositoryTexts } from './repository.ts';
-import { FILE_LINES_MAX, findProblems } from './tidy.ts';
+import { FILE_LINES_MAX, findProblems, isLayer } from './tidy.ts';
 
 test('every text of the repository keeps the rules', () => {
   const texts = readRepositoryTexts();
@@ -49,4 +50,11 @@ test('a folder may import what is below it, and what is there for all', () => {
 test('a file of exactly the greatest length, with a header, is fine', () => {
   assert.deepEqual(findProblems('kv/a.ts', header + 'const a = 1;\n'.repeat(FILE_LINES_MAX - 1)), []);
   assert.deepEqual(findProblems('package-lock.json', '"resolved": "https://registry.npmjs.org/a/-/a-1.tgz"\n'), []);
+});
+
+test('no folders of the library import each other, however deep they lie', () => {
+  const texts = readRepositoryTexts().filter(({ path }) => isLayer(path));
+  assert.deepEqual(findCircles(texts), []);
+  const back = { path: 'kv/bucket/disk/a.ts', text: "import type { A } from '../acceptor/a.ts';" };
+  assert.ok(findCircles([...texts, back]).includes('kv/bucket/disk -> kv/bucket/acceptor'));
 });

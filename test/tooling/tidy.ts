@@ -18,7 +18,7 @@ interface Rule {
 }
 
 const isCode = (path: string): boolean => /\.(?:ts|mjs)$/.test(path);
-const isLayer = (path: string): boolean => /^(?:runtime|supervisors|kv)\/.*\.ts$/.test(path);
+export const isLayer = (path: string): boolean => /^(?:runtime|supervisors|kv)\/.*\.ts$/.test(path);
 
 /** A rule that complains about each line in which the pattern is found. */
 function forbid(name: string, pattern: RegExp, applies: (path: string) => boolean, instead: string): Rule {

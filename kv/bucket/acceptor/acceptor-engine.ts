@@ -23,7 +23,7 @@ import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { Missed } from './missed.ts';
 import { Snapshots, type SnapshotAsk, type SnapshotPage } from './snapshots.ts';
 import { assertCell, assertKey, assertStorable } from './storable.ts';
-import type { LocalAcceptor, Needs } from '../shared.ts';
+import type { LocalAcceptor, Needs } from '../partition.ts';
 import { TicketWatch } from './ticket-watch.ts';
 import { Upkeep } from './upkeep.ts';
 import type { BucketView, ClusterCast } from '../../cluster/messages/view.ts';

@@ -31,11 +31,11 @@ import { catchUp } from './catch-up.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { isSnapshotTerm, readSnapshot, readSnapshotAsk } from './snapshots.ts';
-import { takePart, type BucketShared, type Needs } from '../shared.ts';
+import { takePart, type Partition, type Needs } from '../partition.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
-import type { BucketView } from '../../cluster/messages/view.ts';
+import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import { isRequestTerm, readRequestTerm } from '../wire.ts';
-import { SHARDS, type KeyTable } from './key-table.ts';
+import { SHARDS, type KeyTable } from '../memory/key-table.ts';
 import { GEN_CAST } from '../../../runtime/process/message.ts';
 
 const SWEEP: Atom = nameAtom('$sweep');
@@ -52,28 +52,23 @@ export type AcceptorCall = Call<
   Uint8Array
 >;
 
-export interface ViewCast {
-  readonly kind: 'view';
-  readonly view: BucketView;
-}
-
 /**
  * What a step left half done cannot be trusted: a new boot begins with an empty table. With several partitions that is
  * one for all of them.
  */
-function dropTable(shared: Needs<'bucket' | 'partition' | 'boot' | 'table' | 'holderPid'>, self: Self): void {
-  const { table, holderPid } = shared;
+function dropTable(shared: Needs<'bucket' | 'partition' | 'boot' | 'table'>, self: Self): void {
+  const { table } = shared;
   table.core = null;
   table.disk = null;
   table.isInStep = false;
-  if (shared.boot === null || holderPid === null) return;
-  self.exit(holderPid, Exit.kill);
+  if (shared.boot === null || table.holder === null) return;
+  self.exit(table.holder, Exit.kill);
   throw new QuorateError('table_lost', `bucket ${shared.bucket}: the table of partition ${shared.partition} is lost`);
 }
 
 const isCall: Shape = union({ keys: { selector: orNull(isSelector), from: isCount } });
 
-export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, BucketShared> {
+export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Partition> {
   protected override readonly asks: Shape = isCall;
   protected override readonly tells: Shape = isViewCast;
   protected override readonly taken: Taken = {
@@ -83,10 +78,10 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
   };
   #engine!: AcceptorEngine;
   #bucket = '';
-  #shared!: BucketShared;
+  #shared!: Partition;
   #attachment!: Attachment;
 
-  protected override async begin(shared: BucketShared): Promise<InitResult<null>> {
+  protected override async begin(shared: Partition): Promise<InitResult<null>> {
     const { self } = this;
     const { bucket, partitions, table } = shared;
     this.#bucket = bucket;
@@ -117,7 +112,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
   }
 
   /** In a process of its own: it waits for answers. */
-  #catchUp(shared: BucketShared, { config, keys }: Acceptor): void {
+  #catchUp(shared: Partition, { config, keys }: Acceptor): void {
     const { signal } = this.self;
     const { upkeep } = this.#engine;
     shared.table.isBehind = false;

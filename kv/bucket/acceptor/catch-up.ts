@@ -13,8 +13,8 @@ import type { Ballot, Config, Key, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { guard } from '../../server/gate.ts';
 import { readPart } from '../listing.ts';
-import type { Needs } from '../shared.ts';
-import { SHARDS, type KeyTable } from './key-table.ts';
+import type { Needs } from '../partition.ts';
+import { SHARDS, type KeyTable } from '../memory/key-table.ts';
 
 const ANSWER_MS = 5000;
 /** Before a member that does not answer is asked again: it may be starting, too. */

@@ -20,7 +20,7 @@ import { describeBallot } from '../../paxos/ballot.ts';
 import { isIncarnationGone } from '../../paxos/lifetimes.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import type { Turns } from '../../server/turns.ts';
-import type { Needs } from '../shared.ts';
+import type { Needs } from '../partition.ts';
 import { fieldsOf, readAll, readBallot, writeBallot } from '../fields.ts';
 
 const KEY_ASK: Atom = nameAtom('$keyAsk');

@@ -13,9 +13,9 @@ import { acceptorName, isPresent, type BucketView } from '../../cluster/messages
 import { isSettled } from '../../paxos/entries.ts';
 import type { SealedState } from '../../paxos/acceptor.ts';
 import type { Config, NodeName } from '../../paxos/messages.ts';
-import { KeyTable } from './key-table.ts';
+import { KeyTable } from '../memory/key-table.ts';
 import { snapshotAskTerm, type SnapshotPage } from './snapshots.ts';
-import type { Needs } from '../shared.ts';
+import type { Needs } from '../partition.ts';
 
 const PAGES_AT_ONCE = 4;
 /** A connection over which nothing comes is lost by itself long before; this is for what nobody thought of. */

@@ -17,7 +17,7 @@ import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { isName } from '../../key.ts';
 import { addTo, removeFrom } from '../../sets.ts';
 import { FarKeys, readKeyGone } from './far-keys.ts';
-import type { Needs } from '../shared.ts';
+import type { Needs } from '../partition.ts';
 import type { Witness } from './witness.ts';
 
 const NODEDOWN: Atom = nameAtom('nodedown');

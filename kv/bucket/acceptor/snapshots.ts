@@ -14,7 +14,7 @@ import { serveSnapshot } from '../../paxos/transfer.ts';
 import { assertVersion } from '../wire.ts';
 import { isCount, readConfig, readFields, readIncarnation } from '../config-terms.ts';
 import { readEntries, readPacked, writeEntry, type PackedEntry } from '../entry-fields.ts';
-import { keptAt } from './key-table.ts';
+import { keptAt } from '../memory/key-table.ts';
 import { fieldsOf, malformed, readAll, readBallot, roundMaxOf, writeBallot } from '../fields.ts';
 
 const SNAPSHOT_ASK: Atom = nameAtom('snapshotAsk');

@@ -9,7 +9,7 @@ import type { Acceptor } from '../../paxos/acceptor.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import { isForgettable } from '../../paxos/change.ts';
 import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
-import type { Needs } from '../shared.ts';
+import type { Needs } from '../partition.ts';
 
 const PIECE = 2000;
 const PAUSE_MS = 20;

@@ -13,10 +13,10 @@ import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
-import { KeyTable } from './key-table.ts';
+import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
-import { bucketFolder, findOwner, findTable, keepTable, partitionFolder } from '../disk/kept-table.ts';
-import type { BucketShared, BucketStorage } from '../shared.ts';
+import { bucketFolder, findOwner, findTable, keepTable, partitionFolder } from './kept-table.ts';
+import type { Partition, BucketStorage } from '../partition.ts';
 
 /**
  * All tables of the boot before are gone when the first partition is started: the others ended with their supervisors.
@@ -77,7 +77,7 @@ function onlyHere(bucket: string, stateDir: string, why: string, remedy = ''): S
 }
 
 /** Announces the acceptor's table, and gives it one if it has none. */
-export async function announceTable(shared: BucketShared, self: Self, server: Pid, caller: Caller): Promise<void> {
+export async function announceTable(shared: Partition, self: Self, server: Pid, caller: Caller): Promise<void> {
   const { bucket, partitions, partition, table, storage, env } = shared;
   const isKept = storage === 'disk';
   const stateDir = isKept ? await stateDirOf(server, bucket, caller) : null;
@@ -90,7 +90,7 @@ export async function announceTable(shared: BucketShared, self: Self, server: Pi
   };
   const found = folder !== null && table.core === null ? await findTable(folder, onDamage) : null;
   const boot = table.core?.me.boot ?? shared.boot ?? found?.acceptor.me.boot ?? null;
-  const owner = shared.ownerPid ?? shared.holderPid ?? self.pid;
+  const owner = shared.ownerPid ?? shared.table.holder ?? self.pid;
   const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner } as const;
   const me = assertKept(bucket, await ClusterServer.call(server, request, caller));
   if (stateDir !== null && found !== null && found.acceptor.me.id !== me.id) {

@@ -14,7 +14,7 @@ import { hasLife } from '../../paxos/change.ts';
 import { observe } from '../../paxos/lifetimes.ts';
 import type { Ballot, Cell, Key, Ticket } from '../../paxos/messages.ts';
 import { ticketsOf } from '../../paxos/tickets.ts';
-import type { Needs } from '../shared.ts';
+import type { Needs } from '../partition.ts';
 import type { Witness } from './witness.ts';
 
 /** How often silence is looked for. A longer time between two looks was this thread's own standstill. */

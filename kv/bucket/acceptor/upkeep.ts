@@ -16,7 +16,7 @@ import { createCollect, createErase, createSettle, type Operation } from '../../
 import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
 import type { Settle, Settled } from '../requests.ts';
 import { Sweep } from './sweep.ts';
-import type { LocalUpkeep, Needs } from '../shared.ts';
+import type { LocalUpkeep, Needs } from '../partition.ts';
 
 const AT_ONCE = 192;
 /** In one turn: those that another member has done take no time on the wire, and there may be any number. */

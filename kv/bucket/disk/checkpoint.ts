@@ -3,7 +3,7 @@ import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import type { Ballot } from '../../paxos/messages.ts';
-import { keptAt } from '../acceptor/key-table.ts';
+import { keptAt } from '../memory/key-table.ts';
 import { writeRecord } from './records.ts';
 
 /** As much goes into one write of a checkpoint, and then others have their turn. */

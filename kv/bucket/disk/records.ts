@@ -3,7 +3,7 @@
  * how something stands from then on, so that reading one twice does no harm.
  */
 import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import { KeyTable } from '../acceptor/key-table.ts';
+import { KeyTable } from '../memory/key-table.ts';
 import { readConfig, readIncarnation } from '../config-terms.ts';
 import { readEntry, writeEntry } from '../entry-fields.ts';
 import {

@@ -21,7 +21,7 @@ import { StoreServer } from '../../server/store-server.ts';
 import { isTakenTerm, learnedTerm } from './feed-terms.ts';
 import { Feed, Learned } from './learner.ts';
 import { isSelector, selectsOf, type Selector } from '../selector.ts';
-import { takePart, type BucketShared } from '../shared.ts';
+import { takePart, type Partition } from '../partition.ts';
 
 /** Is this node's acceptor a member that votes? Another one hears of nothing. */
 export interface Feeding {
@@ -54,7 +54,7 @@ const isCall: Shape = union({
   watch: { pid: isPid, id: isCount, selector: isSelector, entriesMax: isCount },
 });
 
-export class LearnerServer extends StoreServer<Learned, LearnerCall, never, BucketShared> {
+export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Partition> {
   protected override readonly asks: Shape = isCall;
   protected override readonly tells: Shape = () => false;
   protected override readonly taken: Taken = {
@@ -63,9 +63,9 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Buck
   };
   /** By the watcher's pid. */
   readonly #watching: Map<string, Watching> = new Map();
-  #shared!: BucketShared;
+  #shared!: Partition;
 
-  protected override begin(shared: BucketShared): InitResult<Learned> {
+  protected override begin(shared: Partition): InitResult<Learned> {
     const learned = new Learned(shared.env);
     this.#shared = shared;
     // a watcher on another node that does not read must not hold up the others

@@ -5,7 +5,7 @@ import { nameAtom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
 import type { Config, RegisterRequest } from '../../paxos/messages.ts';
-import type { Needs } from '../shared.ts';
+import type { Needs } from '../partition.ts';
 import { createTicket, pushRequest, requestTerm, sealOf, type Addressee, type ReplyBatch } from '../wire.ts';
 
 interface Member extends Addressee {

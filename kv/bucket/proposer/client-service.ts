@@ -7,7 +7,7 @@ import type { Env } from '../../../runtime/env.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { Operation } from '../../paxos/operation.ts';
-import type { LocalProposer } from '../shared.ts';
+import type { LocalProposer } from '../partition.ts';
 import { createHopWriter, createOperationOf, outcomesTerm, pushOutcome, readRuns, type Settle } from '../requests.ts';
 
 /** What goes to one client. */

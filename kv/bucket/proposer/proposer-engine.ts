@@ -26,7 +26,7 @@ import {
 import type { Proposer, ProposerEffect } from '../../paxos/proposer-state.ts';
 import type { Chosen, Forget, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
-import { Admission, AT_ONCE } from './admission.ts';
+import { Admission, AT_ONCE } from '../admission.ts';
 import { Batches } from './batches.ts';
 import { ChangeQueue } from './change-queue.ts';
 import { Forgetting } from './forgetting.ts';
@@ -34,7 +34,7 @@ import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
-import type { LocalProposer, Needs } from '../shared.ts';
+import type { LocalProposer, Needs } from '../partition.ts';
 import { maskOf, type BucketView } from '../../cluster/messages/view.ts';
 import { readReplies, type ReplyBatch } from '../wire.ts';
 

@@ -14,13 +14,12 @@ import {
 } from '../../../supervisors/index.ts';
 import { innerOf } from '../../../runtime/process/inner.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
-import type { BucketView } from '../../cluster/messages/view.ts';
+import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { takeOrDrop } from '../../server/cast.ts';
 import type { Taken } from '../../server/gate.ts';
 import { isText, listOf, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
-import type { ViewCast } from '../acceptor/acceptor-server.ts';
 import { Attachment } from '../attach.ts';
 import { ClientService } from './client-service.ts';
 import { dropLocal, keepLocal } from '../local.ts';
@@ -28,7 +27,7 @@ import type { OperationCount } from './operation-counts.ts';
 import { ProposerEngine } from './proposer-engine.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
 import { isSelector, type Selector } from '../selector.ts';
-import { takePart, type BucketShared, type LocalProposer, type Names } from '../shared.ts';
+import { takePart, type Partition, type LocalProposer, type Names } from '../partition.ts';
 import { isReplyTerm, readReplyTerm } from '../wire.ts';
 
 export interface Readiness {
@@ -59,7 +58,7 @@ export type ProposerCall =
   | Call<{ readonly kind: 'names'; readonly selector: Selector | null; readonly after: string }, Names | null>
   | Call<{ readonly kind: 'agreedOn'; readonly keys: readonly Key[] }, Uint8Array | null>;
 
-export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, BucketShared> {
+export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Partition> {
   protected override readonly asks: Shape = union({
     ready: {},
     view: {},
@@ -71,12 +70,12 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
   protected override readonly tells: Shape = isViewCast;
   protected override readonly taken: Taken = { messages: isReplyTerm };
   #engine!: ProposerEngine;
-  #shared!: BucketShared;
+  #shared!: Partition;
   #clients!: ClientService;
   /** To the cluster's process; null: the members are no nodes, and it knows nothing of them. */
   #attachment: Attachment | null = null;
 
-  protected override async begin(shared: BucketShared): Promise<InitResult<null>> {
+  protected override async begin(shared: Partition): Promise<InitResult<null>> {
     const { self } = this;
     this.#shared = shared;
     // A peer that does not read is lost after its tick time; until then it must not hold up the agreement of the

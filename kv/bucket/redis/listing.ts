@@ -9,9 +9,9 @@ import type { Config, Key, KeyedEntry } from '../../paxos/messages.ts';
 import { choice, quorumSize } from '../../paxos/quorum.ts';
 import { writePart } from '../listing.ts';
 import { commonPart, selectsOf, type Selector } from '../selector.ts';
-import type { Names } from '../shared.ts';
+import type { Names } from '../partition.ts';
 import type { RedisServer, Reply } from './client.ts';
-import { SHARDS } from '../acceptor/key-table.ts';
+import { SHARDS } from '../memory/key-table.ts';
 import { epochText, readHeadText } from './texts.ts';
 
 const PAGE_KEYS = '1000';

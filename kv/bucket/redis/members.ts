@@ -5,13 +5,13 @@
  */
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
-import { SHARDS } from '../acceptor/key-table.ts';
-import { SWEEP_TIMES, type SweepTimes } from '../acceptor/table.ts';
+import { SHARDS } from '../memory/key-table.ts';
+import { SWEEP_TIMES, type SweepTimes } from '../table.ts';
 import type { BucketView } from '../../cluster/messages/view.ts';
 import { ZERO } from '../../paxos/ballot.ts';
 import type { Cell, Config, Key, RecordId, RegisterRequest } from '../../paxos/messages.ts';
 import { createPut, type Operation } from '../../paxos/operation.ts';
-import type { ForeignMembers, LocalProposer, Names } from '../shared.ts';
+import type { ForeignMembers, LocalProposer, Names } from '../partition.ts';
 import { writePart } from '../listing.ts';
 import type { Settled } from '../requests.ts';
 import type { Selector } from '../selector.ts';

@@ -7,7 +7,7 @@ import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { createCollect, createErase, type Operation } from '../../paxos/operation.ts';
 import type { Settled } from '../requests.ts';
-import type { LocalProposer } from '../shared.ts';
+import type { LocalProposer } from '../partition.ts';
 import { readHeld, type Source } from './merging.ts';
 import { epochText } from './texts.ts';
 

@@ -76,3 +76,8 @@ export function maskOf(config: Config, view: BucketView): number {
   }
   return mask;
 }
+
+export interface ViewCast {
+  readonly kind: 'view';
+  readonly view: BucketView;
+}

@@ -13,7 +13,7 @@ import {
   stateHolders,
   votingMembers,
 } from '../evidence.ts';
-import { list } from './list-names.ts';
+import { list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
 import { partitionsRefusal } from '../partitions.ts';
 import { keptSeats } from '../plan.ts';

@@ -5,7 +5,7 @@
 import { quorumSize } from '../../paxos/quorum.ts';
 import { reachableMembers, votingMembers } from '../evidence.ts';
 import { explainBucket, explainCluster } from './explain.ts';
-import { list } from './list-names.ts';
+import { list } from '../list-names.ts';
 import { chainOf, newestOf } from '../record/record.ts';
 import { remembered } from '../remembered.ts';
 import type { ClusterState } from '../state.ts';

@@ -20,7 +20,7 @@ import type { HeldMonitor, ProcessState } from '../process-state.ts';
 import { ELSEWHERE, GONE } from '../place.ts';
 import type { Places, Refs, Ways } from '../home.ts';
 import type { DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName } from '../self.ts';
-import { effectOfExit, effectOfLinkExit, isUnlinkDone, stepLink, stepLinkIn, stepUnlink } from './signals.ts';
+import { effectOfExit, effectOfLinkExit, isUnlinkDone, stepLink, stepLinkIn, stepUnlink } from '../exit-rules.ts';
 import { assertMonitorOptions, assertPid, createNoProcError, resolveTarget, toName } from '../targets.ts';
 
 interface Home extends Places, Refs, Ways {

@@ -1,10 +1,10 @@
 /** What the cluster's process of a node is asked, and what it tells its watchers. */
-import type { Pid } from '../../../runtime/term/pid.ts';
-import type { Call, RequestOf } from '../../../supervisors/index.ts';
-import type { Incarnation } from '../../paxos/messages.ts';
-import type { Request, RequestAnswer } from '../state.ts';
-import type { ClusterStatus } from '../status.ts';
-import type { BucketView } from './view.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
+import type { Call, RequestOf } from '../../supervisors/index.ts';
+import type { Incarnation } from '../paxos/messages.ts';
+import type { Request, RequestAnswer } from './state.ts';
+import type { ClusterStatus } from './status.ts';
+import type { BucketView } from './messages/view.ts';
 
 /** What watchers get, as casts. */
 export type ClusterNews =

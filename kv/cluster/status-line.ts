@@ -3,7 +3,7 @@
  * left.
  */
 import { list } from './list-names.ts';
-import type { ClusterStatus } from '../status.ts';
+import type { ClusterStatus } from './status.ts';
 
 export interface Sight {
   readonly status: ClusterStatus;

@@ -3,16 +3,18 @@
  * process that is killed. A step is never interrupted in JavaScript, so the table is whole between steps; a step that
  * threw leaves it marked, and such a table is dropped: the acceptor comes back as a new boot.
  */
-import type { Pid } from '../../../runtime/term/pid.ts';
-import type { Acceptor } from '../../paxos/acceptor.ts';
-import type { Ballot } from '../../paxos/messages.ts';
-import type { AcceptorDisk } from '../disk/acceptor-disk.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
+import type { Acceptor } from '../paxos/acceptor.ts';
+import type { Ballot } from '../paxos/messages.ts';
+import type { AcceptorDisk } from './disk/acceptor-disk.ts';
 
 export interface Table {
   /** Null until the first acceptor process has asked for a boot. */
   core: Acceptor | null;
   /** A step has begun and not ended: what the table holds cannot be trusted. */
   isInStep: boolean;
+  /** The supervisor that holds it, and with that its life. */
+  holder: Pid | null;
   /** The process that may step it. */
   owner: Pid | null;
   /**
@@ -41,5 +43,5 @@ export interface SweepTimes {
 export const SWEEP_TIMES: SweepTimes = { collectAfterMs: 4000, settleAfterMs: 30_000 };
 
 export function createTable(): Table {
-  return { core: null, isInStep: false, owner: null, doubts: new Map(), disk: null, isBehind: false };
+  return { core: null, isInStep: false, holder: null, owner: null, doubts: new Map(), disk: null, isBehind: false };
 }

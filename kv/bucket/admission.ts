@@ -3,7 +3,7 @@
  * own answers so long that all of it is sent again and again; so the others wait here, in their order, and their time
  * runs.
  */
-import type { Operation } from '../../paxos/operation.ts';
+import type { Operation } from '../paxos/operation.ts';
 
 /** So many operations at a time. Whoever has masses of them leaves room for others. */
 export const AT_ONCE = 256;

@@ -5,12 +5,12 @@ import { BUCKETS_FOLDER } from '../../cluster/record/record-file.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
-import { KeyTable } from '../acceptor/key-table.ts';
-import type { Table } from '../acceptor/table.ts';
-import { AcceptorDisk } from './acceptor-disk.ts';
-import { tidy } from './log-files.ts';
+import { KeyTable } from '../memory/key-table.ts';
+import type { Table } from '../table.ts';
+import { AcceptorDisk } from '../disk/acceptor-disk.ts';
+import { tidy } from '../disk/log-files.ts';
 import { openFolder, type Folder } from '../../../runtime/files.ts';
-import { DamagedError, ownerOf, recover, type Recovered } from './recover.ts';
+import { DamagedError, ownerOf, recover, type Recovered } from '../disk/recover.ts';
 
 /** Where a node keeps what it has of a bucket, below the folder of its boot record. */
 export function bucketFolder(stateDir: string, bucket: string): string {

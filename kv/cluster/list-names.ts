@@ -1,5 +1,5 @@
 /** Names in a sentence. */
-import type { NodeName } from '../../paxos/messages.ts';
+import type { NodeName } from '../paxos/messages.ts';
 
 export function list(names: readonly NodeName[]): string {
   if (names.length === 0) return 'nobody';

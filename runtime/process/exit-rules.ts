@@ -3,8 +3,8 @@
  * of Erlang/OTP 25 (reference manual, "Processes": "Links" and "Error handling"), and for links between threads and
  * nodes the unlink-id protocol of the distribution ("Protocol for unlink between nodes").
  */
-import { Exit } from '../../term/exit-reason.ts';
-import type { Pid } from '../../term/pid.ts';
+import { Exit } from '../term/exit-reason.ts';
+import type { Pid } from '../term/pid.ts';
 
 /** What an exit signal does to its receiver. */
 export type ExitEffect =
