@@ -49,7 +49,7 @@ export function beatenTerm({ ticket, place, epoch, number, count, lives }: Beate
 
 /** Is this another node's beat, by the look of it? Answers go to its sender, so it must be of the node that sends. */
 export function isBeatTerm(term: unknown, from: string): boolean {
-  return isTuple(term) && term[1] === BEAT && isPid(term[2]) && term[2].node.name === from;
+  return isTuple(term) && term[1] === BEAT && isPid(term[2]) && term[2].node === from;
 }
 
 export function isBeatenTerm(term: unknown): boolean {

@@ -122,7 +122,7 @@ export interface ReplyBatch {
  * sends.
  */
 export function isRequestTerm(term: unknown, from: string): boolean {
-  return isTuple(term) && term[1] === REQUEST && isPid(term[2]) && term[2].node.name === from;
+  return isTuple(term) && term[1] === REQUEST && isPid(term[2]) && term[2].node === from;
 }
 
 export function isReplyTerm(term: unknown): boolean {

@@ -205,7 +205,12 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
   }
   if (newest.seats < own.seats) wished.push({ step: { kind: 'grow', member: null }, afterMs: TURN_MS });
   const vacateMs = (): number => (hasHeir(state, own, newest) ? HEIR_MS : OTHERS_MS);
-  for (const name of departed) wished.push({ step: { kind: 'vacate', name }, afterMs: vacateMs() });
+  for (const name of departed) {
+    // what it holds may be needed by those that are away, when they come back
+    const away = awayMembers(state, bucket, newest);
+    const isNeeded = away.length > 0 && !away.some((m) => m.name === name);
+    wished.push({ step: { kind: 'vacate', name }, afterMs: isNeeded ? BACK_SOON_MS : vacateMs() });
+  }
   const keepsSeats = isKept(state, bucket);
   for (const member of newest.members) {
     const there = bucketThere(state, bucket, member);

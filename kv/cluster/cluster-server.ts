@@ -70,7 +70,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   protected override readonly tells: Shape = isClusterCast;
   protected override readonly taken: Taken = {
     calls: isCallFromAfar,
-    messages: (message, from) => isSystemTerm(message) && message[2].node.name === from,
+    messages: (message, from) => isSystemTerm(message) && message[2].node === from,
   };
   #args!: ClusterArgs;
   #state!: ClusterState;
@@ -103,7 +103,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     // a peer that does not read is lost after its tick time; until then it must not hold up the others
     this.self.setAsyncDist(true);
     const { env, options, storage } = args;
-    const name = this.self.nodeName.name;
+    const name = this.self.node;
     const record = (await storage.load()) ?? (await this.#firstRecord(name));
     assertOwner(storage, record, name);
     this.#keeper = new RecordKeeper(storage, record, env);
@@ -265,7 +265,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       return this.#logOnce((error as Error).message);
     }
     const { from, message } = read;
-    if (from === this.self.nodeName.name) return;
+    if (from === this.self.node) return;
     if (!this.#monitored.has(from)) {
       this.#monitored.add(from);
       this.self.monitorNode(nameAtom(from), true);

@@ -146,7 +146,7 @@ export class Heartbeat {
   /** To the lock server of that node; the members pass on what is for one that this node does not reach. */
   sendTo(node: Atom, term: unknown): void {
     const present = this.#members.filter((member) => member?.isPresent === true);
-    const ways = this.#self.nodes().includes(node)
+    const ways = this.#self.nodes().includes(node.name)
       ? [node]
       : present.map((member) => nameAtom((member as Member).incarnation.name));
     for (const to of ways) this.#self.send(tuple2(LOCK_SERVER, to), term);
@@ -273,7 +273,7 @@ export class Heartbeat {
 
   #address(config: Config): void {
     const { bucket, partition, env } = this.#shared;
-    const own = this.#self.nodeName.name;
+    const own = this.#self.node;
     this.#members = config.members.map((incarnation) => {
       if (incarnation.name === own) return null;
       const to = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(incarnation.name));

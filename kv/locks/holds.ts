@@ -144,10 +144,10 @@ export class Holds implements LockDesk, Beaters {
   }
 
   onNotice({ kind, key, ticket }: Notice): void {
-    const { node } = ticket.pid;
-    if (node !== this.#self.nodeName) {
+    const { nodeAtom: node } = ticket.pid;
+    if (node !== this.#self.nodeAtom) {
       // whoever sent it cannot reach that node, and asked all members
-      if (this.#self.nodes().includes(node)) this.#notify(kind, key, [ticket]);
+      if (this.#self.nodes().includes(node.name)) this.#notify(kind, key, [ticket]);
       return;
     }
     for (const entry of this.#entries.ofKey(key)) {
@@ -382,8 +382,8 @@ export class Holds implements LockDesk, Beaters {
 
   #notify(kind: Notice['kind'], key: Key, tickets: readonly Ticket[]): void {
     for (const ticket of tickets) {
-      const { node } = ticket.pid;
-      if (node === this.#self.nodeName) this.onNotice({ kind, key, ticket });
+      const { nodeAtom: node } = ticket.pid;
+      if (node === this.#self.nodeAtom) this.onNotice({ kind, key, ticket });
       else this.heartbeat.sendTo(node, noticeTerm(kind, key, ticket));
     }
   }

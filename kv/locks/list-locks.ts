@@ -74,7 +74,7 @@ export async function listLocks(options: LockQueryOptions = {}): Promise<LockSta
 
 function shown({ pid, token, sinceMs, permits }: Ticket): LockTicket {
   return {
-    node: pid.node.name,
+    node: pid.node,
     pid,
     token: token === null ? null : tokenOf(token),
     sinceMs,

@@ -104,7 +104,7 @@ async function query(): Promise<WebLocksSnapshot> {
       tickets.map(({ pid, permits }) => ({
         name,
         mode: permits === 1 ? 'exclusive' : 'shared',
-        clientId: `${pid.node.name}/${pidThread(pid)}`,
+        clientId: `${pid.node}/${pidThread(pid)}`,
       }));
     return {
       held: all.flatMap(({ name, holders }) => infosOf(name, holders)),

@@ -149,7 +149,7 @@ export async function stopClusterRoot(self: Self, root: Pid): Promise<void> {
 
 export async function openStorage(self: Self, { stateDir }: CheckedClusterOptions): Promise<RecordStorage> {
   if (stateDir === null) return createMemoryStorage();
-  return openRecordFile(stateDir ?? defaultStateDir(self.nodeName.name));
+  return openRecordFile(stateDir ?? defaultStateDir(self.node));
 }
 
 async function startTree(self: Self, tree: TreeOptions, storage: RecordStorage, env: Env): Promise<Pid> {
@@ -178,7 +178,7 @@ function explainLateStart(self: Self, tree: TreeOptions, storage: RecordStorage)
   const begun = tree.buckets.filter(({ bucket }) => self.whereis(nameAtom(bucket)) !== undefined).at(-1);
   const what = begun === undefined ? 'the cluster service' : `bucket ${begun.bucket}`;
   return (
-    `the store of ${self.nodeName.name} has not started within ${START_MS} ms: it waited for ${what}; ` +
+    `the store of ${self.node} has not started within ${START_MS} ms: it waited for ${what}; ` +
     `see whether the boot record in ${storage.place} can be read and written`
   );
 }

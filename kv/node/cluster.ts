@@ -233,10 +233,9 @@ export const Cluster: {
     return {
       id: CLUSTER.name,
       start: async (self, ...extra) => {
-        const checked = checkClusterOptions(self.nodeName.name, options);
+        const checked = checkClusterOptions(self.node, options);
         const storage = await openOnce(self, checked);
-        const log = (_level: string, text: string): void =>
-          void process.stderr.write(`${self.nodeName.name} ${text}\n`);
+        const log = (_level: string, text: string): void => void process.stderr.write(`${self.node} ${text}\n`);
         const { start } = clusterChild({ options: checked, storage, env: realEnv, log, running });
         if (typeof start !== 'function') throw new QuorateError('badarg', 'the cluster child starts by a function');
         return start(self, ...extra);

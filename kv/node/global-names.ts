@@ -81,7 +81,7 @@ async function whereis(name: unknown): Promise<Pid | undefined> {
 
 function isKnownDead(pid: Pid): boolean {
   const own = scheduler();
-  return pid.node === own.nodeName && !own.isAlive(pid);
+  return pid.nodeAtom === own.nodeName && !own.isAlive(pid);
 }
 
 /** Rejects with a StoreError: `no_quorum`, `unknown`, `no_bucket`. */

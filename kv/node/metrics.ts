@@ -57,7 +57,7 @@ export async function peerMetrics(self: Self, node: string, queuedBytes: number)
   const { env } = innerOf(self).scheduler;
   const sinceMs = env.now();
   try {
-    await callServer(self, tuple2(nameAtom('net_kernel'), nameAtom(node)), tuple2(IS_AUTH, self.nodeName), PING_MS);
+    await callServer(self, tuple2(nameAtom('net_kernel'), nameAtom(node)), tuple2(IS_AUTH, self.nodeAtom), PING_MS);
   } catch (error) {
     if (!(error instanceof CallError)) throw error;
     return { node, queuedBytes, roundTripMs: null };

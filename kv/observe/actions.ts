@@ -59,14 +59,14 @@ async function release(self: Self, id: string): Promise<ActionAnswer> {
   if (holder === null) return refused('nobody has it any more');
   const { env } = innerOf(self).scheduler;
   Paxtor.withLock(keyOfId(id), { steal: true }, () => pause(env, TAKEOVER_MS)).catch(() => undefined);
-  return done(`it is taken away from ${holder.node.name}`);
+  return done(`it is taken away from ${holder.node}`);
 }
 
 async function move(self: Self, id: string): Promise<ActionAnswer> {
   const runner = await runnerOf(encodedOfId(id), ANSWER_MS);
   if (runner === null) return refused('it does not run any more');
   await askRunner(self, runner, MOVE, MOVE_MS);
-  const [from, to] = [runner.node.name, (await runnerOf(encodedOfId(id), ANSWER_MS))?.node.name];
+  const [from, to] = [runner.node, (await runnerOf(encodedOfId(id), ANSWER_MS))?.node];
   if (to === from) return refused(`no other node than ${from} can run it`);
   return done(to === undefined ? `it left ${from}, and starts at its next use` : `it moved from ${from} to ${to}`);
 }

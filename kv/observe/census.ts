@@ -142,7 +142,7 @@ function bytesOf(process: Resident): number {
 function rowOf(process: Resident, bytes: number): ObservedProcess {
   const { pid, server, mailCount, waiting } = process;
   return {
-    node: pid.node.name,
+    node: pid.node,
     id: idOf(pid),
     pid: pid.toString(),
     name: nameOf(process),

@@ -70,8 +70,8 @@ export class Diary {
   }
 
   /** Several nodes may live in one program. */
-  #isOwn({ node, creation }: Pid): boolean {
-    return node === this.#node.nodeName && creation === this.#node.creation;
+  #isOwn({ nodeAtom: node, creation }: Pid): boolean {
+    return node === this.#node.nodeAtom && creation === this.#node.creation;
   }
 
   #onCrash({ pid, registeredName, initialCall, reason, stack }: CrashReport): void {

@@ -115,7 +115,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
 
 async function findOne(self: Self, threads: readonly number[], id: string): Promise<ProcessAnswer | null> {
   const [thread, count] = id.split('.').map(Number);
-  if (pidOf(self.nodeName, id) === undefined || !threads.includes(thread as number)) return null;
+  if (pidOf(self.nodeAtom, id) === undefined || !threads.includes(thread as number)) return null;
   const found = await takeCensus<ProcessAnswer>(self, [thread as number], { kind: 'one', count: count as number });
   return found.rows.find((row) => row.id === id) ?? null;
 }

@@ -25,7 +25,7 @@ export async function treesOf(self: Self, threads: readonly number[]): Promise<r
   const { rows: supervisors } = await takeCensus(self, threads, { kind: 'supervisors', most: SUPERVISORS_MAX });
   const children = new Map<string, Children | null>();
   const ask = async ({ id }: ObservedProcess): Promise<void> => {
-    const pid = pidOf(self.nodeName, id);
+    const pid = pidOf(self.nodeAtom, id);
     if (pid !== undefined) children.set(id, await childrenOf(self, pid));
   };
   await Promise.all(supervisors.map(ask));
@@ -79,7 +79,7 @@ async function childrenOf(self: Self, supervisor: Pid): Promise<Children | null>
 async function infosOf(self: Self, pids: readonly Pid[]): Promise<readonly ObservedProcess[]> {
   const byThread = new Map<number, number[]>();
   for (const pid of pids) {
-    if (pid.node !== self.nodeName) continue;
+    if (pid.nodeAtom !== self.nodeAtom) continue;
     const counts = byThread.get(pidThread(pid)) ?? [];
     byThread.set(pidThread(pid), [...counts, pidCount(pid)]);
   }

@@ -46,7 +46,7 @@ async function boundToKey(read: ReadLifetimes, otherKey: Key, options: CommonOpt
 function anchored(lifetime: Lifetime): Lifetime {
   const { pid, node, key, until } = lifetime;
   const anchor = node === null || pid !== null ? undefined : findScheduler()?.whereis(ANCHOR);
-  return anchor?.node.name === node ? { pid, node, key, until, anchor } : lifetime;
+  return anchor?.node === node ? { pid, node, key, until, anchor } : lifetime;
 }
 
 /** What a read found, null when nothing is there. */

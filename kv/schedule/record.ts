@@ -175,7 +175,7 @@ export function end(
   if (ended === undefined) return record;
   const { id, plannedMs, attempt, runner, startedMs } = ended;
   const tick = { id, plannedMs, attempt };
-  const past: Past = { ...tick, outcome, node: runner.node.name, startedMs, endedMs: nowMs, error };
+  const past: Past = { ...tick, outcome, node: runner.node, startedMs, endedMs: nowMs, error };
   const next = withPast({ ...record, running: record.running.filter((one) => one !== ended) }, [past]);
   if (outcome !== 'died') return next;
   if (record.plan.onDeath === 'again') return { ...next, due: [tick, ...next.due] };

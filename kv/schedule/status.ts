@@ -46,7 +46,7 @@ export function statusOf(record: ScheduleRecord): ScheduleStatus {
     isPaused,
     next: next === null ? null : new Date(next),
     due: due.map(({ id }) => id),
-    running: running.map((run) => ({ ...named(run), node: run.runner.node.name, startedAt: new Date(run.startedMs) })),
+    running: running.map((run) => ({ ...named(run), node: run.runner.node, startedAt: new Date(run.startedMs) })),
     past: past.map(pastTickOf),
   };
 }

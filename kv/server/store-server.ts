@@ -54,7 +54,7 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
     state: State,
   ): MaybePromise<CallResult<State, Requests['reply']>> {
     if (this.asks(request)) return this.onCall(request, from, state);
-    this.#refusals.add(from[0].node.name);
+    this.#refusals.add(from[0].node);
     return Next.reply(REFUSED as Requests['reply'], state);
   }
 

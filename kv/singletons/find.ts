@@ -58,7 +58,7 @@ export function whereIs(at: Scheduler, named: Named): Pid | Promise<Pid> {
 
 /** As far as this thread knows: of another node only whether that is connected. */
 function isThere(at: Scheduler, pid: Pid): boolean {
-  return pid.node === at.nodeName ? at.isAlive(pid) : at.outside.nodes().includes(pid.node);
+  return pid.nodeAtom === at.nodeName ? at.isAlive(pid) : at.outside.nodes().includes(pid.nodeAtom);
 }
 
 /** The next one, for who has seen that this one has ended. */
@@ -128,8 +128,8 @@ async function findOrStart(self: Self, named: Named): Promise<{ readonly pid: Pi
 
 async function startRunner(self: Self, named: Named, timeoutMs: number): Promise<Pid | null> {
   const { key, sent, placement } = named;
-  const node = sent === null ? self.nodeName : await placeFor(self, key, sent, placement);
-  if (node === self.nodeName) return self.spawn((own) => runWhenAsked(own, named, false));
+  const node = sent === null ? self.nodeAtom : await placeFor(self, key, sent, placement);
+  if (node === self.nodeAtom) return self.spawn((own) => runWhenAsked(own, named, false));
   return startOn(self, node, named, timeoutMs);
 }
 

@@ -110,7 +110,7 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
     this.#runners.set(runner.key, runner);
     if (this.#leaving !== null) self.exit(runner, NODE_STOPS);
     const taken = castTerm({ kind: 'taken', key, runner } satisfies TakenCast);
-    for (const node of self.nodes()) self.send(tuple2(NAMES_SERVER, node), taken);
+    for (const node of self.nodes()) self.send(tuple2(NAMES_SERVER, nameAtom(node)), taken);
   }
 
   override handleInfo(message: unknown): CastResult<null> {

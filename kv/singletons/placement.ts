@@ -19,7 +19,7 @@ export type SingletonPlacement =
   'local' | 'hash' | ((nodes: readonly string[], key: unknown) => string | Promise<string>);
 
 interface Offer {
-  readonly node: Atom;
+  readonly node: string;
   readonly running: number;
 }
 
@@ -34,12 +34,12 @@ export async function placeFor(
   sent: SentStart,
   placement: SingletonPlacement | undefined,
 ): Promise<Atom> {
-  if (placement === 'local') return self.nodeName;
-  const nodes = [self.nodeName, ...self.nodes()];
-  if (placement === undefined) return (await leastLoaded(self, nodes, sent)) ?? self.nodeName;
+  if (placement === 'local') return self.nodeAtom;
+  const nodes = [self.node, ...self.nodes()];
+  if (placement === undefined) return (await leastLoaded(self, nodes, sent)) ?? self.nodeAtom;
   const offers = await offersOf(self, nodes, sent);
-  const names = offers.map(({ node }) => node.name).sort();
-  if (names.length === 0) return self.nodeName;
+  const names = offers.map(({ node }) => node).sort();
+  if (names.length === 0) return self.nodeAtom;
   const chosen = placement === 'hash' ? byHash(names, key) : await placement(names, key);
   if (names.includes(chosen)) return nameAtom(chosen);
   const text = `the placement of ${describeValue(key)} gave ${describeValue(chosen)}; it must be one of ${names.join(', ')}`;
@@ -52,11 +52,11 @@ export async function otherNodeFor(self: Self, { sent }: Job): Promise<Atom | nu
 }
 
 /** Of two that can run it, drawn at random, the one that does less. */
-async function leastLoaded(self: Self, among: readonly Atom[], sent: SentStart): Promise<Atom | null> {
+async function leastLoaded(self: Self, among: readonly string[], sent: SentStart): Promise<Atom | null> {
   const nodes = shuffled(among, () => innerOf(self).scheduler.env.random());
   for (let i = 0; i < nodes.length; i += DRAWN) {
     const [best] = (await offersOf(self, nodes.slice(i, i + DRAWN), sent)).sort((a, b) => a.running - b.running);
-    if (best !== undefined) return best.node;
+    if (best !== undefined) return nameAtom(best.node);
   }
   return null;
 }
@@ -68,10 +68,10 @@ function byHash(names: readonly string[], key: unknown): string {
   return ranked.reduce((best, one) => (one[0] > best[0] ? one : best))[1];
 }
 
-async function offersOf(self: Self, nodes: readonly Atom[], { module, exported }: SentStart): Promise<Offer[]> {
+async function offersOf(self: Self, nodes: readonly string[], { module, exported }: SentStart): Promise<Offer[]> {
   const request: OfferRequest = { kind: 'offer', module, exported };
   const { env } = innerOf(self).scheduler;
-  const { replies } = await multiCallFrom(self, nodes, NAMES_SERVER, request, OFFER_MS, () => env.now());
+  const { replies } = await multiCallFrom(self, nodes.map(nameAtom), NAMES_SERVER, request, OFFER_MS, () => env.now());
   return replies.flatMap(([node, running]) => (typeof running === 'number' ? [{ node, running }] : []));
 }
 

@@ -296,7 +296,7 @@ export class Watcher {
     const view = await orNull(ProposerServer.call(proposer, { kind: 'view' }, { self: this.#self }));
     const members = view?.configs.at(-1)?.members ?? [];
     const present = members.filter((m) => view?.present.some((p) => sameIncarnation(p, m)) === true);
-    const names = present.map(({ name }) => name).filter((name) => name !== this.#self.nodeName.name);
+    const names = present.map(({ name }) => name).filter((name) => name !== this.#self.node);
     const from = Math.floor(this.#at.env.random() * names.length);
     return [...names.slice(from), ...names.slice(0, from)];
   }

@@ -159,7 +159,7 @@ function isTupleArray(value: object): boolean {
 function writePort(writer: ValueWriter, port: Port): void {
   const isShort = port.id <= SHORT_PORT_MAX;
   writer.u8(isShort ? Tag.NEW_PORT : Tag.V4_PORT);
-  writeAtom(writer, port.node);
+  writeAtom(writer, port.nodeAtom);
   if (!isShort) writer.u32(Number(port.id >> 32n));
   writer.u32(Number(port.id & 0xffff_ffffn));
   writer.u32(port.creation);

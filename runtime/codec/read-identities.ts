@@ -21,7 +21,7 @@ export function readPid(reader: ByteReader, tag: number): Pid {
 
 export function readRef(reader: ByteReader, tag: number): Ref {
   const ref = readWords(reader, tag);
-  return reader.giver === null || reader.giver === ref.node ? ref : given(ref, reader.giver);
+  return reader.giver === null || reader.giver === ref.nodeAtom ? ref : given(ref, reader.giver);
 }
 
 function given<T extends Pid | Ref>(identity: T, giver: Atom): T {

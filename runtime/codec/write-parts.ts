@@ -156,7 +156,7 @@ function writeGiver(writer: ByteWriter, giver: Atom): void {
 export function writePid(writer: ByteWriter, pid: Pid): void {
   if (pid.giver !== null && writer.toOwnNode) writeGiver(writer, pid.giver);
   writer.u8(Tag.PID_V4);
-  writeAtom(writer, pid.node);
+  writeAtom(writer, pid.nodeAtom);
   writer.reserve(12);
   const at = writer.position;
   writer.putU32(at, pid.id);
@@ -171,7 +171,7 @@ export function writeRef(writer: ByteWriter, ref: Ref): void {
   writer.reserve(3);
   writer.u8(Tag.NEWER_REFERENCE);
   writer.u16(size);
-  writeAtom(writer, ref.node);
+  writeAtom(writer, ref.nodeAtom);
   writer.reserve(24);
   let at = writer.position;
   writer.putU32(at, ref.creation);

@@ -95,7 +95,7 @@ export class Inbox {
 
 /** An old kind of send names no sender; what ended may be named as it was asked for. */
 function isFrom(sender: Pid | Atom | null, node: Atom): boolean {
-  return !(sender instanceof Pid) || sender.node === node;
+  return !(sender instanceof Pid) || sender.nodeAtom === node;
 }
 
 /**
@@ -107,7 +107,7 @@ function isKnownByOwnRef(signal: Signal, node: Atom): boolean {
     case 'monitor':
     case 'demonitor':
     case 'spawnRequest':
-      return signal.ref.node === node;
+      return signal.ref.nodeAtom === node;
     default:
       return true;
   }

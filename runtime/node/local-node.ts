@@ -54,8 +54,8 @@ const RESTART_NETWORK_MS = 1000;
 
 export class LocalNode {
   readonly name: string;
-  /** The same as terms have it: `pid.node`, `self.nodeName`. */
-  readonly nodeName: Atom;
+  /** The same as terms have it. */
+  readonly nodeAtom: Atom;
   readonly creation: number;
   /** The thread that holds the connections; 0 is the one that started the node. */
   readonly systemThread: number;
@@ -93,7 +93,7 @@ export class LocalNode {
     this.#options = options;
     this.#env = env;
     this.name = name.name;
-    this.nodeName = name;
+    this.nodeAtom = name;
     this.creation = createCreation(env);
     this.systemThread = threads > 0 ? 1 : 0;
     const { creation, systemThread } = this;
@@ -212,7 +212,7 @@ export class LocalNode {
 
   /** Sends a message in the name of nobody. */
   send(to: Destination, message: unknown): void {
-    this.scheduler.send(makePid(this.nodeName, this.creation, 0, 0), to, message);
+    this.scheduler.send(makePid(this.nodeAtom, this.creation, 0, 0), to, message);
   }
 
   whereis(name: string | Atom): Pid | undefined {
@@ -314,7 +314,7 @@ export class LocalNode {
     return new Threads({
       open,
       count,
-      nodeName: this.nodeName,
+      nodeName: this.nodeAtom,
       creation: this.creation,
       systemThread: this.systemThread,
       implicitSelf,

@@ -41,7 +41,7 @@ export function logReports(node: Atom, creation: number, logger: Logger, now: ()
   const crashes = new KnownCrashes();
   const log = (level: LogLevel, report: object, text: string): void =>
     writeLog(logger, level, plainLines(text, LINE_CHARACTERS_MAX), { report });
-  const isOurs = (pid: Pid): boolean => pid.node === node && pid.creation === creation;
+  const isOurs = (pid: Pid): boolean => pid.nodeAtom === node && pid.creation === creation;
   const onCrash = (message: unknown): void => {
     const report = message as CrashReport;
     if (!isOurs(report.pid)) return;

@@ -100,7 +100,7 @@ async function rex(self: Self, modules: ModuleTable): Promise<void> {
 
 /** `{From, Request}`, answered by `{rex, Result}`. */
 function serveOld(self: Self, modules: ModuleTable, from: Pid, request: unknown): void {
-  if (request === FEATURES_REQUEST) self.send(from, tuple3(FEATURES_REPLY, self.nodeName, [ERPC]));
+  if (request === FEATURES_REQUEST) self.send(from, tuple3(FEATURES_REPLY, self.nodeAtom, [ERPC]));
   else serve(self, modules, request, (other, answer) => other.send(from, tuple2(REX, answer)));
 }
 

@@ -157,7 +157,7 @@ function onSignal(
 function threadFor(scheduler: Scheduler, signal: Signal): number {
   if (signal.kind === 'sendAlias') {
     const { alias } = signal;
-    return scheduler.isOwnNode(alias.node, alias.creation) ? refThread(alias) : scheduler.thread;
+    return scheduler.isOwnNode(alias.nodeAtom, alias.creation) ? refThread(alias) : scheduler.thread;
   }
   // Modules that other nodes may start are registered with the thread that started the node.
   if (signal.kind === 'spawnRequest') return 0;

@@ -60,5 +60,5 @@ export function isLetIn(scheduler: Guarded, signal: Signal, node: Atom | null): 
 /** Only the node of a process can say that it ended. */
 function isOfWatched(scheduler: Guarded, { from, to, ref }: DownSignal): boolean {
   const target = scheduler.find(to)?.monitors?.get(scheduler.countOf(ref))?.target ?? null;
-  return target === null || (from instanceof Pid && from.node === target.node);
+  return target === null || (from instanceof Pid && from.nodeAtom === target.nodeAtom);
 }

@@ -25,7 +25,7 @@ export function holdBack(signal: Signal, node: Atom): void {
 /** As `send`, unless it would hold the process back: then nothing is sent and the answer is false. */
 export function sendNosuspend(process: Resident, outside: Outside, to: Destination, message: unknown): boolean {
   const node = nodeOf(to);
-  if (node !== null && node !== process.nodeName && outside.isBusy(node)) return false;
+  if (node !== null && node !== process.nodeAtom && outside.isBusy(node)) return false;
   const before = process.asyncDist;
   process.asyncDist = true;
   try {
@@ -38,6 +38,6 @@ export function sendNosuspend(process: Resident, outside: Outside, to: Destinati
 
 /** The node that a destination names; null for a name of this node. */
 function nodeOf(to: Destination): Atom | null {
-  if (to instanceof Pid || to instanceof Ref) return to.node;
+  if (to instanceof Pid || to instanceof Ref) return to.nodeAtom;
   return isTuple(to) ? (to[1] as Atom) : null;
 }

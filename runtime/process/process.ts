@@ -37,7 +37,11 @@ export class Process extends ProcessState implements InnerSelf {
 
   // Self: thin, so that the hot ones inline
 
-  get nodeName(): Atom {
+  get node(): string {
+    return this.nodeAtom.name;
+  }
+
+  get nodeAtom(): Atom {
     return this.scheduler.nodeName;
   }
 
@@ -246,9 +250,9 @@ export class Process extends ProcessState implements InnerSelf {
     return this.scheduler.outside.disconnect(toName(node, 'disconnectNode'));
   }
 
-  nodes(): readonly Atom[] {
+  nodes(): readonly string[] {
     this.#assertAlive('nodes');
-    return this.scheduler.outside.nodes();
+    return this.scheduler.outside.nodes().map(({ name }) => name);
   }
 
   info(): ProcessInfo {

@@ -109,7 +109,7 @@ export class Scheduler {
 
   /** A thread of this node, `ELSEWHERE`, or `GONE`. */
   locate(pid: Pid): number {
-    if (pid.node !== this.nodeName) return ELSEWHERE;
+    if (pid.nodeAtom !== this.nodeName) return ELSEWHERE;
     return pid.creation === this.creation ? pidThread(pid) : GONE;
   }
 
@@ -129,7 +129,7 @@ export class Scheduler {
   }
 
   refKey(ref: Ref): number | string {
-    return this.isOwnNode(ref.node, ref.creation) && refThread(ref) === this.thread ? this.countOf(ref) : ref.key;
+    return this.isOwnNode(ref.nodeAtom, ref.creation) && refThread(ref) === this.thread ? this.countOf(ref) : ref.key;
   }
 
   makeRef(): Ref {
@@ -205,7 +205,7 @@ export class Scheduler {
       if (target === undefined || !target.isOpenTo(to)) return sendAway(this, from, to, message, context);
       message[last] = copyTerm(message[last]);
       target.deliver(message, context);
-    } else if (to.giver === null && this.isOwnNode(to.node, to.creation) && refThread(to) === this.thread) {
+    } else if (to.giver === null && this.isOwnNode(to.nodeAtom, to.creation) && refThread(to) === this.thread) {
       message[last] = copyTerm(message[last]);
       this.relations.sendAlias(to, message);
     } else sendToAlias(this, from, to, message, context);
@@ -225,7 +225,7 @@ export class Scheduler {
 
   /** Carries a signal to where a pid lives, which is not a live process of this thread. */
   route(to: Pid, signal: Signal, place: number = this.locate(to)): void {
-    if (place === ELSEWHERE) this.routeToNode(to.node, signal);
+    if (place === ELSEWHERE) this.routeToNode(to.nodeAtom, signal);
     else if (place === this.thread) this.onSignal(signal);
     else if (place !== GONE) this.outside.toThread(place, signal);
   }

@@ -136,8 +136,10 @@ export interface ProcessInfo {
 
 export interface Self {
   readonly pid: Pid;
-  /** The node it runs on. */
-  readonly nodeName: Atom;
+  /** The name of the node it runs on. */
+  readonly node: string;
+  /** The same as terms have it. */
+  readonly nodeAtom: Atom;
   /** Fires when the process ends: give it to whatever I/O the process waits for. */
   readonly signal: AbortSignal;
 
@@ -235,5 +237,5 @@ export interface Self {
   /** Ends the connection to a node, after what this process has sent to it. False when there was none. */
   disconnectNode(node: Atom | string): Promise<boolean>;
   /** The nodes that this one is connected to, hidden ones too. */
-  nodes(): readonly Atom[];
+  nodes(): readonly string[];
 }

@@ -26,20 +26,20 @@ export function sendAway(scheduler: Sender, from: Pid, to: Pid, message: unknown
   const sent = isHere || place === GONE ? copyTerm(message) : message;
   if (place === GONE || (isHere && to.giver === null)) return;
   const signal = withContext({ kind: 'send', from, to, message: sent }, context);
-  if (place === ELSEWHERE) scheduler.routeToNode(to.node, signal);
+  if (place === ELSEWHERE) scheduler.routeToNode(to.nodeAtom, signal);
   else if (isHere) scheduler.onSignal(signal);
   else scheduler.outside.toThread(place, signal);
 }
 
 export function sendToAlias(scheduler: Sender, from: Pid, alias: Ref, message: unknown, context: unknown): void {
-  const isOwnNode = alias.node === scheduler.nodeName;
+  const isOwnNode = alias.nodeAtom === scheduler.nodeName;
   if (isOwnNode && alias.creation !== scheduler.creation) return;
   const isHere = isOwnNode && refThread(alias) === scheduler.thread;
   const sent = isHere ? copyTerm(message) : message;
   const signal = withContext({ kind: 'sendAlias', from, alias, message: sent }, context);
   if (isHere) scheduler.onSignal(signal);
   else if (isOwnNode) scheduler.outside.toThread(refThread(alias), signal);
-  else scheduler.routeToNode(alias.node, signal);
+  else scheduler.routeToNode(alias.nodeAtom, signal);
 }
 
 function withContext(signal: MessageSignal, context: unknown): Signal {
@@ -78,6 +78,6 @@ export function sendExit(scheduler: Sender, from: Pid, to: Pid, reason: unknown)
 export function isConnected(scheduler: Sender, to: Destination): boolean {
   const isLocalName = to instanceof Atom || typeof to === 'string';
   if (isLocalName) return true;
-  const node = to instanceof Pid || to instanceof Ref ? to.node : isTuple(to) ? to[1] : scheduler.nodeName;
+  const node = to instanceof Pid || to instanceof Ref ? to.nodeAtom : isTuple(to) ? to[1] : scheduler.nodeName;
   return node === scheduler.nodeName || scheduler.outside.nodes().includes(node as Atom);
 }

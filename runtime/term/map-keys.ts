@@ -185,7 +185,7 @@ function rareKey(value: object): string {
     case 'exportFun':
       return `G${(value as ExportFun).module.name}:${(value as ExportFun).fn.name}/${(value as ExportFun).arity}`;
     case 'port':
-      return `O${(value as Port).node.name}|${(value as Port).id}|${(value as Port).creation}`;
+      return `O${(value as Port).node}|${(value as Port).id}|${(value as Port).creation}`;
     case 'improperList':
       return improperKey(value as ImproperList);
     case 'nodeLocal':

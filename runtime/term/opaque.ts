@@ -5,16 +5,23 @@
 import type { Atom } from './atom.ts';
 
 export class Port {
-  readonly node: Atom;
+  /** `node` as terms have it. */
+  readonly nodeAtom: Atom;
   readonly id: bigint;
   readonly creation: number;
   constructor(node: Atom, id: bigint, creation: number) {
-    this.node = node;
+    this.nodeAtom = node;
     this.id = id;
     this.creation = creation;
   }
+
+  /** The name of the node that opened it. */
+  get node(): string {
+    return this.nodeAtom.name;
+  }
+
   toString(): string {
-    return `#Port<${this.node.name}.${this.id}>`;
+    return `#Port<${this.node}.${this.id}>`;
   }
 }
 

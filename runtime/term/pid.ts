@@ -15,7 +15,8 @@ export const THREADS_MAX: number = 2 ** THREAD_BITS;
 const THREAD_MASK = THREADS_MAX - 1;
 
 export class Pid {
-  readonly node: Atom;
+  /** `node` as terms have it. */
+  readonly nodeAtom: Atom;
   readonly id: number;
   readonly serial: number;
   readonly creation: number;
@@ -29,15 +30,20 @@ export class Pid {
 
   /** @internal processes are made by `spawn`, pids of others by the decoder */
   constructor(node: Atom, id: number, serial: number, creation: number) {
-    this.node = node;
+    this.nodeAtom = node;
     this.id = id;
     this.serial = serial;
     this.creation = creation;
   }
 
+  /** The name of the node that the process runs on. */
+  get node(): string {
+    return this.nodeAtom.name;
+  }
+
   /** One string per process, for use as a key. */
   get key(): string {
-    return (this.#key ??= `${this.node.name}|${this.creation}|${this.serial}|${this.id}`);
+    return (this.#key ??= `${this.node}|${this.creation}|${this.serial}|${this.id}`);
   }
 
   equals(other: unknown): boolean {
@@ -45,7 +51,7 @@ export class Pid {
   }
 
   toString(): string {
-    return `#Pid<${this.node.name}.${this.id}.${this.serial}>`;
+    return `#Pid<${this.node}.${this.id}.${this.serial}>`;
   }
 
   toJSON(): string {
@@ -72,7 +78,7 @@ export function isPid(value: unknown): value is Pid {
  * ```
  */
 export function samePid(a: Pid, b: Pid): boolean {
-  return a === b || (a.id === b.id && a.serial === b.serial && a.creation === b.creation && a.node === b.node);
+  return a === b || (a.id === b.id && a.serial === b.serial && a.creation === b.creation && a.nodeAtom === b.nodeAtom);
 }
 
 /** The thread a pid of this node lives on. Meaningless for pids of other nodes. */

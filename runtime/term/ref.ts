@@ -8,7 +8,8 @@ import type { Atom } from './atom.ts';
 import { THREADS_MAX } from './pid.ts';
 
 export class Ref {
-  readonly node: Atom;
+  /** `node` as terms have it. */
+  readonly nodeAtom: Atom;
   readonly creation: number;
   /** The words as on the wire, most significant last; the first three inline, others in `more`. */
   readonly word0: number;
@@ -25,7 +26,7 @@ export class Ref {
   constructor(node: Atom, creation: number, words: readonly number[]);
   constructor(node: Atom, creation: number, word0: number, word1: number, word2: number);
   constructor(node: Atom, creation: number, first: number | readonly number[], word1 = 0, word2 = 0) {
-    this.node = node;
+    this.nodeAtom = node;
     this.creation = creation;
     if (typeof first === 'number') {
       this.word0 = first;
@@ -42,6 +43,11 @@ export class Ref {
     }
   }
 
+  /** The name of the node that made it. */
+  get node(): string {
+    return this.nodeAtom.name;
+  }
+
   get words(): readonly number[] {
     return [this.word0, this.word1, this.word2, ...(this.more ?? [])].slice(0, this.size);
   }
@@ -56,7 +62,7 @@ export class Ref {
   }
 
   toString(): string {
-    return `#Ref<${this.node.name}.${this.words.join('.')}>`;
+    return `#Ref<${this.node}.${this.words.join('.')}>`;
   }
 
   toJSON(): string {
@@ -65,7 +71,7 @@ export class Ref {
 }
 
 function createKey(ref: Ref): string {
-  const { node, creation, size } = ref;
+  const { nodeAtom: node, creation, size } = ref;
   // Nearly all have three words; a list made of them would cost more than the rest of a monitor.
   const words = size === 3 ? `${ref.word0}.${ref.word1}.${ref.word2}` : ref.words.join('.');
   return `${node.name}|${creation}|${words}`;
@@ -92,7 +98,7 @@ export function isRef(value: unknown): value is Ref {
 export function sameRef(a: Ref, b: Ref): boolean {
   if (a === b) return true;
   if (a.word0 !== b.word0 || a.word1 !== b.word1 || a.word2 !== b.word2) return false;
-  if (a.size !== b.size || a.creation !== b.creation || a.node !== b.node) return false;
+  if (a.size !== b.size || a.creation !== b.creation || a.nodeAtom !== b.nodeAtom) return false;
   return a.more === null || a.more.every((word, i) => word === b.more?.[i]);
 }
 

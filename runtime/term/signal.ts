@@ -149,5 +149,5 @@ export type Signal =
 
 /** The node whose process did it; null: an old kind of signal that does not say. */
 export function senderNode(signal: Signal): Atom | null {
-  return 'from' in signal && signal.from instanceof Pid ? signal.from.node : null;
+  return 'from' in signal && signal.from instanceof Pid ? signal.from.nodeAtom : null;
 }

@@ -125,7 +125,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   #join(group: unknown, given: unknown): unknown {
     const pids = listOf(given);
     if (pids.length === 0 || !pids.every(isPid)) return BADARG;
-    if (pids.some((pid) => pid.node !== this.self.nodeName)) return NOLOCAL;
+    if (pids.some((pid) => pid.nodeAtom !== this.self.nodeAtom)) return NOLOCAL;
     this.#local.add(group, pids);
     for (const pid of pids) {
       if (!this.#monitors.has(pid.key)) this.#monitors.set(pid.key, { pid, ref: this.self.monitor(pid) });
@@ -212,7 +212,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     if (peer === undefined) return;
     this.#peers.delete(object.key);
     for (const { group, pids } of peer.groups.entries()) this.#removed(group, pids);
-    if (reason !== Exit.noconnection) this.#searchLater(object.node, SEARCHES);
+    if (reason !== Exit.noconnection) this.#searchLater(object.nodeAtom, SEARCHES);
   }
 
   #searchLater(node: Atom, left: number): void {
@@ -220,8 +220,8 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   }
 
   #searchAgain(node: Atom, left: number): void {
-    const known = [...this.#peers.values()].some(({ pid }) => pid.node === node);
-    const connected = this.self.nodes().includes(node);
+    const known = [...this.#peers.values()].some(({ pid }) => pid.nodeAtom === node);
+    const connected = this.self.nodes().includes(node.name);
     if (known || !connected || left === 0) return;
     this.#discover(node);
     this.#searchLater(node, left - 1);

@@ -142,7 +142,7 @@ export class RegistryServer extends GenServer<
   }
 
   #register(key: unknown, pid: Pid, value: unknown): unknown {
-    if (pid.node !== this.self.nodeName) return tuple2(ERROR, tuple2(NOT_LOCAL, pid));
+    if (pid.nodeAtom !== this.self.nodeAtom) return tuple2(ERROR, tuple2(NOT_LOCAL, pid));
     const id = canonicalKey(key);
     if (this.#unique) {
       const [holder] = this.#entries.under(id);

@@ -226,7 +226,7 @@ export function describeDown(reason: unknown, target: DirectRef): FailedRequest 
 }
 
 function nodeOf(target: DirectRef): unknown {
-  if (target instanceof Pid) return target.node;
+  if (target instanceof Pid) return target.nodeAtom;
   return isTuple(target) ? target[1] : undefined;
 }
 
@@ -234,7 +234,7 @@ function nodeOf(target: DirectRef): unknown {
 export function locate(self: Self, server: DirectRef): DirectRef | undefined {
   if (server instanceof Pid) return server;
   if (typeof server === 'string' || server instanceof Atom) return self.whereis(server);
-  return server[1] === self.nodeName ? self.whereis(server[0]) : server;
+  return server[1] === self.nodeAtom ? self.whereis(server[0]) : server;
 }
 
 /** As `locate`, for names that a registry keeps too. */
@@ -253,7 +253,7 @@ export async function placeOfServer(self: Self, server: ServerRef): Promise<'thr
 
 export function placeOfTarget(self: Self, target: DirectRef | undefined): 'thread' | 'node' | 'away' {
   if (!(target instanceof Pid)) return isTuple(target) ? 'away' : 'thread';
-  if (target.node !== self.nodeName) return 'away';
+  if (target.nodeAtom !== self.nodeAtom) return 'away';
   return pidThread(target) === pidThread(self.pid) ? 'thread' : 'node';
 }
 

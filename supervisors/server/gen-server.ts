@@ -276,8 +276,7 @@ function toAtom(name: string | Atom): Atom {
 }
 
 function nodesOf(self: Self, given: readonly (string | Atom)[] | undefined): readonly Atom[] {
-  if (given !== undefined) return given.map(toAtom);
-  return [self.nodeName, ...self.nodes()];
+  return (given ?? [self.node, ...self.nodes()]).map(toAtom);
 }
 
 function notImplemented(server: object, callback: string, message: unknown): Error {

@@ -165,9 +165,9 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
 }
 
 export interface MultiCallResult<Reply = unknown> {
-  readonly replies: readonly (readonly [node: Atom, reply: Reply])[];
+  readonly replies: readonly (readonly [node: string, reply: Reply])[];
   /** Nodes without that server, that are lost, or that did not answer in time. */
-  readonly bad: readonly Atom[];
+  readonly bad: readonly string[];
 }
 
 /**
@@ -187,13 +187,13 @@ export async function multiCallFrom(
 ): Promise<MultiCallResult> {
   const endsAt = now() + timeoutMs;
   const asked = nodes.map((node) => ({ node, id: sendRequestFrom(self, tuple2(name, node), request) }));
-  const replies: [Atom, unknown][] = [];
-  const bad: Atom[] = [];
+  const replies: [string, unknown][] = [];
+  const bad: string[] = [];
   for (const { node, id } of asked) {
     const left = timeoutMs === Infinity ? Infinity : Math.max(0, endsAt - now());
     const response = await receiveResponseIn(self, id, left);
-    if (response?.kind === 'reply') replies.push([node, response.reply]);
-    else bad.push(node);
+    if (response?.kind === 'reply') replies.push([node.name, response.reply]);
+    else bad.push(node.name);
   }
   return { replies, bad };
 }

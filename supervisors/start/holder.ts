@@ -18,15 +18,15 @@ const ANSWER_MS = 1000;
 export type HolderState = 'there' | 'ended' | 'lost';
 
 export function stateOfHolder(at: Scheduler, holder: Pid): HolderState | Promise<HolderState> {
-  if (holder.node === at.nodeName) return at.isAlive(holder) ? 'there' : 'ended';
+  if (holder.nodeAtom === at.nodeName) return at.isAlive(holder) ? 'there' : 'ended';
   return runProcess(at, (self) => askFor(self, holder));
 }
 
 /** What its node says of a process that has ended comes before the answer to a question that is asked afterwards. */
 async function askFor(self: Self, holder: Pid): Promise<HolderState> {
   const isEnd = isDown(self.monitor(holder));
-  const question = tuple3(GEN_CALL, tuple2(self.pid, self.makeRef()), tuple2(IS_AUTH, self.nodeName));
-  self.send(tuple(NET_KERNEL, holder.node), question);
+  const question = tuple3(GEN_CALL, tuple2(self.pid, self.makeRef()), tuple2(IS_AUTH, self.nodeAtom));
+  self.send(tuple(NET_KERNEL, holder.nodeAtom), question);
   const answer = await self.receive({ timeoutMs: ANSWER_MS, otherwise: null });
   if (!isEnd(answer)) return 'there';
   return answer.reason === Exit.noconnection ? 'lost' : 'ended';

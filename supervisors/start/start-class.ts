@@ -97,7 +97,7 @@ export function startable(...classes: readonly RunnableClass[]): ModuleTable {
 /** The other node that a start is for; null when it is for this one. @throws `badarg` for a thread of another node */
 function elsewhere(self: Self, { node, thread }: StartOptions): Atom | null {
   const name = typeof node === 'string' ? nameAtom(node) : node;
-  if (name === undefined || name === self.nodeName) return null;
+  if (name === undefined || name === self.nodeAtom) return null;
   if (thread === undefined) return name;
   throw new BadArgumentError(`a start on ${name.name} cannot choose the thread there; give node or thread`);
 }

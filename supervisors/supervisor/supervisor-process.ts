@@ -87,7 +87,7 @@ export class SupervisorProcess implements ServerCallbacks {
       isTooMany: () => restarts.add(now()),
       tryAgainLater: (id) => self.send(self.pid, tuple2(GEN_CAST, tuple2(TRY_AGAIN_RESTART, id))),
       report: (context, reason, id, pid) => reportChild(self, context, reason, id, pid),
-      isAlive: (pid) => (pid.node === self.nodeName ? scheduler.isAlive(pid) : true),
+      isAlive: (pid) => (pid.nodeAtom === self.nodeAtom ? scheduler.isAlive(pid) : true),
     };
   }
 

@@ -94,7 +94,7 @@ test('a node speaks for its own processes only, whatever it sends', () => {
     { kind: 'down', from, to, ref, reason },
     { kind: 'link', from, to },
     { kind: 'spawnReply', ref, to, linked: true, monitored: false, result: from },
-    ...monitorsOf(from, refOf(from.node)),
+    ...monitorsOf(from, refOf(from.nodeAtom)),
   ];
   const monitorsOf = (from: Pid, by: Ref): Signal[] => [
     { kind: 'monitor', from, to, ref: by },
@@ -112,7 +112,7 @@ test('a node speaks for its own processes only, whatever it sends', () => {
   const { inbox, lines } = collect(true);
   for (const signal of signalsOf(own)) inbox.take(frameOf(signal));
   assert.equal(lines.length, signalsOf(own).length);
-  for (const signal of [...signalsOf(other), ...monitorsOf(own, refOf(other.node))]) {
+  for (const signal of [...signalsOf(other), ...monitorsOf(own, refOf(other.nodeAtom))]) {
     assert.throws(
       () => inbox.take(frameOf(signal)),
       (error) => hasCode(error, 'bad_frame'),

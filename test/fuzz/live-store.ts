@@ -145,7 +145,7 @@ export function allSpoilt(term: unknown): unknown[] {
 function readOrNull(bytes: Uint8Array): unknown {
   try {
     const reader = new TermReader(bytes, 0, bytes.length, { atoms: new AtomBudget(ATOMS_MAX) });
-    reader.giver = peer.node;
+    reader.giver = peer.nodeAtom;
     return reader.term() ?? null;
   } catch (error) {
     if (error instanceof WireError) return undefined;

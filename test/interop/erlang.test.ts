@@ -43,17 +43,17 @@ for (const threads of SYSTEM_THREADS) {
       };
       self.send(service, tuple(atom('forward_to'), self.pid));
 
-      assert.deepEqual(await ask(tuple(atom('ping'), node.nodeName)), tuple(atom('ping'), atom('pong')));
+      assert.deepEqual(await ask(tuple(atom('ping'), node.nodeAtom)), tuple(atom('ping'), atom('pong')));
 
       const ours = self.spawn(async (other) => other.exit(await other.receive()), { name: 'ours' });
-      const nameThere = tuple(atom('ours'), node.nodeName);
+      const nameThere = tuple(atom('ours'), node.nodeAtom);
       assert.equal(await ask(tuple(atom('monitor'), ours)), atom('monitoring'));
       assert.equal(await ask(tuple(atom('monitor'), nameThere)), atom('monitoring'));
       assert.equal(await ask(tuple(atom('link'), ours)), atom('linked'));
       self.send('ours', tuple(atom('why'), 1));
       await sawAll(self, ours, nameThere);
 
-      assert.equal(await ask(tuple(atom('monitor'), tuple(atom('nobody'), node.nodeName))), atom('monitoring'));
+      assert.equal(await ask(tuple(atom('monitor'), tuple(atom('nobody'), node.nodeAtom))), atom('monitoring'));
       const noproc = (await self.receive(PATIENCE)) as readonly (readonly unknown[])[];
       assert.equal(noproc[1]?.[4], Exit.noproc);
 

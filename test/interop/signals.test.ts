@@ -58,7 +58,7 @@ async function deadAgent(raw: RawNode): Promise<Pid> {
 test('a monitor of what is not there is answered with noproc, by pid with the pid, by name with the name', async (t) => {
   const { raw, agent } = await start(t);
   const dead = await deadAgent(raw);
-  const old = new Pid(agent.node, agent.id, agent.serial, agent.creation + 1);
+  const old = new Pid(agent.nodeAtom, agent.id, agent.serial, agent.creation + 1);
   for (const target of [dead, old, atom('nobody_has_this_name')]) {
     const ref = raw.ref();
     raw.send([19, raw.pid(), target, ref]);
@@ -92,7 +92,7 @@ test('a link to what is not there is an EXIT noproc; a link ends with the EXIT o
 test('every unlink with an id is acknowledged with that id, also of dead and never linked processes; the old one is not', async (t) => {
   const { raw, agent } = await start(t);
   const dead = await deadAgent(raw);
-  const nobody = new Pid(agent.node, 12_345_678, 0, agent.creation);
+  const nobody = new Pid(agent.nodeAtom, 12_345_678, 0, agent.creation);
   let id = 2n ** 60n;
   for (const target of [agent, dead, nobody]) {
     id += 1n;
@@ -156,7 +156,7 @@ test('messages in every form arrive in their order: by pid, by name, to an alias
   raw.send([12, NO_COOKIE, agent, token], 4);
   raw.send([16, raw.pid(), NO_COOKIE, atom('by_name'), token], 5);
   raw.send([23, raw.pid(), agent, token], 6);
-  raw.send([22, raw.pid(), new Pid(agent.node, agent.id, agent.serial, agent.creation + 1)], 'to another life');
+  raw.send([22, raw.pid(), new Pid(agent.nodeAtom, agent.id, agent.serial, agent.creation + 1)], 'to another life');
   raw.send([6, raw.pid(), NO_COOKIE, atom('nobody_has_this_name')], 'to nobody');
   raw.send([33, raw.pid(), raw.ref()], 'to no alias');
   raw.send([7, raw.pid(), agent]);

@@ -85,7 +85,7 @@ for (const hidden of isThorough ? [true, false] : [true]) {
     const { node } = await startWorld(t, hidden);
     await node.run(async (self) => {
       // An answer after it would connect again.
-      await call(self, A, 'timer', 'apply_after', [50, atom('erlang'), atom('disconnect_node'), [node.nodeName]]);
+      await call(self, A, 'timer', 'apply_after', [50, atom('erlang'), atom('disconnect_node'), [node.nodeAtom]]);
       await settles(async () => node.nodes().join() === B && (await connected(self, B)).includes(A));
       assert.deepEqual(await connected(self, B), [A, node.name]);
     });
@@ -126,7 +126,7 @@ test('pids of a third node work wherever they come from, connecting as needed', 
       atom('whereis'),
       [atom('service')],
     ])) as Pid;
-    assert.equal(theirs.node, atom(B));
+    assert.equal(theirs.nodeAtom, atom(B));
     await node.disconnect(B);
     const ref = self.makeRef();
     self.send(theirs, tuple(self.pid, ref, atom('erlang'), atom('node'), []));

@@ -44,7 +44,7 @@ test('a member refuses what was meant for another cluster, another boot or anoth
       const bytes = fieldsOf((writer) =>
         pushRequest(writer, { kind: 'prepare', epoch: config.epoch, key, ballot, fast }),
       );
-      const to = tuple2(nameAtom('PaxosKV.Acceptor'), a.node.nodeName);
+      const to = tuple2(nameAtom('PaxosKV.Acceptor'), a.node.nodeAtom);
       const term = await b.node.run((self) => {
         self.send(to, requestTerm(self.pid, { seal, ticket: 5 }, config.epoch, 7, bytes));
         return self.receive();

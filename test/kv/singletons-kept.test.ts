@@ -62,7 +62,7 @@ async function treesOf(child: ChildSpec): Promise<readonly Pid[]> {
 }
 
 function isAlive(pid: Pid): boolean {
-  const at = cluster.nodes.find(({ node }) => node.nodeName === pid.node);
+  const at = cluster.nodes.find(({ node }) => node.nodeAtom === pid.nodeAtom);
   return at?.node.isAlive(pid) === true;
 }
 
@@ -77,10 +77,10 @@ test('in the trees of three nodes one runs; when it is killed or stopped with it
   await on(1, async (self) => self.exit(first.pid, Exit.kill));
   await eventually(() => runs.get('kept')?.length === 2);
   const second = newest('kept') as Run;
-  assert.notEqual(second.pid.node, first.pid.node);
+  assert.notEqual(second.pid.nodeAtom, first.pid.nodeAtom);
   assert.ok(second.token > first.token);
   assert.ok(trees.every(isAlive));
-  const running = trees.findIndex(({ node }) => node === second.pid.node);
+  const running = trees.findIndex(({ nodeAtom: node }) => node === second.pid.nodeAtom);
   await on(running + 1, () => Supervisor.stop(trees[running] as Pid));
   assert.ok(second.isOver);
   await eventually(() => runs.get('kept')?.length === 3);
@@ -127,9 +127,9 @@ test('what runs on a node that is cut off ends there before it starts elsewhere,
   for (let i = 1; i <= 4; i++) {
     await eventually(() => running() !== undefined);
     const { pid } = running() as Run;
-    cluster.pull(pid.node.name);
-    await eventually(() => ![undefined, pid.node].includes(running()?.pid.node));
-    cluster.plugIn(pid.node.name);
+    cluster.pull(pid.node);
+    await eventually(() => ![undefined, pid.nodeAtom].includes(running()?.pid.nodeAtom));
+    cluster.plugIn(pid.node);
     // with both: the next one to be cut off may be the one at whose EPMD they would look for each other
     await eventually(() => cluster.nodes.every(({ status }) => status?.connected === 3));
     await settled(...cluster.nodes);
@@ -142,7 +142,7 @@ test('a node that is cut off from the quorum ends what it runs', async () => {
   const name = Paxtor.name('cut off', Stubborn.childSpec('cut off'), { placement: 'local' });
   await on(1, () => Paxtor.whereis(name));
   const run = newest('cut off') as Run;
-  assert.equal(run.pid.node.name, cluster.name(1));
+  assert.equal(run.pid.node, cluster.name(1));
   for (const other of cluster.nodes.slice(1)) await cluster.crash(other);
   await eventually(() => run.isOver);
   await assert.rejects(

@@ -97,14 +97,14 @@ test('a move hands over the state, and every call of any node reaches the one or
   await writeDuring(name, [1, 2, 3], async () => {
     for (let i = 0; i < 5; i++) pids.push(await on(1 + (i % 3), () => Paxtor.move(name)));
   });
-  for (const [i, pid] of pids.slice(1).entries()) assert.notEqual(pid.node, (pids[i] as Pid).node);
+  for (const [i, pid] of pids.slice(1).entries()) assert.notEqual(pid.nodeAtom, (pids[i] as Pid).nodeAtom);
   await end(name);
 });
 
 test('what comes while it ends is kept for the next one, in its order', async () => {
   const name = Paxtor.name('kept', Diary);
-  const { node } = await on(1, () => Paxtor.whereis(name));
-  const at = cluster.nodes.findIndex((one) => one.node.nodeName === node) + 1;
+  const { nodeAtom: node } = await on(1, () => Paxtor.whereis(name));
+  const at = cluster.nodes.findIndex((one) => one.node.nodeAtom === node) + 1;
   await on(at, () => Diary.call(name, 'first'));
   const lines = Array.from({ length: 100 }, (_, i) => `${i}`);
   await whileItLeaves(
@@ -121,13 +121,13 @@ test('what comes while it ends is kept for the next one, in its order', async ()
 
 test('a node that stops hands over what it runs, which goes on elsewhere at once', async () => {
   const name = Paxtor.name('stopped', Diary, { placement: (all) => all.at(-1) as string });
-  const { node } = await on(1, () => Paxtor.whereis(name));
+  const { nodeAtom: node } = await on(1, () => Paxtor.whereis(name));
   assert.equal(node.name, cluster.name(3));
   await writeDuring(name, [1, 2], async () => {
     await cluster.nodes[2].stop();
     assert.equal(Diary.running, 1);
   });
-  assert.notEqual((await on(1, () => Paxtor.whereis(name))).node, node);
+  assert.notEqual((await on(1, () => Paxtor.whereis(name))).nodeAtom, node);
   cluster.nodes[2] = await cluster.start(3, PATIENT);
   await end(name);
 });

@@ -112,12 +112,12 @@ test('when its node dies the next use starts it on another', async () => {
   const key = newKey();
   const name = Paxtor.name(key, Counter.childSpec({ key }), { placement: (names) => names.at(-1) as string });
   const pid = await on(1, () => Paxtor.whereis(name));
-  assert.equal(pid.node.name, cluster.name(3));
+  assert.equal(pid.node, cluster.name(3));
   await cluster.crash(cluster.nodes[2]);
   let next = pid;
   // the loss of a node is known a little later than it was
   await eventually(async () => !(next = await on(1, () => Paxtor.whereis(name))).equals(pid));
-  assert.notEqual(next.node.name, cluster.name(3));
+  assert.notEqual(next.node, cluster.name(3));
   assert.ok(next.equals(await on(2, () => Paxtor.whereis(name))));
   assert.equal(inits.get(key), 2);
   cluster.nodes[2] = await cluster.start(3);

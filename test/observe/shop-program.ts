@@ -53,7 +53,7 @@ async function openShop(number: number): Promise<void> {
   if (number === 1) {
     void holdOn('migrate/2026-12-a-rather-long-name-of-a-migration-that-somebody-gave-it');
     for (const room of rooms) await Paxtor.whereis(room);
-    await PaxosKV.put('session/anna', { user: 'anna', cart: ['apple', 'pear'] }, { node: quorate.node.nodeName });
+    await PaxosKV.put('session/anna', { user: 'anna', cart: ['apple', 'pear'] }, { node: quorate.node.nodeAtom });
     await PaxosKV.put('offer/today', '2 for 1', { until: PaxosKV.now() + 3_600_000 });
     await Register.set('stock/apple', 48);
   }

@@ -125,7 +125,7 @@ const BOTH: readonly Row[] = [
   [
     'notsup',
     'spawn a module that the other node has not registered',
-    (api, { elsewhere }) => api.spawn('m', 'f', [], { node: elsewhere.node }),
+    (api, { elsewhere }) => api.spawn('m', 'f', [], { node: elsewhere.nodeAtom }),
   ],
   ['badarg', 'spawn on a node that is a number', (api) => api.spawn('m', 'f', [], { node: 5 })],
   ['badarg', 'send later after a word', (api, { alive }) => api.sendAfter('soon', alive, 'hello')],
@@ -209,7 +209,7 @@ describe('bad input', () => {
       const dead = self.spawn(() => 1);
       const elsewhere = other.spawn(waiting);
       const farRef = await other.run((there) => there.makeRef());
-      await node.connect(other.nodeName);
+      await node.connect(other.nodeAtom);
       const gone = self.monitor(dead);
       await self.receive(quorate.isDown(gone));
       await fn({ self, alive, dead, elsewhere, named, farRef });
@@ -249,7 +249,7 @@ describe('bad input', () => {
 
   test('a spawn request that is refused says so in its reply, since it has returned by then', () =>
     inWorld(async ({ self }) => {
-      const ref = self.spawnRequest('unknown', 'f', [], { node: other.nodeName });
+      const ref = self.spawnRequest('unknown', 'f', [], { node: other.nodeAtom });
       const reply = (await self.receive((m) => Array.isArray(m) && ref.equals(m[1]), { timeoutMs: 5000 })) as unknown[];
       assert.deepEqual([...reply].slice(2), [atom('error'), atom('notsup')]);
     }));

@@ -92,7 +92,7 @@ test('another node can start what the application registered, and nothing else',
   await startNodeProgram(t, { name: OTHER, cookie, epmdPort, threads: 1 });
   await node.run(async (self) => {
     const pid = await self.spawn('fixture', 'waitAndExit', [], { node: OTHER });
-    assert.equal(pid.node, atom(OTHER));
+    assert.equal(pid.nodeAtom, atom(OTHER));
     const ref = self.monitor(pid);
     self.send(pid, atom('seen'));
     assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, atom('seen'));

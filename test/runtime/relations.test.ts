@@ -177,7 +177,7 @@ test(
     const ref = self.monitor('worker');
     self.send('worker', 'end');
     const down = await self.receive(isDown(ref), { timeoutMs: 1000 });
-    assert.deepEqual([...(down.object as readonly unknown[])], [atom('worker'), self.nodeName]);
+    assert.deepEqual([...(down.object as readonly unknown[])], [atom('worker'), self.nodeAtom]);
     assert.equal(self.whereis('worker'), undefined);
     assert.throws(
       () => self.send('worker', 1),

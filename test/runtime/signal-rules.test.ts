@@ -63,12 +63,12 @@ test(
 test(
   'nobody can have the name undefined: a monitor of it fires at once, a message to it is dropped',
   inProcess(async (self) => {
-    const nobody = tuple(undefined, self.nodeName) as unknown as Parameters<Self['monitor']>[0];
+    const nobody = tuple(undefined, self.nodeAtom) as unknown as Parameters<Self['monitor']>[0];
     const ref = self.monitor(nobody);
     self.send(nobody, 1);
     const [down, ...rest] = await drain(self);
     assert.ok(isDown(ref)(down) && down.reason === Exit.noproc);
-    assert.deepEqual([...(down.object as readonly unknown[])], [undefined, self.nodeName]);
+    assert.deepEqual([...(down.object as readonly unknown[])], [undefined, self.nodeAtom]);
     assert.deepEqual(rest, []);
   }),
 );

@@ -166,6 +166,6 @@ test(
       const result = makePid(atom(node), 1, 0, 5);
       scheduler.onSignal({ kind: 'spawnReply', ref, to: self.pid, linked: false, monitored: false, result });
     }
-    assert.equal((await started).node, atom('asked@h'));
+    assert.equal((await started).nodeAtom, atom('asked@h'));
   }),
 );

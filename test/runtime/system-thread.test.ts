@@ -42,7 +42,7 @@ for (const served of ['by another node', 'by the thread that dies']) {
       { name: 'echo' },
     );
     await quiet.run(async (self) => {
-      self.send(tuple(atom('echo'), loud.nodeName), tuple(self.pid, 'before'));
+      self.send(tuple(atom('echo'), loud.nodeAtom), tuple(self.pid, 'before'));
       assert.equal(await self.receive(PATIENCE), 'before');
       const ref = self.monitor(echo);
       const down = once(quiet, 'nodedown', loud.name);
@@ -53,8 +53,8 @@ for (const served of ['by another node', 'by the thread that dies']) {
       await Promise.all([down, lost, again, back]);
       self.send(echo, tuple(self.pid, 'after, by the same pid'));
       assert.equal(await self.receive(PATIENCE), 'after, by the same pid');
-      assert.equal(await quiet.disconnect(loud.nodeName), true);
-      assert.equal(await quiet.connect(loud.nodeName), true, 'found by name again');
+      assert.equal(await quiet.disconnect(loud.nodeAtom), true);
+      assert.equal(await quiet.connect(loud.nodeAtom), true, 'found by name again');
     });
   });
 }
@@ -73,5 +73,5 @@ test('an Erlang node finds a node of ours again whose system thread died', async
   loud.killThread(1);
   await erlang.printed(/^up again$/m);
   assert.match(erlang.output(), /^down$/m);
-  assert.ok(keeper.nodeName);
+  assert.ok(keeper.nodeAtom);
 });

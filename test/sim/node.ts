@@ -152,13 +152,13 @@ export class SimulatedNode {
 
   #concernsNode(bind: Bind, other: number): boolean {
     const name = `n${other}@sim`;
-    return bind.node === name || bind.pid?.node.name === name;
+    return bind.node === name || bind.pid?.node === name;
   }
 
   /** Whether what a cell is bound to has ended, as this node can tell. */
   isOver(bind: Bind | null): boolean {
     if (bind === null) return false;
-    if (bind.pid !== null && (this.#world.hasEnded(bind.pid) || this.#isCutFrom(bind.pid.node.name))) return true;
+    if (bind.pid !== null && (this.#world.hasEnded(bind.pid) || this.#isCutFrom(bind.pid.node))) return true;
     if (bind.node !== null && this.#isCutFrom(bind.node)) return true;
     if (bind.until !== null && this.systemMs >= bind.until) return true;
     return bind.key !== null && isIncarnationGone(this.member.acceptor, bind.key.key, bind.key.created);

@@ -36,7 +36,7 @@ export class Owners {
 
   /** A node went: so did its processes. */
   onCrash(node: SimulatedNode): void {
-    for (const pid of this.#alive.values()) if (pid.node.name === node.name) this.#end(pid);
+    for (const pid of this.#alive.values()) if (pid.node === node.name) this.#end(pid);
   }
 
   /** Whether it is settled that the cell must go. A node that came back in time is no reason. */
@@ -68,7 +68,7 @@ export class Owners {
     if (this.#ended.has(pid.key)) return;
     this.#ended.add(pid.key);
     this.#alive.delete(pid.key);
-    this.#world.trace(this.#world.indexOf(pid.node.name), 'a process ends', pid.id, () => pid.key);
+    this.#world.trace(this.#world.indexOf(pid.node), 'a process ends', pid.id, () => pid.key);
     const random = streamOf(this.#world.seed, 'end', pid.id);
     for (const node of this.#world.nodes) {
       this.#world.schedule.after(random.between(0, 30), () => node.onPidEnded(pid));

@@ -160,9 +160,9 @@ test('multiCall asks this node by default, and lists nodes without the server as
     await Counter.startLink(1, { name: 'many' });
     Counter.abcast('many', 'inc');
     const { replies, bad } = await Counter.multiCall('many', 'get', { timeoutMs: 500 });
-    assert.deepEqual(replies, [[self.nodeName, 2]]);
+    assert.deepEqual(replies, [[self.node, 2]]);
     assert.deepEqual(bad, []);
-    const nowhere = await Counter.multiCall('nobody_here', 'get', { nodes: [self.nodeName, 'gone@127.0.0.1'] });
-    assert.deepEqual([...nowhere.bad], [self.nodeName, atom('gone@127.0.0.1')]);
+    const nowhere = await Counter.multiCall('nobody_here', 'get', { nodes: [self.nodeAtom, 'gone@127.0.0.1'] });
+    assert.deepEqual([...nowhere.bad], [self.node, 'gone@127.0.0.1']);
     await GenServer.stop('many');
   }));

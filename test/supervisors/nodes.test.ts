@@ -41,7 +41,7 @@ class Unknown extends GenServer {
 test('a class starts on another node that has registered it, linked, under a name of that node', () =>
   run(async (self) => {
     const counter = await PlacedCounter.startLink(5, { node: B, name: 'far_counter' });
-    assert.equal(counter.node, atom(B));
+    assert.equal(counter.nodeAtom, atom(B));
     assert.equal(await PlacedCounter.call(counter, 'get'), 5);
     assert.equal(await PlacedCounter.call(tuple(atom('far_counter'), atom(B)), 'get'), 6);
     assert.equal(self.whereis('far_counter'), undefined);
@@ -73,7 +73,7 @@ test('a supervisor restarts its child on the node it is placed on, and learns of
     await self.receive(isDown(monitor), PATIENCE);
     let [second] = await Supervisor.whichChildren(tree);
     while (second?.pid === undefined || second.pid.equals(first?.pid)) [second] = await Supervisor.whichChildren(tree);
-    assert.equal(second.pid.node, atom(B));
+    assert.equal(second.pid.nodeAtom, atom(B));
     assert.equal(await PlacedCounter.call(tuple(atom('supervised'), atom(B)), 'get'), 1);
     await there.stop();
     // One restart is allowed; the second, on a node that is gone, is one too many.

@@ -80,7 +80,7 @@ test('large messages of many senders at once are more than a node puts together 
   const [from, to] = [await start('from@127.0.0.1'), await start('to@127.0.0.1')];
   await to.run(async (self) => {
     const payload = new Uint8Array(1_500_000);
-    assert.equal(await from.connect(to.nodeName), true);
+    assert.equal(await from.connect(to.nodeAtom), true);
     for (let i = 0; i < 5; i++) from.spawn((sender) => sender.send(self.pid, [i, payload]));
     const arrived = [];
     while (arrived.length < 5) arrived.push(((await self.receive({ timeoutMs: 60_000 })) as unknown[])[0]);

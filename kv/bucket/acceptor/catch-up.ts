@@ -38,7 +38,7 @@ export async function catchUp(
   missing: Missing,
 ): Promise<void> {
   guard(self, `who catches up with ${bucket}`, { messages: () => true });
-  let waiting = members.map(({ name }) => name).filter((name) => name !== self.nodeName.name);
+  let waiting = members.map(({ name }) => name).filter((name) => name !== self.node);
   // those who chose it are a quorum, without this member
   let left = waiting.length - quorumSize(seats) + 1;
   while (left > 0 && waiting.length > 0 && !missing.isOver()) {

@@ -74,7 +74,7 @@ export class Joining {
   ask(view: BucketView, isRepeat: boolean): void {
     const nowMs = this.#shared.env.now();
     for (const { name } of this.from.members) {
-      if (name === this.#self.nodeName.name || !isPresent(view, name)) continue;
+      if (name === this.#self.node || !isPresent(view, name)) continue;
       const source = this.#sourceOf(name);
       const isLate = source.copy === null ? isRepeat : nowMs - source.movedAtMs >= STALLED_MS;
       if (source.isWhole || (source.watch !== null && !isLate)) continue;

@@ -185,7 +185,7 @@ export class LifetimeWatch {
   }
 
   #watchNode(watch: Watch, node: NodeName): void {
-    if (node === this.#self.nodeName.name) return; // while this acceptor lives, its node is up
+    if (node === this.#self.node) return; // while this acceptor lives, its node is up
     // whatever another node let through must not end this acceptor again and again
     if (!isName(node)) return this.#observe(watch);
     const isFirst = !this.#byNode.has(node);

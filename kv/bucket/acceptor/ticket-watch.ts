@@ -191,7 +191,7 @@ export class TicketWatch {
     let peer = this.#peers.get(at);
     if (peer === undefined) {
       peer = {
-        isOwn: pid.node === this.#self.nodeName,
+        isOwn: pid.nodeAtom === this.#self.nodeAtom,
         heardMs: -Infinity,
         leastMs: Infinity,
         owners: new Set(),
@@ -261,6 +261,6 @@ function* judged(peer: Peer): Generator<Watched> {
 }
 
 /** One run of a node. */
-function placeOf({ node, creation }: Pid): string {
+function placeOf({ nodeAtom: node, creation }: Pid): string {
   return `${node.name} ${creation}`;
 }

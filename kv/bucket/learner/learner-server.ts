@@ -59,7 +59,7 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
   protected override readonly tells: Shape = () => false;
   protected override readonly taken: Taken = {
     calls: isCall,
-    messages: (message, from) => isTakenTerm(message) && message[1].node.name === from,
+    messages: (message, from) => isTakenTerm(message) && message[1].node === from,
   };
   /** By the watcher's pid. */
   readonly #watching: Map<string, Watching> = new Map();

@@ -30,7 +30,7 @@ export class Batches {
     this.#proposer = proposer;
     const name = nameAtom(acceptorName(shared.bucket, shared.partition));
     this.#members = config.members.flatMap((member, place) => {
-      if (member.name === self.nodeName.name) return [];
+      if (member.name === self.node) return [];
       const to = tuple2(name, nameAtom(member.name));
       return [{ place, to, seal: sealOf(config.cluster, shared, member), ticket: createTicket(shared.env) }];
     });

@@ -75,7 +75,7 @@ export function readSystemTerm(term: readonly [number, unknown, Pid, Record<stri
   readonly message: SystemMessage;
 } {
   const [version, kind, pid, body] = term;
-  const from = pid.node.name;
+  const from = pid.node;
   if (version !== PROTOCOL_VERSION) {
     throw new WireError(
       `${from} speaks version ${version} of the register protocol, this node version ${PROTOCOL_VERSION}`,

@@ -22,7 +22,7 @@ export class Faraway {
   /** The process has a link or monitor to `pid`, or is linked to or monitored by it. */
   add(self: ProcessState, pid: Pid): void {
     const place = this.#places.locate(pid);
-    if (place === ELSEWHERE) this.addPlace(self, pid.node);
+    if (place === ELSEWHERE) this.addPlace(self, pid.nodeAtom);
     else if (place !== this.#places.thread) this.addPlace(self, place);
   }
 
@@ -53,6 +53,6 @@ export class Faraway {
 
   isAt(pid: Pid, place: Place): boolean {
     const where = this.#places.locate(pid);
-    return typeof place === 'number' ? where === place : where === ELSEWHERE && pid.node === place;
+    return typeof place === 'number' ? where === place : where === ELSEWHERE && pid.nodeAtom === place;
   }
 }

@@ -216,7 +216,7 @@ export class Relations {
     if (options !== NO_OPTIONS) assertDemonitorOptions(options);
     const scheduler = this.#scheduler;
     if (!(ref instanceof Ref)) throw new BadArgumentError('demonitor: takes the reference that monitor returned');
-    if (!scheduler.isOwnNode(ref.node, ref.creation)) {
+    if (!scheduler.isOwnNode(ref.nodeAtom, ref.creation)) {
       throw new BadArgumentError(`demonitor: ${ref.toString()} is a reference of another node`);
     }
     const held = self.monitors?.get(this.#scheduler.countOf(ref));
@@ -271,7 +271,7 @@ export class Relations {
     const self = pid === undefined ? undefined : scheduler.find(pid);
     if (self?.watchers?.delete(key) === true || to instanceof Pid) return;
     // The name may have moved since: the monitor follows the process, not the name.
-    for (const process of this.#faraway.at(ref.node)) process.watchers?.delete(key);
+    for (const process of this.#faraway.at(ref.nodeAtom)) process.watchers?.delete(key);
   }
 
   onDown(ref: Ref, to: Pid, reason: unknown): void {

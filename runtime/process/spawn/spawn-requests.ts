@@ -133,7 +133,7 @@ export class SpawnRequests {
 
 /** Only who was asked can say that it started a process. */
 function isOf(place: number | Atom, result: Pid | Atom): boolean {
-  return !(result instanceof Pid) || typeof place === 'number' || result.node === place;
+  return !(result instanceof Pid) || typeof place === 'number' || result.nodeAtom === place;
 }
 
 /** The child is linked to, or monitored by, nobody: it is told as it would have been had the other side died later. */

@@ -66,7 +66,7 @@ async function collect(self: Self, wanted: number, round: number): Promise<void>
 export async function passBarrier(self: Self): Promise<void> {
   await passThreads(self);
   await connectionsSettled(self);
-  for (const node of self.nodes()) await passNode(self, node);
+  for (const node of self.nodes()) await passNode(self, atom(node));
   await passThreads(self);
 }
 
@@ -96,6 +96,6 @@ async function passNode(self: Self, node: Atom): Promise<void> {
   for (let waitedMs = 0; waitedMs < NODE_PATIENCE_MS; waitedMs += LOOK_AGAIN_MS) {
     const nothing = {};
     if ((await self.receive(answer, { timeoutMs: LOOK_AGAIN_MS, otherwise: nothing })) !== nothing) return;
-    if (!self.nodes().includes(node)) return;
+    if (!self.nodes().includes(node.name)) return;
   }
 }

@@ -73,7 +73,7 @@ export class Driver {
 
   readonly #lookup: Lookup = (kind, name) => {
     if (kind !== 'node') return this.#names.get(kind, name);
-    if (name === 'n1') return this.#self.nodeName;
+    if (name === 'n1') return this.#self.nodeAtom;
     if (!this.#scenario.nodes.includes(name)) this.#unreachable = true;
     return this.#cluster.nodeName(name);
   };
@@ -167,7 +167,7 @@ export class Driver {
       case 'connect':
         return node.connect(this.#cluster.nodeName(name));
       case 'nodes':
-        return [...this.#self.nodes()];
+        return this.#self.nodes().map((node) => atom(node));
       default:
         throw new Error(`the driver has no operation ${step.op}`);
     }
@@ -177,7 +177,7 @@ export class Driver {
     this.#unreachable = true;
     const lost = [...this.#alive].filter((agent) => {
       const pid = this.#names.get('pid', agent);
-      return pid instanceof Pid && pid.node === this.#cluster.nodeName(name);
+      return pid instanceof Pid && pid.nodeAtom === this.#cluster.nodeName(name);
     });
     await this.#killNode(name);
     for (const agent of lost) {
@@ -208,7 +208,7 @@ export class Driver {
   }
 
   #isConnected(name: string): boolean {
-    return name === 'n1' || this.#self.nodes().includes(this.#cluster.nodeName(name));
+    return name === 'n1' || this.#self.nodes().includes(this.#cluster.nodeName(name).name);
   }
 
   // Agents
@@ -239,7 +239,7 @@ export class Driver {
     if (isReply(first)) return first[2] as readonly unknown[];
     if (first === null) return 'timeout';
     const reason = (first as readonly unknown[])[4];
-    if (reason !== atom('noconnection') || pid.node === this.#self.nodeName) return 'died';
+    if (reason !== atom('noconnection') || pid.nodeAtom === this.#self.nodeAtom) return 'died';
     const late = await this.#self.receive(isReply, { timeoutMs: LATE_ANSWER_MS, otherwise: null });
     return late === null ? 'unreachable' : (late[2] as readonly unknown[]);
   }

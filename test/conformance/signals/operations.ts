@@ -55,7 +55,7 @@ const operations: Readonly<Record<string, (self: Self, args: Arguments) => unkno
   process_info: processInfo,
   monitor_node: monitorNode,
   disconnect_node: (self, args) => self.disconnectNode(nameOf(args['node'])),
-  nodes: (self) => [...self.nodes()],
+  nodes: (self) => self.nodes().map((node) => atom(node)),
 };
 
 /** Where Erlang returns `true` and our API nothing. */
@@ -99,7 +99,7 @@ function monitor(self: Self, args: Arguments): Ref {
   let target = args['target'];
   if (typeof target === 'string') throw new BadArgumentError('a name must be an atom');
   // A JavaScript value cannot be a name by itself, but part of one.
-  if (isAtomValue(target)) target = tuple(target, self.nodeName);
+  if (isAtomValue(target)) target = tuple(target, self.nodeAtom);
   return self.monitor(target as MonitorTarget, monitorOptions(args));
 }
 

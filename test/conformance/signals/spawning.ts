@@ -89,7 +89,7 @@ interface Placed {
 
 function nodeOf(self: Self, args: Arguments): Atom | undefined {
   const node = args['node'];
-  return node === undefined || node === self.nodeName ? undefined : (node as Atom);
+  return node === undefined || node === self.nodeAtom ? undefined : (node as Atom);
 }
 
 export function requestAgent(self: Self, asked: Arguments): Ref {

@@ -161,14 +161,14 @@ export class Client {
     const timeoutMs = timeoutOf(step) ?? Infinity;
     const { replies, bad } = await multiCallFrom(self, nodes, name, request, timeoutMs, this.#now);
     return tuple(
-      replies.map(([node, reply]) => tuple(node, reply)),
-      bad,
+      replies.map(([node, reply]) => tuple(nameAtom(node), reply)),
+      bad.map(nameAtom),
     );
   }
 
   #nodes(self: Self, step: Step): Atom[] {
     const nodes = step['nodes'] as string[] | undefined;
-    if (nodes === undefined) return [self.nodeName];
+    if (nodes === undefined) return [self.nodeAtom];
     return nodes.map((node) => this.#log.known.nodeOf(node));
   }
 

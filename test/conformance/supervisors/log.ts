@@ -110,7 +110,7 @@ export class Log implements Reporter, PidNames {
   async watch(pid: Pid, name: string, ...event: unknown[]): Promise<void> {
     this.name(pid, name);
     if (this.#self === null) throw new TypeError('the log is not ready');
-    if (pid.node === this.#self.nodeName && pidThread(pid) !== this.#scheduler.thread) {
+    if (pid.nodeAtom === this.#self.nodeAtom && pidThread(pid) !== this.#scheduler.thread) {
       await runProcess(this.#scheduler, (self) => watchOnThread(self, this.ref, pid, event));
     } else this.#watches.set(this.#self.monitor(pid).key, event);
   }

@@ -104,7 +104,7 @@ function openNode(node: LocalNode, agents: readonly Pid[], peers: KitPeers | nul
     isAlive: (pid) => isAliveThere(node, pid),
     async end(pids) {
       await peers?.killAll();
-      const own = pids.filter((pid) => pid.node === node.nodeName);
+      const own = pids.filter((pid) => pid.nodeAtom === node.nodeAtom);
       await node.run(async (self) => {
         const waiting = own.map((pid) => isDown(self.monitor(pid)));
         for (const pid of own) self.exit(pid, Exit.kill);
@@ -121,15 +121,15 @@ async function startAgents(node: LocalNode, threads: number): Promise<Pid[]> {
 }
 
 async function isAliveThere(node: LocalNode, pid: Pid): Promise<boolean> {
-  if (pid.node === node.nodeName) return (await node.processInfo(pid)) !== undefined;
-  return node.nodes().includes(pid.node.name) && !(await isGoneThere(node, pid));
+  if (pid.nodeAtom === node.nodeAtom) return (await node.processInfo(pid)) !== undefined;
+  return node.nodes().includes(pid.node) && !(await isGoneThere(node, pid));
 }
 
 /** A process that lives does not answer a monitor; a name that nobody has does, and that answer comes second. */
 function isGoneThere(node: LocalNode, pid: Pid): Promise<boolean> {
   return node.run(async (self) => {
     const monitor = self.monitor(pid);
-    self.monitor(tuple(nameAtom('$nobody'), pid.node));
+    self.monitor(tuple(nameAtom('$nobody'), pid.nodeAtom));
     return (await self.receive(isDown())).ref.equals(monitor);
   });
 }

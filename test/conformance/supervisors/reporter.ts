@@ -90,7 +90,7 @@ class RemoteReporter implements Reporter {
   }
 
   async watch(pid: Pid, name: string, ...event: unknown[]): Promise<void> {
-    const isOfLog = pid.node === this.ref.log.node;
+    const isOfLog = pid.nodeAtom === this.ref.log.nodeAtom;
     await ask(this.#self, this.ref.log, isOfLog ? 'name' : 'watch', name, pid, packEvent(event));
     if (isOfLog) await watchOnThread(this.#self, this.ref, pid, event);
   }

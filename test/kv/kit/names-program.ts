@@ -27,7 +27,7 @@ class Counter extends GenServer<number, Call<'add', readonly [count: number, nod
     return Next.ok((handed as number | undefined) ?? 0);
   }
   override handleCall(_request: 'add', _from: From, count: number): CallResult<number, readonly [number, string]> {
-    return Next.reply([count + 1, this.self.nodeName.name], count + 1);
+    return Next.reply([count + 1, this.self.node], count + 1);
   }
   override handOver(count: number): number {
     return count;
