@@ -50,7 +50,7 @@ export interface LocalLearner {
   offered(message: RegisterRequest): void;
   learned(key: Key, cell: Cell): void;
   forgotten(key: Key): void;
-  gap(reason: 'restarted' | 'merged'): void;
+  gap(why: 'restarted' | 'merged'): void;
 }
 
 export interface Names {

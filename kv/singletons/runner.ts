@@ -37,6 +37,7 @@ import {
 import { otherNodeFor } from './placement.ts';
 import { askRunner, startNext } from './runners.ts';
 import type { Job } from './spec.ts';
+import { below, Orphans } from './tree.ts';
 
 const OK: Atom = nameAtom('ok');
 const ERROR: Atom = nameAtom('error');
@@ -99,6 +100,7 @@ export class Runner {
   readonly #job: Job;
   /** Who stands by, and again when it was moved; null: it was started for a use. */
   readonly #parent: Pid | null;
+  #orphans: Orphans | null = null;
 
   constructor(self: Self, job: Job, parent: Pid | null) {
     this.#self = self;
@@ -143,9 +145,11 @@ export class Runner {
         const reason = started.kind === 'error' ? started.reason : IGNORE;
         return { reason, left, answer: tuple2(ERROR, reason) };
       }
+      this.#orphans = new Orphans(self, started.pid);
       if (left !== null && left === kept) await forgetKept(hold, key);
       for (const cast of left?.casts ?? []) self.send(started.pid, castTerm(cast));
       const end = await this.#serve(started.pid);
+      await this.#orphans.end();
       if (end.isAsleep !== true || end.left === null || end.left.casts.length === 0) return end;
       left = end.left;
     }
@@ -180,6 +184,7 @@ export class Runner {
 
   /** It may have fallen asleep just now: then what it hands over is its answer to `resting`. */
   async #end(singleton: Pid, resting: Ref | null): Promise<HandedOver | null> {
+    this.#orphans?.note();
     const left = await endHandingOver(this.#self, singleton, this.#job);
     if (left !== null || resting === null) return left;
     const isAnswer = (message: unknown): message is Tuple => isAnswerTo(resting, message);
@@ -203,10 +208,8 @@ export class Runner {
   /** The lock is lost: what runs here has to be gone at once, whatever it does and whether it traps exits. */
   #endNow(): void {
     const { scheduler, pid } = innerOf(this.#self);
-    const spared = this.#parent === null ? [pid] : [pid, this.#parent];
-    const found = new Map(spared.map((one) => [one.key, one]));
-    addLinked(scheduler, pid, found);
-    for (const one of found.values()) if (!spared.includes(one)) scheduler.exit(pid, one, Exit.kill);
+    for (const one of below(scheduler, pid, this.#parent)) scheduler.exit(pid, one, Exit.kill);
+    this.#orphans?.kill();
     innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
   }
 }
@@ -220,7 +223,7 @@ async function answerAll(self: Self, answer: unknown): Promise<void> {
   }
 }
 
-/** What is linked to a process; below a supervisor of this thread all that it supervises, from above. */
+/** What is linked to a process, and to supervisors of this thread among that. */
 function addLinked(scheduler: Scheduler, pid: Pid, found: Map<string, Pid>): void {
   for (const linked of scheduler.find(pid)?.info().links ?? []) {
     if (found.has(linked.key)) continue;

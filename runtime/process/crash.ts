@@ -3,6 +3,7 @@ import { crashChannel, type CrashReport } from '../channels.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { isTagged } from '../term/tuple.ts';
 import { isCrash, readable } from './exit.ts';
+import type { Pid } from '../term/pid.ts';
 import type { ProcessInfo } from './self.ts';
 
 /** What a behaviour tells about the process that it runs in. */
@@ -10,6 +11,8 @@ export interface ServerFace {
   /** The class. */
   readonly name: string;
   readonly kind: 'server' | 'supervisor';
+  /** Who started it with a link; else itself. */
+  readonly parent: Pid;
   readonly state: unknown;
   readonly lastMessage: unknown;
   /** It ends by its own doing with a reason that was not meant. */

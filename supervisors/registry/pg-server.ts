@@ -6,12 +6,12 @@
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown, type Down } from '../../runtime/process/message.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { Atom, nameAtom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isRef, type Ref } from '../../runtime/term/ref.ts';
-import { isTagged, tuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import { isTagged, isTuple, tuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { GEN_CAST, OK } from '../atoms.ts';
 import { GenServer } from '../server/gen-server.ts';
 import {
@@ -84,7 +84,8 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   #answer(request: unknown, caller: Pid): unknown {
     if (request === nameAtom('which_groups')) return this.#all.names();
     if (request === nameAtom('monitor')) return tuple2(this.#watch(caller, ALL_GROUPS), this.#all.terms());
-    const [what, subject, pids] = request as readonly [unknown, unknown, unknown];
+    if (!isTuple(request)) return BADARG;
+    const [what, subject, pids] = request;
     switch (textOf(what)) {
       case 'join_local':
         return this.#join(subject, pids);
@@ -113,10 +114,11 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     if (isDown()(message)) this.#onDown(message);
     else if (isTagged(message, DISCOVER) && isPid(message[1])) this.#onDiscover(message[1]);
     else if (isTagged(message, JOIN, 4) && isPid(message[1])) this.#onJoin(message[1], message[2], listOf(message[3]));
-    else if (isTagged(message, LEAVE, 4) && isPid(message[1])) {
-      this.#onLeave(message[1], listOf(message[2]), message[3] as readonly unknown[]);
-    } else if (isTagged(message, NODEUP, 2)) this.#discover(message[1] as Atom);
-    else if (isTagged(message, AGAIN, 3)) this.#searchAgain(message[1] as Atom, message[2] as number);
+    else if (isTagged(message, LEAVE, 4) && isPid(message[1]) && Array.isArray(message[3])) {
+      this.#onLeave(message[1], listOf(message[2]), message[3]);
+    } else if (isTagged(message, NODEUP, 2) && message[1] instanceof Atom) this.#discover(message[1]);
+    else if (isTagged(message, AGAIN, 3) && message[1] instanceof Atom && typeof message[2] === 'number')
+      this.#searchAgain(message[1], message[2]);
     return Next.noreply(state);
   }
 
@@ -124,7 +126,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #join(group: unknown, given: unknown): unknown {
     const pids = listOf(given);
-    if (pids.length === 0 || !pids.every(isPid)) return BADARG;
+    if (pids.length === 0) return BADARG;
     if (pids.some((pid) => pid.nodeAtom !== this.self.nodeAtom)) return NOLOCAL;
     this.#local.add(group, pids);
     for (const pid of pids) {
@@ -182,7 +184,8 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     const before = peer.groups;
     const now = new Groups();
     for (const term of terms) {
-      const [group, pids] = term as readonly [unknown, readonly Pid[]];
+      if (!isTuple(term)) continue;
+      const [group, pids] = [term[0], listOf(term[1])];
       now.add(group, pids);
       this.#added(group, without(pids, before.members(group)));
     }
@@ -267,8 +270,10 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   }
 }
 
+/** None when it is neither a pid nor a list of them. */
 function listOf(given: unknown): readonly Pid[] {
-  return Array.isArray(given) ? (given as Pid[]) : [given as Pid];
+  const all: readonly unknown[] = Array.isArray(given) ? given : [given];
+  return all.every(isPid) ? all : [];
 }
 
 /** The first list less the second, each taken away once. */

@@ -9,7 +9,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import { isExit } from '../../runtime/process/message.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
-import { samePid, type Pid } from '../../runtime/term/pid.ts';
+import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, OK } from '../atoms.ts';
 import { GenServer } from '../server/gen-server.ts';
@@ -44,6 +44,8 @@ interface KeyedEntry extends PidEntry {
 export const ALREADY_REGISTERED: Atom = nameAtom('already_registered');
 const REGISTER: Atom = nameAtom('register');
 const UNREGISTER: Atom = nameAtom('unregister');
+/** For what it does not know: all that have registered are linked to it, and would end with it. */
+const REFUSED = tuple2(ERROR, nameAtom('badarg'));
 const NOT_LOCAL: Atom = nameAtom('not_local');
 
 /** The registries of this thread by the key of their pid. */
@@ -89,13 +91,17 @@ export class RegistryServer extends GenServer<
     return Next.reply(this.#answer(request, from[0]), state);
   }
 
+  override handleCast(_message: never, state: object): CastResult<object> {
+    return Next.noreply(state);
+  }
+
   override handleInfo(message: unknown, state: object): CastResult<object> {
     if (isExit()(message)) this.#drop([...this.#entries.of((message as { pid: Pid }).pid)]);
     return Next.noreply(state);
   }
 
   #answer(request: readonly unknown[], caller: Pid): unknown {
-    const [what, subject, value] = request;
+    const [what, subject, value] = Array.isArray(request) ? (request as unknown[]) : [];
     switch (what) {
       case 'register':
         return this.#register(subject, caller, value);
@@ -106,19 +112,19 @@ export class RegistryServer extends GenServer<
       case 'lookup':
         return this.lookup(subject);
       case 'whereis':
-        return this.whereis(subject);
+        return this.#unique ? this.whereis(subject) : REFUSED;
       case 'keys':
-        return this.keysOf(subject as Pid);
+        return isPid(subject) ? this.keysOf(subject) : REFUSED;
       case 'count':
         return this.count();
       default:
-        throw new BadArgumentError(`a registry does not know the request ${describeTerm(request)}`);
+        return REFUSED;
     }
   }
 
   /** The holder of a unique key. A process that has ended has none, also before its registry knows. */
   whereis(key: unknown): Pid | undefined {
-    if (!this.#unique) throw new BadArgumentError('only a registry with unique keys can name processes');
+    if (!this.#unique) throw notUnique();
     return this.#living(this.#entries.under(canonicalKey(key)))[0]?.pid;
   }
 
@@ -186,4 +192,8 @@ export class RegistryServer extends GenServer<
       if (pid !== undefined) this.self.send(pid, message);
     }
   }
+}
+
+export function notUnique(): BadArgumentError {
+  return new BadArgumentError('only a registry with unique keys can name processes');
 }

@@ -28,7 +28,13 @@ import type { ChildOptions, ChildSpec } from '../start/child-spec.ts';
 import { SupervisorError } from '../errors.ts';
 import type { ServerPid } from '../server/gen-server-types.ts';
 import type { NameRegistry, ViaName } from '../start/names.ts';
-import { ALREADY_REGISTERED, RegistryServer, type RegistryEntry, type RegistryOptions } from './registry-server.ts';
+import {
+  ALREADY_REGISTERED,
+  notUnique,
+  RegistryServer,
+  type RegistryEntry,
+  type RegistryOptions,
+} from './registry-server.ts';
 import type { StartOptions } from '../start/start.ts';
 import { stopServer } from '../server/system.ts';
 
@@ -53,6 +59,7 @@ export const registryNames: NameRegistry = {
     if (server !== undefined) return server.whereis(key);
     return runProcess(scheduler(), async (own) => {
       const found = await callServer(own, registry, ['whereis', key]);
+      if (isTagged(found, ERROR, 2)) throw notUnique();
       return isPid(found) ? found : undefined;
     });
   },

@@ -278,3 +278,43 @@ for (const chain of ['$c', BUCKET]) {
     assert.ok(world.isSettled(['n1', 'n4', 'n5']));
   });
 }
+
+/** Three members with twenty values, and a node without a seat. */
+function withHeir(): MemberWorld {
+  const world = new MemberWorld({ seed: 5 });
+  for (const name of ['n1', 'n2', 'n3', 'n4']) world.startNode(name);
+  world.run(3000);
+  for (let i = 0; i < 20; i++) world.write('n1');
+  world.run(200);
+  return world;
+}
+
+/** Its bucket is not there, so it gets a seat in the cluster only. */
+function stopBucket(world: MemberWorld, name: string): void {
+  const boot = world.sites.get(name)?.acceptor.me.boot ?? 0;
+  world.sites.delete(name);
+  world.input(name, { kind: 'bucketDown', bucket: BUCKET, boot });
+}
+
+test('a node that stops has handed over only when its heir has its seat in the bucket too', () => {
+  const world = withHeir();
+  stopBucket(world, 'n4');
+  world.ask('n1', { kind: 'leave', bucket: null });
+  world.run(1000);
+  assert.deepEqual([world.config('n1')?.members[0]?.name, world.answers], ['n4', []]);
+  world.crash('n4');
+  world.startNode('n4');
+  world.run(3000);
+  assert.deepEqual(world.answers, ['ok']);
+});
+
+test('a bucket goes on with what is left on a node that has lost its seat in the cluster', () => {
+  const world = withHeir();
+  stopBucket(world, 'n4');
+  world.ask('n1', { kind: 'replaceMember', leaving: 'n1', joining: 'n4' });
+  world.run(1000);
+  for (const name of ['n2', 'n3', 'n4']) world.crash(name);
+  for (const name of ['n2', 'n3', 'n4']) world.startNode(name);
+  world.run(20_000);
+  assert.equal(world.sites.get('n4')?.acceptor.keys.size, 20);
+});

@@ -57,7 +57,7 @@ class Transfer {
     }
     adopt(this.#acceptor, next);
     const self = {
-      nodeName: NODE,
+      node: NODE.name,
       pid: new Pid(NODE, 7, 0, 9),
       send: (_to: unknown, term: unknown) => void this.asks.push(term),
       monitor: (target: RemoteName) => {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, type Hold } from '../../kv/index.ts';
-import { atom, Exit, isDown, tuple, type Pid } from '../../runtime/index.ts';
-import { GenServer, Next, Supervisor } from '../../supervisors/index.ts';
+import { atom, Exit, isDown, tuple, type Pid, type Self } from '../../runtime/index.ts';
+import { GenServer, Next, Registry, Supervisor } from '../../supervisors/index.ts';
 import type { CallResult, ChildSpec, InitResult } from '../../supervisors/index.ts';
 import { eventually, settled } from './kit/cluster-inside.ts';
 import { ThreeNodes } from './kit/three-nodes.ts';
@@ -103,6 +103,50 @@ test('one whose lock is lost is ended at once with all below it, and its supervi
   assert.ok(trees.every(isAlive));
   await stopTrees(trees);
 });
+
+for (const how of ['from outside', 'after its time', 'by the one above it']) {
+  test(`children of a supervisor that is killed ${how} do not outlast the lock`, () =>
+    on(1, async (self) => {
+      const deaf = {
+        id: 'deaf',
+        shutdown: 'infinity',
+        start: (own: Self) => (child = own.spawnLink(ignoreExits)),
+      } as const;
+      let child = self.pid;
+      const inner = Supervisor.childSpec(
+        { children: [deaf] },
+        { shutdown: how === 'by the one above it' ? 10 : 'infinity' },
+      );
+      const top = Supervisor.childSpec({ children: [inner] }, { shutdown: how === 'after its time' ? 10 : 'infinity' });
+      const tree = await Supervisor.startLink({ children: [Paxtor.childSpec(how, { ...top, restart: 'temporary' })] });
+      await eventually(() => child !== self.pid);
+      const first = child;
+      const pid = await Paxtor.whereis(Paxtor.name(how, top, { placement: 'local' }));
+      const next = Paxtor.withLock(tuple(atom('$singleton'), how), () => isAlive(first));
+      if (how === 'from outside') self.exit(pid, Exit.kill);
+      await Supervisor.stop(tree);
+      assert.equal(await next, false);
+    }));
+}
+
+function ignoreExits(self: Self): Promise<unknown> {
+  self.trapExit(true);
+  return self.receive(() => false);
+}
+
+test('a lock that is lost does not end the registry in which a supervisor below it has its name', () =>
+  on(1, async () => {
+    const registry = await Registry.startLink({ name: 'trees', keys: 'unique' });
+    const named = Supervisor.childSpec({ children: [Stubborn.childSpec('named')] }, { name: Registry.via('trees', 1) });
+    const top = Supervisor.childSpec({ children: [named] });
+    const tree = await Supervisor.startLink({ children: [Paxtor.childSpec('named', top)] });
+    await eventually(() => runs.has('named'));
+    await Paxtor.withLock(tuple(atom('$singleton'), 'named'), { steal: true }, async () => {
+      await eventually(() => newest('named')?.isOver === true);
+      await Supervisor.stop(tree);
+    });
+    assert.ok(isAlive(registry));
+  }));
 
 test('an eager name runs before its first use, on whichever node, and again when it has ended', async () => {
   const names = await Promise.all(

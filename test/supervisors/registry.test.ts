@@ -6,7 +6,7 @@ import { atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
-import { GenServer, Registry, Supervisor } from '../../supervisors/index.ts';
+import { GenServer, Pg, Registry, Supervisor } from '../../supervisors/index.ts';
 import { PlacedCounter } from './placed-counter.ts';
 
 const node = await LocalNode.start({ threads: 1 });
@@ -141,4 +141,27 @@ test('wrong options are refused by name', () =>
     await assert.rejects(wrong, { code: 'start_failed', message: /keys/ });
     const nowhere = Registry.via('no_such_registry', 'key');
     await assert.rejects(PlacedCounter.call(nowhere, 'get'), { code: 'noproc' });
+  }));
+
+test('neither a registry nor a scope of groups ends by what it does not know', () =>
+  node.run(async (self) => {
+    const servers = [await Registry.startLink({ name: 'sturdy', keys: 'duplicate' }), await Pg.startLink('groups')];
+    const words = 'discover whereis keys join_local leave_local demonitor join leave sync nodeup $discover_again'.split(
+      ' ',
+    );
+    const odd = [null, 7, [null], [tuple(1, null)]].flatMap((part) => [
+      part,
+      ...words.flatMap((word) => [
+        [word, part],
+        ...[[part], [part, part], [self.pid, part], [self.pid, part, part]].map((rest) => tuple(atom(word), ...rest)),
+      ]),
+    ]);
+    for (const server of servers) {
+      for (const message of odd) {
+        self.send(server, message);
+        GenServer.cast(server, message);
+        await GenServer.call(server, message);
+      }
+      assert.ok(self.isAlive(server));
+    }
   }));

@@ -71,7 +71,7 @@ test('_ takes the next free number', async (context) => {
     const node = machine.start(['node', '_', '--no-repl']);
     await node.until(new RegExp(`n${number}@127\\.0\\.0\\.1 is ready`));
   }
-  const { stdout } = await machine.run(['node', '_', '--eval', 'self().nodeName.name']);
+  const { stdout } = await machine.run(['node', '_', '--eval', 'self().node']);
   assert.equal(stdout, "'n3@127.0.0.1'\n");
 });
 
