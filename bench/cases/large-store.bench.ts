@@ -1,10 +1,10 @@
 /** A store that holds much: its memory, a member that comes back to it, and the end of many keys at once. */
-import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
 import { PaxosKV, type PutOptions } from '../../kv/index.ts';
 import type { BenchCase, Goal, Samples, Size } from '../case.ts';
 import { memberName, startCluster, type ClusterShape } from '../load/cluster.ts';
 import { createFolder } from '../load/folder.ts';
+import { watchPauses } from '../load/pauses.ts';
 import { usedBytes } from '../measure.ts';
 
 const MILLION = 1_000_000;
@@ -58,13 +58,20 @@ async function driveReturn(
   const count = await putWhile((done) => done < size.of(keys, 20), FILLERS, 'key', 'x'.repeat(valueBytes));
   const each = (usedBytes() - before) / count;
   const usual = await writeDuring('before', pause(size.of(USUAL_MS, 50)));
-  const delays = monitorEventLoopDelay({ resolution: 1 });
-  delays.enable();
   cluster.kill();
-  const back = await writeDuring('meanwhile', cluster.restart());
-  delays.disable();
+  // to start a program is the bench's own pause
+  const restarted = cluster.restart();
+  const endWatch = watchPauses();
+  const back = await writeDuring('meanwhile', restarted);
+  const { wholeMs, ownMs } = endWatch();
   await cluster.stop();
-  return { each: [each], votes: [back.ms * 1000], served: [back.rate / usual.rate], pause: [delays.max / 1000] };
+  return {
+    each: [each],
+    votes: [back.ms * 1000],
+    served: [back.rate / usual.rate],
+    pause: [wholeMs * 1000],
+    own: [ownMs * 1000],
+  };
 }
 
 async function driveEnd(size: Size): Promise<Samples> {
@@ -93,8 +100,8 @@ export const largeStoreCases: readonly BenchCase[] = [
     name: 'kv/large',
     about:
       'memory for each key; a member is killed and started again: until it votes, what 16 writers get meanwhile of ' +
-      'their usual rate, and the longest pause of their node',
-    figures: { each: 'bytes', votes: 'us', served: 'times', pause: 'us' },
+      'their usual rate, and the longest pause of their node, also without its waits for a processor',
+    figures: { each: 'bytes', votes: 'us', served: 'times', pause: 'us', own: 'us' },
     variants: returns,
     goals: [
       { figure: 'each', of: 'a million of 100 bytes', atMost: 400 },

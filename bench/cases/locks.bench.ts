@@ -5,7 +5,14 @@ import { LOCK_TIMES, QUICK_LOCK_TIMES } from '../../kv/locks/times.ts';
 import { startCluster } from '../load/cluster.ts';
 import { missingEtcd } from '../load/etcd.ts';
 import { driveLevels, figuresAt } from '../load/levels.ts';
-import { startEtcdLocks, startOurs, startRedlock, type Ending, type LockService } from '../load/locks.ts';
+import {
+  startBareRounds,
+  startEtcdLocks,
+  startOurs,
+  startRedlock,
+  type Ending,
+  type LockService,
+} from '../load/locks.ts';
 import { missingRedis } from '../load/redis.ts';
 import { measureLatency } from '../measure.ts';
 
@@ -80,6 +87,7 @@ async function driveHeld(size: Size): Promise<Samples> {
 
 function peers(run: (size: Size, start: Start) => Promise<Samples>): Variant[] {
   return [
+    { name: 'bare rounds', run: (size) => run(size, startBareRounds) },
     { name: 'redlock', missing: missingRedis, run: (size) => run(size, startRedlock) },
     { name: 'etcd', missing: missingEtcd, run: (size) => run(size, startEtcdLocks) },
   ];
@@ -93,6 +101,7 @@ export const lockCases: readonly BenchCase[] = [
     variants: [{ name: 'quorate', run: (size) => driveCycles(size, ours) }, ...peers(driveCycles)],
     goals: OUTSTANDING.flatMap((outstanding) => [
       { figure: `rate@${outstanding}`, of: 'quorate', to: 'redlock', atLeast: 3 },
+      { figure: `rate@${outstanding}`, of: 'bare rounds', to: 'redlock' },
       { figure: `rate@${outstanding}`, of: 'quorate', to: 'etcd' },
     ]),
   },

@@ -20,7 +20,7 @@ async function memoryOfMany(size: Size, implicitSelf: boolean): Promise<Samples>
   const pids: Pid[] = [];
   for (let i = 0; i < count; i++) {
     pids.push(node.spawn(idle));
-    if (i % 10_000 === 0) await new Promise((resolve) => setImmediate(resolve));
+    if (i % 1000 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   await new Promise((resolve) => setImmediate(resolve));
   if (node.scheduler.processCount !== count) throw new Error(`${node.scheduler.processCount} processes are alive`);

@@ -14,6 +14,8 @@ export const REPLY_BYTES = 32;
 
 export interface Floor {
   round(): Promise<void>;
+  /** Kills one of the others, and resolves when the system has told that its connection is closed. */
+  kill(): Promise<void>;
   stop(): void;
 }
 
@@ -36,6 +38,10 @@ export async function startFloor(): Promise<Floor> {
         rounds.set(number, resolve);
         for (const socket of sockets) socket.send(number, REQUEST_BYTES);
       }),
+    async kill() {
+      peers[0].kill();
+      await sockets.shift()?.closed;
+    },
     stop: () => peers.forEach((peer) => peer.stop()),
   };
 }

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 const BUFFER_BYTES = 1 << 16;
 
 export class FrameSocket {
+  readonly closed: Promise<unknown>;
   readonly #socket: Socket;
   #buffer = Buffer.allocUnsafe(BUFFER_BYTES);
   #used = 0;
@@ -16,6 +17,7 @@ export class FrameSocket {
   /** `onFrame` gets each frame's number: its first four bytes after the length. */
   constructor(socket: Socket, onFrame: (number: number) => void) {
     this.#socket = socket;
+    this.closed = new Promise((resolve) => socket.once('end', resolve));
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.#onChunk(chunk, onFrame));
   }

@@ -6,6 +6,7 @@ import { tuple } from '../../runtime/index.ts';
 import { Paxtor, type LockTimes } from '../../kv/index.ts';
 import { memberName, startCluster } from './cluster.ts';
 import { startEtcd } from './etcd.ts';
+import { startFloor } from './floor.ts';
 import { HOLDER, type HoldRequest } from './lock-holder.ts';
 import { startRedis } from './redis.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
@@ -55,6 +56,27 @@ export async function startOurs(locks: LockTimes | 'quick', takeover: HoldReques
       for (let i = 0; i < count; i++) await handOver('warm', 'released', 0);
     },
     stop: () => cluster.stop(),
+  };
+}
+
+/** No locks: only the rounds that they need at least, and the news of a death, over bare sockets. */
+export async function startBareRounds(): Promise<LockService> {
+  const floor = await startFloor();
+  const cycle = (): Promise<void> => floor.round().then(() => floor.round());
+  return {
+    cycle,
+    async handOver(_key, ending) {
+      await pause(QUEUED_MS);
+      const startedMs = performance.now();
+      // the word to the holder and the one back are a round together
+      await (ending === 'killed' ? floor.kill() : floor.round());
+      await cycle();
+      return (performance.now() - startedMs) * 1000;
+    },
+    async warmUp(count) {
+      for (let i = 0; i < 3 * count; i++) await cycle();
+    },
+    stop: () => floor.stop(),
   };
 }
 

@@ -6,7 +6,7 @@ import type { Ref } from '../term/ref.ts';
 import type { ServerFace } from './crash.ts';
 import type { Gate } from './process-state.ts';
 import type { Scheduler } from './scheduler.ts';
-import type { Predicate, Self } from './self.ts';
+import type { Matcher, Predicate, Self } from './self.ts';
 
 export interface InnerSelf extends Self {
   readonly scheduler: Scheduler;
@@ -15,6 +15,7 @@ export interface InnerSelf extends Self {
   isServant: boolean;
   /** Ends the process with that reason, whatever it does, and whether it traps exits or not. */
   end(reason: unknown): void;
+  takeNext<T>(match: Matcher<T>): T | null;
   skipMail(): void;
   receiveRead<T>(match: Predicate, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T>;
   monitorForCall(target: Pid): Ref;

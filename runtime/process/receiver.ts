@@ -165,6 +165,12 @@ export abstract class Receiver {
     return this.#wake !== null;
   }
 
+  /** The very first message if it is such a one and the process may go on, without a promise; else null. @internal */
+  takeNext<T>(match: Matcher<T>): T | null {
+    if (this.mailFirst === null || this.#wake !== null || this.heldBy !== null) return null;
+    return match(this.mailFirst.message) && this.scheduler.spendTurn() ? (this.#take(null, null) as T) : null;
+  }
+
   /** The first message that `remove` accepts leaves the mailbox. */
   discardFirst(remove: Predicate): void {
     this.#take(remove, null);

@@ -335,14 +335,15 @@ export class Scheduler {
   /** Ends a process. Ends that follow from it, through links, are worked off one after the other. */
   terminate(process: ProcessState, reason: unknown): void {
     if (!process.alive) return;
-    this.#ending.push([process, reason]);
-    if (this.#isEnding) return;
+    if (this.#isEnding) return void this.#ending.push([process, reason]);
     this.#isEnding = true;
+    this.#end(process, reason);
     for (let i = 0; i < this.#ending.length; i++) {
       const [next, why] = this.#ending[i] as [ProcessState, unknown];
       if (next.alive) this.#end(next, why);
     }
-    this.#ending.length = 0;
+    // to set a length is a call into the engine
+    if (this.#ending.length > 0) this.#ending.length = 0;
     this.#isEnding = false;
   }
 

@@ -41,6 +41,10 @@ export interface ServerCallbacks {
 /** No `handleContinue` is due. */
 const NONE: unique symbol = Symbol('none');
 
+/** Calls that wait are taken without an `await` between them, which costs as much as they do; then others go on. */
+const CALLS_IN_ROW = 8;
+const isCall = (message: unknown): message is Tuple => isTagged(message, GEN_CALL, 3);
+
 /** Runs a server in this process until it ends. The promise rejects with what the process is to exit with. */
 export async function runServer(
   self: Self,
@@ -128,12 +132,14 @@ class ServerProcess implements ServerFace, SystemTarget {
 
   async run(first: After | undefined): Promise<never> {
     if (first !== undefined) this.#follow(first);
-    for (;;) {
+    for (let inRow = 0; ;) {
       while (this.#continuation !== NONE) {
         const pending = this.#continue();
         if (pending !== null) await pending;
       }
-      const message = await this.#next();
+      const queued = inRow < CALLS_IN_ROW && !this.isSuspended ? innerOf(this.self).takeNext(isCall) : null;
+      inRow = queued === null ? 0 : inRow + 1;
+      const message = queued ?? (await this.#next());
       const pending = follower === null ? this.#handle(message) : this.#handleFollowed(message, follower);
       if (pending !== null) await pending;
     }
