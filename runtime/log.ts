@@ -35,6 +35,15 @@ export function writeLog(logger: Logger | false, level: LogLevel, text: string, 
   }
 }
 
+/** A line that cannot be written, to a full disk or a closed pipe, is lost; unheard, its error would end the program. */
+export function writeOrLose(text: string, stream: NodeJS.WritableStream = process.stderr): void {
+  stream.write(text, (error) => {
+    if (error && stream.listenerCount('error', ignore) === 0) stream.once('error', ignore);
+  });
+}
+
+const ignore = (): void => undefined;
+
 /** @throws `badarg` unless it is a logger, false, or not given */
 export function assertLogger(logger: unknown, what: string): void {
   if (logger === undefined || logger === false || typeof logger === 'function' || isMethods(logger)) return;

@@ -3,6 +3,7 @@
  * serves until SIGINT or SIGTERM. Every way out stops the node.
  */
 import { fstatSync } from 'node:fs';
+import { writeOrLose } from '../../runtime/log.ts';
 import { Evaluator } from './evaluator.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { NodeCommand } from './commands.ts';
@@ -16,11 +17,10 @@ import type { OnShow } from './terminal.ts';
 export type StartSession = (command: NodeCommand, events: SessionEvents) => Promise<Session>;
 
 export async function runNodeCommand(command: NodeCommand, startSession: StartSession): Promise<number> {
-  const { stdout, stderr } = process;
   const stopping = new AbortController();
-  let show = (line: string): void => void stderr.write(`${line}\n`);
+  let show = (line: string): void => writeOrLose(`${line}\n`);
   const tell = (event: string, fields: object, line: string): void => {
-    if (command.json) stdout.write(`${JSON.stringify({ event, ...fields })}\n`);
+    if (command.json) writeOrLose(`${JSON.stringify({ event, ...fields })}\n`, process.stdout);
     else show(line);
   };
   const onSignal = (): void => stopping.abort();

@@ -4,12 +4,12 @@
  * the node goes on with the record that it has, and promises nothing until it can be saved again. Buckets and others on
  * the node subscribe to what they need.
  */
-import { GEN_CAST, isDown } from '../../runtime/process/message.ts';
+import { isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { plainText } from '../../runtime/plain-text.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
-import { samePid, type Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
 import {
@@ -27,9 +27,10 @@ import type { Taken } from '../server/gate.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { isCallFromAfar, isClusterCall, isClusterCast } from './messages/call-shapes.ts';
-import type { BucketUp, ClusterCall, ClusterNews } from './calls.ts';
+import type { BucketUp, ClusterCall } from './calls.ts';
 import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
+import { Subscribers } from './subscribers.ts';
 import { explainStuck } from './words/explain.ts';
 import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
@@ -37,7 +38,7 @@ import { lastingNames } from './peers.ts';
 import { randomId } from './random-id.ts';
 import { RecordKeeper } from './record/record-keeper.ts';
 import { assertOwner } from './record/record-storage.ts';
-import { createRecord, holdsAlone, keptBoot, type BootRecord } from './record/record.ts';
+import { createRecord, holdsAlone, keptBoot, wasOwn, type BootRecord } from './record/record.ts';
 import { copyState, type ClusterEffect, type ClusterInput, type ClusterState, type RequestAnswer } from './state.ts';
 import { statusLine, type Sight } from './status-line.ts';
 import { statusOf, type ClusterStatus } from './status.ts';
@@ -48,17 +49,10 @@ import { acceptorName, type BucketView, type ClusterCast } from './messages/view
 
 const NODEDOWN: Atom = nameAtom('nodedown');
 const TICK: Atom = nameAtom('$tick');
-const EARLY_LINES_MAX = 100;
 /** Thirty founders, twice. */
 const LINE_CHARACTERS_MAX = 20_000;
 const MISUNDERSTOOD_MAX = 100;
 const isAnyDown = isDown();
-
-interface Subscriber {
-  readonly pid: Pid;
-  /** Null: watches the cluster. */
-  readonly bucket: string | null;
-}
 
 interface Owner {
   readonly bucket: string;
@@ -75,13 +69,11 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #args!: ClusterArgs;
   #state!: ClusterState;
   #keeper!: RecordKeeper;
-  readonly #subscribers: Map<string, Subscriber> = new Map();
+  #subscribers!: Subscribers;
   readonly #owners: Map<string, Owner> = new Map();
   readonly #monitored: Set<NodeName> = new Set();
   /** Errors of messages that could not be read; each is logged once. */
   readonly #misunderstood: Set<string> = new Set();
-  /** What subscribers were told last of each bucket. */
-  readonly #views: Map<string, BucketView> = new Map();
   readonly #waits: WaitLog = new WaitLog();
   /** Who waits for the answer to a request. */
   readonly #asking: Map<number, { readonly from: From; readonly token: string | null }> = new Map();
@@ -95,11 +87,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #status: ClusterStatus | null = null;
   #timer: { readonly ref: Ref; readonly afterMs: number } | null = null;
   #sight: Sight | null = null;
-  /** Lines that were logged before anybody watched. */
-  #early: ClusterNews[] | null = [];
 
   protected override async begin(args: ClusterArgs): Promise<InitResult<null>> {
     this.#args = args;
+    this.#subscribers = new Subscribers(this.self);
     // a peer that does not read is lost after its tick time; until then it must not hold up the others
     this.self.setAsyncDist(true);
     const { env, options, storage } = args;
@@ -137,19 +128,21 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return Next.reply(this.#args.storage.folder, null);
       case 'holdsAlone':
         return Next.reply(holdsAlone(this.#state.record, request.bucket), null);
+      case 'wasOwn':
+        return Next.reply(wasOwn(this.#state.record, request.member), null);
       case 'destroyBucket': {
         const { bucket } = request;
         if (this.#state.running.has(bucket)) return Next.reply(false, null);
-        await this.#step({ kind: 'bucketDestroyed', bucket });
+        await this.#step({ kind: 'bootGivenUp', bucket, boot: keptBoot(this.#state.record, bucket) });
         return Next.reply(true, null);
       }
       case 'watchBucket':
-        this.#subscribe({ pid: request.pid, bucket: request.bucket });
+        this.#subscribers.add(request.pid, request.bucket);
+        this.#status = null;
         return Next.reply(viewOf(this.#state, request.bucket), null);
       case 'watchCluster':
-        this.#subscribe({ pid: request.pid, bucket: null });
-        for (const news of this.#early ?? []) this.self.send(request.pid, tuple2(GEN_CAST, news));
-        this.#early = null;
+        this.#subscribers.add(request.pid, null);
+        this.#status = null;
         return Next.reply(statusOf(this.#state), null);
       case 'status':
         return Next.reply(statusOf(this.#state), null);
@@ -207,8 +200,11 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   }
 
   async #bucketUp(request: BucketUp, from: From): Promise<void> {
-    const { bucket, partitions, boot, isKept, owner } = request;
-    if (!isKept && keptBoot(this.#state.record, bucket) !== null) return this.#answer(from, null);
+    const { bucket, partitions, isKept, owner } = request;
+    const kept = keptBoot(this.#state.record, bucket);
+    if (!isKept && kept !== null) return this.#answer(from, null);
+    // another disk, an older state of it, or what was given up
+    const boot = isKept && request.boot !== kept ? null : request.boot;
     await this.#step({ kind: 'bucketUp', bucket, partitions, boot, isKept });
     if (boot === null && this.#state.unsaved !== null) return void this.#unnumbered.set(bucket, { request, from });
     const present = this.#state.running.get(bucket)?.boot ?? 0;
@@ -274,7 +270,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   }
 
   async #onDown(ref: string): Promise<void> {
-    this.#subscribers.delete(ref);
+    this.#subscribers.onDown(ref);
     const owner = this.#owners.get(ref);
     if (owner === undefined) return;
     this.#owners.delete(ref);
@@ -317,7 +313,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       case 'log':
         return this.#log(effect.level, effect.text);
       case 'dataLost':
-        return this.#news({ kind: 'dataLost', bucket: effect.bucket });
+        return this.#subscribers.tellNews({ kind: 'dataLost', bucket: effect.bucket });
       case 'answer': {
         const asking = this.#asking.get(effect.id);
         this.#asking.delete(effect.id);
@@ -327,34 +323,13 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     }
   }
 
-  /** Once: whoever got no answer in time asks again. */
-  #subscribe(subscriber: Subscriber): void {
-    for (const { pid, bucket } of this.#subscribers.values())
-      if (bucket === subscriber.bucket && samePid(pid, subscriber.pid)) return;
-    this.#subscribers.set(this.self.monitor(subscriber.pid).key, subscriber);
-    this.#status = null;
-  }
-
   /** Most steps change nothing that anybody here is told. */
   #tellSight(): void {
     const status = statusOf(this.#state);
     if (status === this.#status) return;
     this.#status = status;
-    this.#tellViews();
+    this.#subscribers.tellViews(this.#state);
     this.#tellStatus(status);
-  }
-
-  /** Every subscriber of a bucket gets its view when it changed. */
-  #tellViews(): void {
-    for (const bucket of new Set([...this.#subscribers.values()].map((one) => one.bucket))) {
-      if (bucket === null) continue;
-      const view = viewOf(this.#state, bucket);
-      if (equalTerms(view, this.#views.get(bucket))) continue;
-      this.#views.set(bucket, view);
-      for (const { pid, bucket: wanted } of this.#subscribers.values()) {
-        if (wanted === bucket) this.self.send(pid, tuple2(GEN_CAST, { kind: 'view', view }));
-      }
-    }
   }
 
   #tellStatus(status: ClusterStatus): void {
@@ -366,13 +341,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       this.#sight = sight;
       this.#log('info', line);
     }
-    this.#news({ kind: 'status', status });
-  }
-
-  #news(news: ClusterNews): void {
-    for (const { pid, bucket } of this.#subscribers.values()) {
-      if (bucket === null) this.self.send(pid, tuple2(GEN_CAST, news));
-    }
+    this.#subscribers.tellNews({ kind: 'status', status });
   }
 
   #logOnce(text: string): void {
@@ -384,9 +353,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #log(level: 'info' | 'error', words: string): void {
     const text = plainText(words, LINE_CHARACTERS_MAX);
     this.#args.log(level, text);
-    const news: ClusterNews = { kind: 'log', level, text };
-    if (this.#early !== null && this.#early.length < EARLY_LINES_MAX) this.#early.push(news);
-    this.#news(news);
+    this.#subscribers.tellNews({ kind: 'log', level, text });
   }
 
   /** The next look comes no later than what there is to do now asks for. */

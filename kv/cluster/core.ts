@@ -97,8 +97,8 @@ export function stepCluster(state: ClusterState, input: ClusterInput, context: S
     case 'bucketUp':
       onBucketUp(state, input);
       break;
-    case 'bucketDestroyed':
-      state.record = withoutKept(state.record, input.bucket);
+    case 'bootGivenUp':
+      if (keptBoot(state.record, input.bucket) === input.boot) state.record = withoutKept(state.record, input.bucket);
       break;
     case 'bucketActive': {
       const here = state.running.get(input.bucket);
@@ -171,6 +171,7 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
   const before = peer.refusal;
   const wasBlank = newestOf(state.record.system) === null;
   peer.hello = hello;
+  peer.owesAnswer = false;
   peer.refusal = helloRefusal(state.record, state.settings, hello);
   if (peer.refusal !== null && peer.refusal !== before)
     effects.push({ kind: 'log', level: 'error', text: peer.refusal });
@@ -207,8 +208,6 @@ function onDown(state: ClusterState, name: NodeName, context: StepContext): void
 function onBucketUp(state: ClusterState, input: ClusterInput & { kind: 'bucketUp' }): void {
   const { bucket, partitions, isKept = false } = input;
   let { boot } = input;
-  // another disk, or an older state of it
-  if (isKept && boot !== keptBoot(state.record, bucket)) boot = null;
   if (boot !== null && boot <= (state.record.bootsBefore ?? 0)) return; // of a record that this node gave up: it has to come as a new one
   if (boot === null) {
     if (state.unsaved !== null) return;
@@ -282,7 +281,7 @@ function freshText(config: Config): string {
  */
 function renewRecord(state: ClusterState, context: StepContext): void {
   const { record } = state;
-  if (!isRetired(record) || bucketsThatList(record).length > 0) return;
+  if (state.isStopping || !isRetired(record) || bucketsThatList(record).length > 0) return;
   const own = newestOf(record.system);
   if (own === null || !hasMergedQuorum(state, own)) return;
   state.record = {
@@ -327,7 +326,7 @@ function tellChanges(state: ClusterState, effects: ClusterEffect[]): void {
   const summary = summaryOf(state);
   // by peer: what was said before the peer was connected may have waited, and things have changed since
   for (const peer of state.peers.values())
-    if (peer.hello !== null && peer.told !== summary) sayHello(state, peer, false, effects);
+    if (peer.hello !== null && peer.told !== summary) sayHello(state, peer, peer.owesAnswer, effects);
 }
 
 function sayHello(state: ClusterState, peer: Peer, ask: boolean, effects: ClusterEffect[]): void {

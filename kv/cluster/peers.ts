@@ -16,7 +16,16 @@ const STRANGER_TRIES = 3;
 export function knowPeer(state: ClusterState, name: NodeName): Peer {
   const known = state.peers.get(name);
   if (known !== undefined) return known;
-  const peer: Peer = { name, hello: null, hasLeft: false, told: '', refusal: null, tries: 0, tryAt: 0 };
+  const peer: Peer = {
+    name,
+    hello: null,
+    hasLeft: false,
+    owesAnswer: false,
+    told: '',
+    refusal: null,
+    tries: 0,
+    tryAt: 0,
+  };
   if (name !== state.record.name) state.peers.set(name, peer);
   return peer;
 }

@@ -15,7 +15,8 @@ import {
   vacantSeats,
   type ConfigStep,
 } from './config.ts';
-import { connectedHellos, helloOf, newcomers, reachableFounders, reachableMembers } from './evidence.ts';
+import { connectedHellos, helloOf, reachableFounders, reachableMembers } from './evidence.ts';
+import { heirs } from './heirs.ts';
 import { isGuest } from './messages/hello.ts';
 import { CLUSTER_CHAIN, chainOf, isRetired, newestOf, systemMember } from './record/record.ts';
 import { remembered } from './remembered.ts';
@@ -23,6 +24,8 @@ import { requestedStep } from './requests.ts';
 import type { ClusterState, Plan, Round } from './state.ts';
 
 const TURN_MS = 150;
+/** How long the best heir is waited for. */
+const ANSWER_MS = 500;
 
 export const plansFor: (state: ClusterState) => readonly Plan[] = remembered((state) => {
   if (hasTakenLeave(state)) return [];
@@ -69,8 +72,9 @@ function mayFoundNow(state: ClusterState): boolean {
  * that. Null also when a quorum of what would follow is not in reach.
  */
 function clusterPlan(state: ClusterState, own: Config): Plan | null {
-  const step = ownSeat(state, own) ?? heirStep(state, own) ?? requestedStep(state, own);
-  const plan = step === null ? successorPlan(state, own) : { chain: CLUSTER_CHAIN, step, delayMs: 0 };
+  const step = ownSeat(state, own) ?? requestedStep(state, own);
+  const plan =
+    heirPlan(state, own) ?? (step === null ? successorPlan(state, own) : { chain: CLUSTER_CHAIN, step, delayMs: 0 });
   const turn = Math.max(0, reachableMembers(state, own).indexOf(state.record.name)) * TURN_MS;
   return soonerOf(inReach(state, own, plan), inReach(state, own, begunPlan(state, CLUSTER_CHAIN, turn)));
 }
@@ -86,11 +90,14 @@ function inReach(state: ClusterState, own: Config, plan: StepPlan | null): StepP
   }
 }
 
-/** The step by which a node that stops hands its seat to one that has none. */
-function heirStep(state: ClusterState, own: Config): ConfigStep | null {
+/** A node that stops hands its seat to one that has none. */
+function heirPlan(state: ClusterState, own: Config): StepPlan | null {
   if (!state.isStopping || !hasRecord(own, state.record)) return null;
-  const [member] = newcomers(state, own);
-  return member === undefined ? null : { kind: 'replace', member, leaving: state.record.name };
+  const all = heirs(state, own);
+  const member = all.find(({ name }) => state.peers.get(name)?.owesAnswer !== true);
+  if (member === undefined) return null;
+  const step = { kind: 'replace', member, leaving: state.record.name } as const;
+  return { chain: CLUSTER_CHAIN, step, delayMs: member === all[0] ? 0 : ANSWER_MS };
 }
 
 /**
@@ -98,7 +105,7 @@ function heirStep(state: ClusterState, own: Config): ConfigStep | null {
  * handed over if the other one had been there already, and else when it does not come back soon.
  */
 function successorPlan(state: ClusterState, own: Config): StepPlan | null {
-  const [member] = newcomers(state, own);
+  const [member] = heirs(state, own);
   if (state.isStopping || member === undefined || !hasRecord(own, state.record)) return null;
   const here = reachableMembers(state, own);
   const gone = own.members.map(({ name }) => name).filter((name) => !here.includes(name));

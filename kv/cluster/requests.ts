@@ -22,6 +22,7 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
+import { askHeirs, handedOver, noteProgress, unfinishedText } from './heirs.ts';
 import { explainMerging, mergingMembers } from './merging.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {
@@ -42,8 +43,6 @@ const RESUMED_MS = 15_000;
 const DONE: RequestAnswer = { ok: true };
 /** Until others that stop at the same time have said so: they must not all leave before anybody knows. */
 const GOODBYE_MS = 100;
-/** How much longer a node that stops stays for the one that takes its seat: a large store takes its time. */
-export const HAND_OVER_MS = 15_000;
 
 export function openRequest(
   state: ClusterState,
@@ -57,16 +56,20 @@ export function openRequest(
     effects.push({ kind: 'answer', id, answer: force(state, request, context, effects, learn) });
     return;
   }
+  const own = newestOf(state.record.system);
   if (request.kind === 'leave') {
-    if (request.bucket === null) state.isStopping = true;
-    else state.leaving.add(request.bucket);
+    if (request.bucket !== null) state.leaving.add(request.bucket);
+    else if (!state.isStopping) {
+      state.isStopping = true;
+      if (own !== null && hasRecord(own, state.record)) askHeirs(state, own);
+    }
   }
   state.requests.push({
     id,
     request,
     until,
     sinceMs: context.now,
-    seats: newestOf(state.record.system)?.seats ?? null,
+    seats: own?.seats ?? null,
   });
 }
 
@@ -85,11 +88,13 @@ export function withdrawRequest(state: ClusterState, id: number): void {
 /** Answers the requests that are done, impossible or too late. */
 export function settleRequests(state: ClusterState, context: StepContext, effects: ClusterEffect[]): void {
   for (const open of [...state.requests]) {
-    const patienceMs = isHandingOver(state, open) ? HAND_OVER_MS : 0;
+    const unfinished = handedOver(state, open);
+    if (unfinished.length > 0) noteProgress(state, open, unfinished, context);
     if (isGoodbye(state, open) && context.now < open.sinceMs + GOODBYE_MS) continue;
-    const answer = outcomeOf(state, open) ?? (context.now >= open.until + patienceMs ? tooLate(state, open) : null);
+    const answer = outcomeOf(state, open) ?? (context.now >= open.until ? tooLate(state, open) : null);
     if (answer === null) continue;
     state.requests.splice(state.requests.indexOf(open), 1);
+    for (const bucket of unfinished) effects.push({ kind: 'log', level: 'error', text: unfinishedText(state, bucket) });
     effects.push({ kind: 'answer', id: open.id, answer });
   }
 }
@@ -192,12 +197,6 @@ function haveFollowed(state: ClusterState, own: Config): boolean {
     const isAlike = newest.seats === own.seats && newest.members.every((m) => own.members.some((o) => o.id === m.id));
     return isAlike && isComplete(state, bucket) && mergingMembers(state, own, bucket).length === 0;
   });
-}
-
-/** Somebody got the seat of this node, which stops, and takes over what it holds. */
-function isHandingOver(state: ClusterState, { request }: OpenRequest): boolean {
-  const own = newestOf(state.record.system);
-  return request.kind === 'leave' && state.isStopping && own !== null && !hasRecord(own, state.record);
 }
 
 /** This node stops, and its seat in the cluster can still be handed over. */

@@ -16,6 +16,8 @@ export interface Peer {
   hello: Hello | null;
   /** The last thing that it said was that it stops. */
   hasLeft: boolean;
+  /** It may get the seat of this node, which stops, and has said nothing since. */
+  owesAnswer: boolean;
   /** What this node last told it about itself: a Hello may wait long for a connection, and be stale when it arrives. */
   told: string;
   /** Why nothing is done with it. */
@@ -47,7 +49,9 @@ export interface OpenRequest {
   readonly id: number;
   readonly request: Request;
   /** When it is given up. */
-  readonly until: number;
+  until: number;
+  /** How far those were who take over from this node, which stops. */
+  merged?: number;
   /** Seats that were seen last: another resize may move them away. */
   seats: number | null;
 }
@@ -186,7 +190,7 @@ export type ClusterInput =
       readonly isKept?: boolean;
     }
   /** What is kept of a bucket on this node's disk is given up. */
-  | { readonly kind: 'bucketDestroyed'; readonly bucket: string }
+  | { readonly kind: 'bootGivenUp'; readonly bucket: string; readonly boot: number | null }
   | Extract<ClusterCast, { readonly kind: 'bucketActive' | 'learned' | 'discovered' }>
   | { readonly kind: 'bucketDown'; readonly bucket: string; readonly boot: number }
   /** `until`: when to give up. The answer is an effect with the same id. */

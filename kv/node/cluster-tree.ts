@@ -15,7 +15,6 @@ import { isTagged, tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import type { BucketStorage } from '../bucket/partition.ts';
-import { HAND_OVER_MS } from '../cluster/requests.ts';
 import { LEAVE_MS } from '../bucket/seat-server.ts';
 import type { ClusterArgs } from '../cluster/cluster-args.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
@@ -113,6 +112,9 @@ export async function runClusterRoot(
   if (isPid(asker)) self.send(asker, STOPPED);
 }
 
+/** The cluster's process gives up by itself when a hand-over gets no further, unless its disk hangs. */
+const HAND_OVER_MS_MAX = 600_000;
+
 /** What there is to be agreed before this node ends, for all buckets together. */
 async function leave(self: Self): Promise<void> {
   const server = self.whereis(CLUSTER);
@@ -120,7 +122,7 @@ async function leave(self: Self): Promise<void> {
   const request = { kind: 'leave', bucket: null } as const;
   try {
     const call = { kind: 'request', request, timeoutMs: LEAVE_MS } as const;
-    await ClusterServer.call(server, call, { self, timeoutMs: 2 * LEAVE_MS + HAND_OVER_MS });
+    await ClusterServer.call(server, call, { self, timeoutMs: HAND_OVER_MS_MAX });
   } catch {
     // it ended meanwhile: then there is nobody to agree with, and the node stops without it
   }

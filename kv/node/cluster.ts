@@ -3,6 +3,7 @@ import type { EventEmitter } from 'eventemitter3';
 import { realEnv } from '../../runtime/env.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
+import { writeOrLose } from '../../runtime/log.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { runProcess } from '../../runtime/process/run.ts';
@@ -235,7 +236,7 @@ export const Cluster: {
       start: async (self, ...extra) => {
         const checked = checkClusterOptions(self.node, options);
         const storage = await openOnce(self, checked);
-        const log = (_level: string, text: string): void => void process.stderr.write(`${self.node} ${text}\n`);
+        const log = (_level: string, text: string): void => writeOrLose(`${self.node} ${text}\n`);
         const { start } = clusterChild({ options: checked, storage, env: realEnv, log, running });
         if (typeof start !== 'function') throw new QuorateError('badarg', 'the cluster child starts by a function');
         return start(self, ...extra);

@@ -1,6 +1,7 @@
 /** The options of `startQuorate`, checked before anything starts. */
 import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/log.ts';
+import { writeOrLose } from '../../runtime/log.ts';
 import { NODE_OPTIONS, type NodeOptions } from '../../runtime/node/options.ts';
 import { assertFlags, assertKnown } from '../../runtime/process/assert-options.ts';
 import { isAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -152,5 +153,5 @@ export function nodeBuckets(
 
 /** Where log lines go: to stderr, with the name of the node in front, unless a logger is given. */
 export function loggerOf({ name, logger }: NamedOptions): Logger | false {
-  return logger ?? ((_level, text) => void process.stderr.write(`${name} ${text}\n`));
+  return logger ?? ((_level, text) => writeOrLose(`${name} ${text}\n`));
 }

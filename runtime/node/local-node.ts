@@ -9,6 +9,7 @@ import { assertNodeName } from '../dist/node-name.ts';
 import { describeCopies } from '../copies.ts';
 import { realEnv, type Env } from '../env.ts';
 import { BadArgumentError, fromPlainError, hasCode } from '../errors.ts';
+import { writeOrLose } from '../log.ts';
 import { offloadFrom, type OffloadOptions } from './offload.ts';
 import { runProcess } from '../process/run.ts';
 import { toName } from '../process/targets.ts';
@@ -104,12 +105,7 @@ export class LocalNode {
       resolveFrom: this.#resolveFrom,
       ...(options.offloadThreads === undefined ? {} : { threads: options.offloadThreads }),
     });
-    const logger =
-      options.logger ??
-      createTextLogger(
-        (text) => void process.stderr.write(text),
-        () => env.systemTime(),
-      );
+    const logger = options.logger ?? createTextLogger(writeOrLose, () => env.systemTime());
     this.#stopLogging = logger === false ? () => undefined : logReports(name, creation, logger, () => env.now());
     this.#threads = open === null ? null : this.#createThreads(threads, implicitSelf, open);
     this.#thread = new NodeThread({

@@ -342,7 +342,6 @@ export class Scheduler {
       const [next, why] = this.#ending[i] as [ProcessState, unknown];
       if (next.alive) this.#end(next, why);
     }
-    // to set a length is a call into the engine
     if (this.#ending.length > 0) this.#ending.length = 0;
     this.#isEnding = false;
   }

@@ -20,7 +20,7 @@
  */
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { constants } from 'node:os';
-import { writeLog, type Logger, type LogLevel } from '../../runtime/log.ts';
+import { writeLog, writeOrLose, type Logger, type LogLevel } from '../../runtime/log.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -186,7 +186,7 @@ export class Application {
   }
 
   #log(level: LogLevel, line: string): void {
-    const { logger = (_level, text) => void process.stderr.write(`${text}\n`) } = this.#options;
+    const { logger = (_level, text) => writeOrLose(`${text}\n`) } = this.#options;
     writeLog(logger, level, line);
   }
 

@@ -21,7 +21,7 @@ import { isCount, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { AcceptorEngine } from './acceptor-engine.ts';
 import { Attachment } from '../attach.ts';
-import { takeOrDrop } from '../../server/cast.ts';
+import { castTo, CLUSTER, takeOrDrop } from '../../server/cast.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { isBeatTerm, readBeat } from '../beats.ts';
 import { writePart } from '../listing.ts';
@@ -144,6 +144,9 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
   #onView(view: BucketView): CastResult<null> {
     if (this.#engine.onView(view)) return Next.noreply(null);
     this.#shared.table.isInStep = true;
+    const { boot } = this.#engine.core.me;
+    // or it would be found on the disk again
+    if (view.me?.boot === boot) castTo(this.self, CLUSTER, { kind: 'bootGivenUp', bucket: this.#bucket, boot });
     return Next.stop(Exit.shutdown, null);
   }
 

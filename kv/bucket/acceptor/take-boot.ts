@@ -93,7 +93,9 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
   const owner = shared.ownerPid ?? shared.table.holder ?? self.pid;
   const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner } as const;
   const me = assertKept(bucket, await ClusterServer.call(server, request, caller));
-  if (stateDir !== null && found !== null && found.acceptor.me.id !== me.id) {
+  const isOwn = async (member: Incarnation): Promise<boolean> =>
+    member.id === me.id || ClusterServer.call(server, { kind: 'wasOwn', member }, caller);
+  if (stateDir !== null && found !== null && !(await isOwn(found.acceptor.me))) {
     const why = `${bucketFolder(stateDir, bucket)} is of another boot record than the present one`;
     if (found.acceptor.config?.members.length === 1)
       throw onlyHere(bucket, stateDir, why, `put the former record.json back into ${stateDir}, `);

@@ -40,6 +40,8 @@ export type ClusterCast =
       /** Why the disk keeps it from voting. */
       readonly trouble?: string;
     }
+  /** What is on the disk of that boot counts no more. */
+  | { readonly kind: 'bootGivenUp'; readonly bucket: string; readonly boot: number }
   /** A bucket heard of a decided configuration on its own. */
   | { readonly kind: 'learned'; readonly bucket: string; readonly config: Config }
   /** The request that was made with this token is not wanted any more. */

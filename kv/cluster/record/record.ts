@@ -228,6 +228,11 @@ export function isRetired(record: BootRecord): boolean {
   return record.system.configs.some((config) => hasRecord(config, record));
 }
 
+/** Is that a boot of an id that this record has given up? */
+export function wasOwn({ name, bootsBefore = 0, system }: BootRecord, member: Incarnation): boolean {
+  return member.name === name && member.boot <= bootsBefore && system.configs.some((c) => hasRecord(c, member));
+}
+
 /** Buckets that still count on the state of this record: members of theirs, since the newest complete configuration. */
 export function bucketsThatList(record: BootRecord): readonly string[] {
   const listing = Object.entries(record.buckets).filter(([, chain]) => {

@@ -138,6 +138,21 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       },
     },
   ),
+  createClusterScenario('disk-flux', 'whole nodes with disks that get, lose and hand over seats while others crash', {
+    isLong: true,
+    isOnDisk: true,
+    surplus: [1, 2],
+    busyMs: [1000, 5000],
+    faults: {
+      grow: [0, 2],
+      shrink: [0, 2],
+      replace: [0, 3],
+      stop: [0, 3],
+      break: [0, 2],
+      crash: [0, 3],
+      partition: [0, 1],
+    },
+  }),
   createClusterScenario('forging', 'whole nodes; somebody answers proposers in the name of members all the while', {
     isForged: true,
     keys: [1, 2],

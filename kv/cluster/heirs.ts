@@ -1,0 +1,50 @@
+/** Who gets the seat of a member that stops or is gone, and how long one that stops stays for that. */
+import type { Config, Incarnation } from '../paxos/messages.ts';
+import { bucketThere, connectedHellos, isKept, newcomers } from './evidence.ts';
+import { saidOf } from './messages/hello.ts';
+import { bucketsThatList, isRetired } from './record/record.ts';
+import type { ClusterState, OpenRequest, StepContext } from './state.ts';
+
+/** For how long a node that stops stays when its heir gets no further. */
+const HAND_OVER_MS = 15_000;
+
+/** Nodes without a seat; first those that run most of the buckets that run here, as only they can take values over. */
+export function heirs(state: ClusterState, own: Config): readonly Incarnation[] {
+  const buckets = [...state.running.keys()];
+  const lacks = (one: Incarnation): number =>
+    buckets.filter((bucket) => bucketThere(state, bucket, one)?.running !== true).length;
+  return newcomers(state, own).toSorted((a, b) => lacks(a) - lacks(b));
+}
+
+/** A node that stops asks them first: one that stands still stays connected for some seconds. */
+export function askHeirs(state: ClusterState, own: Config): void {
+  for (const { name } of newcomers(state, own)) {
+    const peer = state.peers.get(name);
+    if (peer !== undefined) peer.owesAnswer = true;
+  }
+}
+
+/** Somebody got the seat of this node, which stops: the buckets that still count on what it holds. */
+export function handedOver(state: ClusterState, { request }: OpenRequest): readonly string[] {
+  if (request.kind !== 'leave' || request.bucket !== null || !isRetired(state.record)) return [];
+  return bucketsThatList(state.record).filter((bucket) => state.running.has(bucket));
+}
+
+/** A large store takes its time: the node stays as long as the others get on with these buckets. */
+export function noteProgress(
+  state: ClusterState,
+  open: OpenRequest,
+  buckets: readonly string[],
+  { now }: StepContext,
+): void {
+  let merged = 0;
+  for (const hello of connectedHellos(state))
+    for (const bucket of buckets) merged += saidOf(hello, bucket)?.merged ?? 0;
+  if (merged !== open.merged) open.until = now + HAND_OVER_MS;
+  open.merged = merged;
+}
+
+export function unfinishedText(state: ClusterState, bucket: string): string {
+  const then = isKept(state, bucket) ? 'start it again if the others wait for it' : 'what only it holds is lost';
+  return `${state.record.name} stops, and bucket ${bucket} was not taken over by the node that got its seat: ${then}`;
+}

@@ -1,0 +1,69 @@
+/** A node that stops hands its seat over: to whom, for how long it stays, and what is left on its disk. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { localBucket } from '../../kv/bucket/local.ts';
+import { Cluster, Register, type QuorateOptions } from '../../kv/index.ts';
+import { simulate } from '../../kv/testing/index.ts';
+import { eventually, withInside } from './kit/cluster-inside.ts';
+
+const ALONE = { clusterSize: 1, founders: ['n1@127.0.0.1'] } satisfies Partial<QuorateOptions>;
+const PATIENCE = { withinMs: 600_000 };
+
+test('the seat goes to a node that runs the same buckets', () =>
+  withInside(async (cluster) => {
+    const old = await cluster.start(1, { ...ALONE, buckets: ['jobs'] });
+    const others = [await cluster.start(2, ALONE), await cluster.start(3, { ...ALONE, buckets: ['jobs'] })] as const;
+    for (const node of [old, ...others]) await node.ready();
+    await old.registers.set('key', 1, { bucket: 'jobs' });
+    await old.stop();
+    assert.equal(await others[1].registers.get('key', { bucket: 'jobs' }), 1);
+  }));
+
+test('the seat does not go to a node that does not answer', () =>
+  simulate({ nodes: 3, clusterSize: 1 }, async (cluster) => {
+    await cluster.node('n1').run(() => Register.set('key', 1));
+    cluster.cut('n2');
+    await cluster.stop(cluster.node('n1'));
+    assert.equal(await cluster.node('n3').run(() => Register.get('key')), 1);
+  }));
+
+test('a node stays for as long as its heir gets on', () =>
+  simulate({ nodes: 2, clusterSize: 1, latencyMs: [220, 220], locks: false }, async (cluster) => {
+    const value = 'x'.repeat(500_000);
+    for (let i = 0; i < 220; i++) await cluster.node('n1').run(() => Register.set(i, value));
+    const beganMs = cluster.now.getTime();
+    await cluster.stop(cluster.node('n1'));
+    assert.ok(cluster.now.getTime() - beganMs > 20_000, `it took only ${cluster.now.getTime() - beganMs} ms`);
+    assert.ok((await cluster.node('n2').run(() => Register.get(0, { noQuorum: 'retry' }), PATIENCE)) === value);
+  }));
+
+test('a node that has handed over what was on its disk alone starts again', () =>
+  simulate({ nodes: 2, clusterSize: 1, storage: 'disk' }, async (cluster) => {
+    const old = cluster.node('n1');
+    await old.run(() => Register.set('key', 1));
+    await cluster.stop(old);
+    await cluster.restart(old);
+    await cluster.advance(5000);
+    assert.equal(await old.run(() => Register.get('key')), 1);
+  }));
+
+test('what a node had on its disk is given up with its seat, and it says when a bucket was not taken over', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-heirs-'));
+  t.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  await withInside(async (cluster) => {
+    const onDisk = { stateDir, storage: 'disk', recordStorage: undefined as never } as const;
+    const old = await cluster.start(1, { ...ALONE, ...onDisk, buckets: ['not there'] });
+    const heir = await cluster.start(2, ALONE);
+    await Promise.all([old.ready(), heir.ready()]);
+    const boot = (): number => localBucket(old.node.scheduler, 'PaxosKV')?.table.core?.me.boot ?? 0;
+    const before = boot();
+    await heir.node.run(() => Cluster.replaceMember(old.node.name, heir.node.name));
+    await eventually(() => boot() > before);
+    await cluster.crash(heir);
+    await old.stop();
+    assert.match(cluster.log.join('\n'), /bucket not there was not taken over/);
+  });
+});
