@@ -31,7 +31,7 @@ export {
 export { self } from './node/default.ts';
 export { currentSelf } from './process/context.ts';
 export { ProcessError, ProcessExit } from './process/exit.ts';
-export { Down, ExitMessage, isDown, isExit } from './process/message.ts';
+export { Down, ExitMessage, isDown, isExit, isNodeDown } from './process/message.ts';
 export type {
   AliasMode,
   DemonitorOptions,

@@ -35,7 +35,7 @@ export function writeLog(logger: Logger | false, level: LogLevel, text: string, 
   }
 }
 
-/** A line that cannot be written, to a full disk or a closed pipe, is lost; unheard, its error would end the program. */
+/** What cannot be written, to a full disk or a closed pipe, is lost; unheard, its error would end the program. */
 export function writeOrLose(text: string, stream: NodeJS.WritableStream = process.stderr): void {
   stream.write(text, (error) => {
     if (error && stream.listenerCount('error', ignore) === 0) stream.once('error', ignore);

@@ -2,8 +2,8 @@
  * Register messages between nodes. What a proposer says to one acceptor in a turn travels as one message, and so do an
  * acceptor's replies:
  *
- *   { Version, request, From, Seal, Ticket, Epoch, Proposer, Bytes }     Bytes: code, round, key, ... one request after
- *   the other { Version, reply, Ticket, Place, Epoch, Clock, Bytes }             Bytes: code, round, ...
+ *   { Version, request, From, Seal, Ticket, Epoch, Proposer, Bytes }     Bytes: code, round, key, ... for each request
+ *   { Version, reply, Ticket, Place, Epoch, Clock, Bytes }             Bytes: code, round, ...
  *
  * The ticket is a random number that the proposer gives to this member alone: only who has it can answer for the
  * member, whatever others send. The seal says whom the sender means: a member of another cluster, another boot or

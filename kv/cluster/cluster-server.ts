@@ -4,14 +4,14 @@
  * the node goes on with the record that it has, and promises nothing until it can be saved again. Buckets and others on
  * the node subscribe to what they need.
  */
-import { isDown } from '../../runtime/process/message.ts';
+import { isDown, isNodeDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { plainText } from '../../runtime/plain-text.ts';
-import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { tuple2 } from '../../runtime/term/tuple.ts';
 import {
   GenServer,
   Next,
@@ -47,12 +47,12 @@ import { viewOf } from './view-of.ts';
 import { WaitLog } from './words/wait-log.ts';
 import { acceptorName, type BucketView, type ClusterCast } from './messages/view.ts';
 
-const NODEDOWN: Atom = nameAtom('nodedown');
 const TICK: Atom = nameAtom('$tick');
 /** Thirty founders, twice. */
 const LINE_CHARACTERS_MAX = 20_000;
 const MISUNDERSTOOD_MAX = 100;
 const isAnyDown = isDown();
+const isAnyNodeDown = isNodeDown();
 
 interface Owner {
   readonly bucket: string;
@@ -167,7 +167,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   override async handleInfo(message: unknown): Promise<CastResult<null>> {
     if (message === TICK) await this.#tick();
     else if (isSystemTerm(message)) await this.#onSystemTerm(message);
-    else if (isTagged(message, NODEDOWN, 2) && isAtom(message[1])) {
+    else if (isAnyNodeDown(message)) {
       const { name } = message[1];
       this.#monitored.delete(name);
       await this.#step({ kind: 'down', name });

@@ -137,7 +137,7 @@ function node<D = never>(
 
 /**
  * The keys of a bucket, asked of all its members that are connected; with `prefix` those that begin so, as for `watch`,
- * with `limit` so many at most. An empty list also when there is no quorum, unless `strict`: then the result says so.
+ * with `limit` so many at most. Empty also without a quorum or such a bucket, unless `strict`: the result says so.
  * Wrong options reject with `invalid_value`, and more keys than are listed within `timeoutMs`, if that is given, with
  * `timeout`; with `strict` these are the result. Of very many keys use `scan`.
  *

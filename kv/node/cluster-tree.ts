@@ -145,7 +145,7 @@ export async function stopClusterRoot(self: Self, root: Pid): Promise<void> {
   const ref = self.monitor(root);
   self.send(root, tuple2(STOP, self.pid));
   const isOver = (message: unknown): message is unknown => message === STOPPED || isTagged(message, DOWN, 5);
-  await self.receive(isOver, { timeoutMs: STOP_MS + ROOT_MS, otherwise: null });
+  await self.receive(isOver, { timeoutMs: HAND_OVER_MS_MAX + STOP_MS + ROOT_MS, otherwise: null });
   self.demonitor(ref, { flush: true });
 }
 

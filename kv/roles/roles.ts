@@ -38,7 +38,15 @@ export type InstanceStatus =
 
 const ANSWERS: readonly string[] = ['promise', 'accepted', 'nack'];
 
-/** So many acceptors that vote together, with nothing in them. @throws `invalid_value` */
+/**
+ * So many acceptors that vote together, with nothing in them.
+ *
+ * ```ts
+ * const acceptors = PaxosRoles.startAcceptors(3);
+ * ```
+ *
+ * @throws `invalid_value`
+ */
 export function startAcceptors(count: number): Acceptor[] {
   if (!Number.isInteger(count) || count < 1)
     throw refused(`cannot start ${count} acceptors: give a whole number from 1`);
@@ -61,7 +69,13 @@ export function startAcceptors(count: number): Acceptor[] {
   });
 }
 
-/** A proposer's ballot: `round` is compared first. */
+/**
+ * A proposer's ballot: `round` is compared first.
+ *
+ * ```ts
+ * const ballot = PaxosRoles.ballotOf(1, 1);
+ * ```
+ */
 export function ballotOf(round: number, proposer: number): Ballot {
   return { epoch: 1, round, proposer };
 }
@@ -69,20 +83,36 @@ export function ballotOf(round: number, proposer: number): Ballot {
 /**
  * The acceptor's answer to Prepare: it promises to take nothing lower any more, and says what it has accepted; or it
  * refuses.
+ *
+ * ```ts
+ * const isPromised = PaxosRoles.prepare(acceptors[0], 'x', ballot).kind === 'promise';
+ * ```
  */
 export function prepare(acceptor: Acceptor, key: unknown, ballot: Ballot): Promised | Nack {
   return ask(acceptor, { kind: 'prepare', epoch: ballot.epoch, key: encoded(key), ballot, fast: null }) as
     Promised | Nack;
 }
 
-/** The acceptor's answer to Accept: it takes the value over what it had, unless it has promised a higher ballot. */
+/**
+ * The acceptor's answer to Accept: it takes the value over what it had, unless it has promised a higher ballot.
+ *
+ * ```ts
+ * const isTaken = PaxosRoles.accept(acceptors[0], 'x', ballot, 'apple').kind === 'accepted';
+ * ```
+ */
 export function accept(acceptor: Acceptor, key: unknown, ballot: Ballot, value: unknown): Accepted | Nack {
   const cell = makeCell({ live: true, value, bind: null }, null, ballot);
   return ask(acceptor, { kind: 'accept', epoch: ballot.epoch, key: encoded(key), ballot, cell, next: null }) as
     Accepted | Nack;
 }
 
-/** Prepare with all of them. */
+/**
+ * Prepare with all of them.
+ *
+ * ```ts
+ * const mayPropose = PaxosRoles.phase1(acceptors, 'x', ballot).ok;
+ * ```
+ */
 export function phase1(acceptors: readonly Acceptor[], key: unknown, ballot: Ballot): Phase1Result {
   return judgePromises(
     acceptors.map((acceptor) => prepare(acceptor, key, ballot)),
@@ -98,7 +128,13 @@ export function judgePromises(replies: readonly (Promised | Nack)[], seats: numb
   return { ok: true, found: cell?.live === true ? { value: cell.value } : null };
 }
 
-/** Accept with all of them. After it the value is chosen. */
+/**
+ * Accept with all of them. After it the value is chosen.
+ *
+ * ```ts
+ * const isChosen = PaxosRoles.phase2(acceptors, 'x', ballot, 'apple').ok;
+ * ```
+ */
 export function phase2(acceptors: readonly Acceptor[], key: unknown, ballot: Ballot, value: unknown): Phase2Result {
   return judgeAccepts(
     acceptors.map((acceptor) => accept(acceptor, key, ballot, value)),
@@ -122,6 +158,10 @@ export interface Chosen {
  * Both phases, with higher ballots of the same proposer when others have promised higher ones: the value that is
  * chosen, the own one if none was. With null for a value it is a read, which chooses nothing where nothing was. Null
  * when fewer than a quorum are in reach.
+ *
+ * ```ts
+ * const chosen = PaxosRoles.runPaxos(acceptors, 'x', ballot, 'apple');
+ * ```
  */
 export function runPaxos(acceptors: readonly Acceptor[], key: unknown, ballot: Ballot, value: unknown): Chosen | null {
   if (acceptors.length < quorumSize(seatsOf(acceptors))) return null;
@@ -135,14 +175,26 @@ export function runPaxos(acceptors: readonly Acceptor[], key: unknown, ballot: B
   }
 }
 
-/** Tells them that the value accepted at this ballot is chosen; whoever has another one is not changed by it. */
+/**
+ * Tells them that the value accepted at this ballot is chosen; whoever has another one is not changed by it.
+ *
+ * ```ts
+ * PaxosRoles.commit(acceptors, 'x', ballot);
+ * ```
+ */
 export function commit(acceptors: readonly Acceptor[], key: unknown, ballot: Ballot): void {
   for (const acceptor of acceptors) {
     stepAcceptor(acceptor, { kind: 'chosen', epoch: ballot.epoch, key: encoded(key), ballot, fast: false }, []);
   }
 }
 
-/** What the acceptor holds for the key: nothing, a value that it has accepted, or one that it knows to be chosen. */
+/**
+ * What the acceptor holds for the key: nothing, a value that it has accepted, or one that it knows to be chosen.
+ *
+ * ```ts
+ * const { kind } = PaxosRoles.statusOf(acceptors[0], 'x');
+ * ```
+ */
 export function statusOf(acceptor: Acceptor, key: unknown): InstanceStatus {
   return entryStatus(acceptor.keys.get(encoded(key)));
 }

@@ -89,6 +89,10 @@ function serve(acceptor: Acceptor, port: number): Promise<ServedAcceptor> {
 /**
  * `runPaxos` with acceptors that are served: resolves to the value that is chosen, null when fewer than a quorum
  * answer.
+ *
+ * ```ts
+ * const chosen = await PaxosRoles.runPaxosOn(await PaxosRoles.serveAcceptors(3), 'x', ballot, 'apple');
+ * ```
  */
 export async function runPaxosOn(
   servers: readonly AcceptorAddress[],

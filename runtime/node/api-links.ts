@@ -75,7 +75,7 @@ export function demonitor(ref: Ref, options?: DemonitorOptions): boolean {
  *
  * @throws `no_process` outside of a process
  */
-export function monitorNode(node: Atom | string, flag: boolean): void {
+export function monitorNode(node: Atom | string, flag = true): void {
   self().monitorNode(node, flag);
 }
 

@@ -102,5 +102,5 @@ export function assertDestination(to: unknown, what: string): void {
   if (to instanceof Pid || to instanceof Ref || to instanceof Atom || typeof to === 'string') return;
   const isName = isTuple(to) && to.length === 2 && (to[0] instanceof Atom || isNameless(to[0]));
   if (isName && to[1] instanceof Atom) return;
-  throw new BadArgumentError(`${what}: takes a pid, an alias, a registered name, or {Name, Node}`);
+  throw new BadArgumentError(`${what}: takes a pid, an alias, a registered name, or tuple(atom(name), atom(node))`);
 }

@@ -3,10 +3,10 @@
  * `{nodedown, Node}`. They are tuples, and readable by name: `down.reason`.
  */
 import type { Atom } from '../term/atom.ts';
-import { nameAtom } from '../term/atom.ts';
+import { isAtom, nameAtom } from '../term/atom.ts';
 import { samePid, type Pid } from '../term/pid.ts';
 import { Ref, sameRef } from '../term/ref.ts';
-import { Tuple, tuple2, type TupleOf } from '../term/tuple.ts';
+import { isTagged, Tuple, tuple2, type TupleOf } from '../term/tuple.ts';
 import type { RemoteName } from './self.ts';
 
 /** What servers are asked and told comes in tuples that begin so. */
@@ -94,4 +94,16 @@ export function isDownOf(ref: Ref): (message: unknown) => boolean {
 export function isExit(pid?: Pid): (message: unknown) => message is ExitMessage {
   return (message): message is ExitMessage =>
     message instanceof ExitMessage && (pid === undefined || samePid(message.pid, pid));
+}
+
+/**
+ * Matches what `monitorNode` sends for that node, or for any: `{nodedown, Node}`, two atoms as in Erlang.
+ *
+ * ```ts
+ * await self.receive(isNodeDown('n2@127.0.0.1'));
+ * ```
+ */
+export function isNodeDown(node?: string): (message: unknown) => message is TupleOf<readonly [Atom, Atom]> {
+  return (message): message is TupleOf<readonly [Atom, Atom]> =>
+    isTagged(message, NODEDOWN, 2) && isAtom(message[1]) && (node === undefined || message[1].name === node);
 }

@@ -240,7 +240,7 @@ export class Process extends ProcessState implements InnerSelf {
     return this.scheduler.isAlive(pid);
   }
 
-  monitorNode(node: Atom | string, flag: boolean): void {
+  monitorNode(node: Atom | string, flag = true): void {
     this.#assertAlive('monitorNode');
     this.scheduler.relations.monitorNode(this, node, flag);
   }

@@ -230,10 +230,10 @@ export interface Self {
   isAlive(pid: Pid): boolean;
 
   /**
-   * With true: one `{nodedown, Node}` when the connection to the node ends, or at once when none can be made. Calls are
+   * One `{nodedown, Node}` when the connection to the node ends, or at once when none can be made. Calls are
    * counted; false takes one back.
    */
-  monitorNode(node: Atom | string, flag: boolean): void;
+  monitorNode(node: Atom | string, flag?: boolean): void;
   /** Ends the connection to a node, after what this process has sent to it. False when there was none. */
   disconnectNode(node: Atom | string): Promise<boolean>;
   /** The nodes that this one is connected to, hidden ones too. */

@@ -63,7 +63,9 @@ export function sendToName(scheduler: Sender, from: Pid, to: unknown, message: u
       if (pid !== undefined) scheduler.send(from, pid, message, context);
     }
   } else
-    throw new BadArgumentError(`send: takes a pid, an alias, a registered name, or {Name, Node}${describeCopies()}`);
+    throw new BadArgumentError(
+      `send: takes a pid, an alias, a registered name, or tuple(atom(name), atom(node))${describeCopies()}`,
+    );
 }
 
 export function sendExit(scheduler: Sender, from: Pid, to: Pid, reason: unknown): void {

@@ -39,7 +39,9 @@ export function resolveTarget(scheduler: Named, target: Exclude<MonitorTarget, P
     const own = node === scheduler.nodeName;
     return { pid: own ? (scheduler.whereis(name) ?? null) : null, node: own ? null : node, object: tuple2(name, node) };
   }
-  throw new BadArgumentError(`monitor: takes a pid, a registered name, or {Name, Node}${describeCopies()}`);
+  throw new BadArgumentError(
+    `monitor: takes a pid, a registered name, or tuple(atom(name), atom(node))${describeCopies()}`,
+  );
 }
 
 /** An atom that JavaScript has as a value of its own: nobody can be registered under it. */

@@ -62,8 +62,10 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
    */
   static childSpec<T extends BehaviourClass>(
     this: T,
-    ...[args, options = {}]: StartArguments<ArgsOf<InstanceType<T>>, ChildOptions>
+    ...[args, options = {}, ...more]: StartArguments<ArgsOf<InstanceType<T>>, ChildOptions>
   ): ChildSpec {
+    if (more.length > 0)
+      throw new BadArgumentError(`${this.name}.childSpec: takes args and one object, as { id, name }`);
     return classChild(this, args, options);
   }
 

@@ -43,6 +43,15 @@ export async function startClass(
   options: StartOptions & Omit<AwaitStartOptions, 'timeoutMs'> = {},
   link = true,
 ): Promise<StartResult> {
+  // as OTP's start(Module, Args), which would else start the bare behaviour
+  if (
+    typeof args === 'function' &&
+    Object.hasOwn(behaviour, 'runIn') &&
+    Object.prototype.isPrototypeOf.call(behaviour, args)
+  ) {
+    const right = `${args.name}.start(args), .startLink(args) or .childSpec(args)`;
+    throw new BadArgumentError(`${behaviour.name} does not start other classes: write ${right}`);
+  }
   const { name, thread } = options;
   const node = elsewhere(self, options);
   // Only the node that the process will be of knows who has a name of that node.

@@ -12,7 +12,7 @@ import { findBlocks } from './blocks.ts';
 const ENTRIES = ['runtime', 'supervisors', 'kv', 'kv/otel', 'kv/testing'];
 const texts = readRepositoryTexts();
 /** What examples leave to the program that they stand in; it may be anything. */
-const OF_THE_READER = `Counter Door Ledger Reporter Room Rooms Server Store Worker assert clients closeIdleConnections cluster cookie counter
+const OF_THE_READER = `Counter Door Ledger Reporter Room Rooms Server Store Worker acceptors assert ballot clients closeIdleConnections cluster cookie counter
   database door fetchPrice from id load message migrate milkTask myRegistry n1 name node page pid pino quorate readFile recount ref report
   risky room schedule sendInvoices ship sendMail sendReport sent server signal specs start task tasks teaTask ticker timer to
   transfer tree urls user warmCache worker`;

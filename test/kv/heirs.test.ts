@@ -10,7 +10,6 @@ import { simulate } from '../../kv/testing/index.ts';
 import { eventually, withInside } from './kit/cluster-inside.ts';
 
 const ALONE = { clusterSize: 1, founders: ['n1@127.0.0.1'] } satisfies Partial<QuorateOptions>;
-const PATIENCE = { withinMs: 600_000 };
 
 test('the seat goes to a node that runs the same buckets', () =>
   withInside(async (cluster) => {
@@ -36,8 +35,8 @@ test('a node stays for as long as its heir gets on', () =>
     for (let i = 0; i < 220; i++) await cluster.node('n1').run(() => Register.set(i, value));
     const beganMs = cluster.now.getTime();
     await cluster.stop(cluster.node('n1'));
-    assert.ok(cluster.now.getTime() - beganMs > 20_000, `it took only ${cluster.now.getTime() - beganMs} ms`);
-    assert.ok((await cluster.node('n2').run(() => Register.get(0, { noQuorum: 'retry' }), PATIENCE)) === value);
+    assert.ok(cluster.now.getTime() - beganMs > 50_000, `it took only ${cluster.now.getTime() - beganMs} ms`);
+    assert.ok((await cluster.node('n2').run(() => Register.get(0, { noQuorum: 'retry' }))) === value);
   }));
 
 test('a node that has handed over what was on its disk alone starts again', () =>

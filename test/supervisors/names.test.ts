@@ -1,6 +1,7 @@
 /** Names that registries keep, starts with a monitor, and calls of one name on many nodes. */
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { isNodeDown } from '../../runtime/index.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { atom } from '../../runtime/term/atom.ts';
@@ -165,4 +166,12 @@ test('multiCall asks this node by default, and lists nodes without the server as
     const nowhere = await Counter.multiCall('nobody_here', 'get', { nodes: [self.nodeAtom, 'gone@127.0.0.1'] });
     assert.deepEqual([...nowhere.bad], [self.node, 'gone@127.0.0.1']);
     await GenServer.stop('many');
+  }));
+
+test('what somebody would guess who knows OTP is answered, or refused with what is right', () =>
+  node.run(async (self) => {
+    await assert.rejects(GenServer.start(Counter as never), /write Counter\.start\(args\)/);
+    assert.throws(() => Counter.childSpec(...([0, { id: 1 }, { name: 'a' }] as never as [0])), /one object/);
+    for (const name of ['a@127.0.0.1', 'b@127.0.0.1']) self.monitorNode(name);
+    assert.equal((await self.receive(isNodeDown('b@127.0.0.1')))[1].name, 'b@127.0.0.1');
   }));

@@ -3,12 +3,11 @@
  * sees is filed as this acceptor's own observation; the erase is asked of the upkeep, and again by a slow sweep while
  * the key is still there. It holds nothing that cannot be made again from the table.
  */
-import { isDown } from '../../../runtime/process/message.ts';
+import { isDown, isNodeDown } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
+import { nameAtom } from '../../../runtime/term/atom.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
-import { isTagged } from '../../../runtime/term/tuple.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { isIncarnationGone, observe } from '../../paxos/lifetimes.ts';
@@ -20,7 +19,7 @@ import { FarKeys, readKeyGone } from './far-keys.ts';
 import type { Needs } from '../partition.ts';
 import type { Witness } from './witness.ts';
 
-const NODEDOWN: Atom = nameAtom('nodedown');
+const isAnyNodeDown = isNodeDown();
 const isAnyDown = isDown();
 
 interface Watch {
@@ -113,8 +112,8 @@ export class LifetimeWatch {
       this.#each(owner?.watches, (watch) => this.#observe(watch));
       return true;
     }
-    if (!isTagged(message, NODEDOWN, 2)) return false;
-    const node = (message[1] as Atom).name;
+    if (!isAnyNodeDown(message)) return false;
+    const node = message[1].name;
     const watches = this.#byNode.get(node);
     this.#byNode.delete(node);
     this.#each(watches, (watch) => this.#observe(watch));

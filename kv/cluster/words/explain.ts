@@ -121,7 +121,7 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
     if (own === null) return explainCluster(state);
     const newest = newestOf(chainOf(state.record, bucket));
     if (newest === null)
-      return `bucket ${bucket} is not founded: ${quorumSize(own.seats)} nodes of the cluster have to run it (to add one in a rolling deploy, see docs/deploy.md)`;
+      return `bucket ${bucket} is not founded: ${quorumSize(own.seats)} nodes of the cluster have to run it (a new one: see docs/deploy.md)`;
     const here = state.running.get(bucket);
     const refusal = here === undefined ? null : partitionsRefusal(newest, here.partitions);
     if (refusal !== null) return refusal;
