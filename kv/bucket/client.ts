@@ -11,7 +11,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { acceptorName, learnerName, proposerName } from '../cluster/messages/view.ts';
+import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
 import { UNKNOWN } from '../paxos/decide.ts';
 import { guard } from '../server/gate.ts';
 import {
@@ -75,7 +75,7 @@ export function runElsewhere(
  * moment.
  */
 export function isBucketHere(scheduler: Scheduler, bucket: string): boolean {
-  const names = [proposerName(bucket), acceptorName(bucket), learnerName(bucket)];
+  const names = [proposerName(bucket), acceptorName(bucket), learnerName(bucket), standInName(bucket)];
   return names.some((name) => scheduler.whereis(name) !== undefined);
 }
 

@@ -10,8 +10,8 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { Supervisor, type ChildSpec, type StartError, type SupervisorInit } from '../../supervisors/index.ts';
-import { acceptorName, learnerName, proposerName } from '../cluster/messages/view.ts';
-import { guardSupervisor } from '../server/gate.ts';
+import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
+import { guard, guardSupervisor } from '../server/gate.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { takeBoot } from './acceptor/take-boot.ts';
 import { LearnerServer } from './learner/learner-server.ts';
@@ -101,6 +101,7 @@ export function partitionSpecs(
     type: 'supervisor' as const,
     start: async (self: Self): Promise<Pid> => {
       guardSupervisor(self, bucket);
+      standIn(self, bucket);
       if (partition === 0) boot = await takeBoot(self, { bucket, partitions, storage, env });
       const args: PartitionArgs = { bucket, partitions, partition, boot, ownerPid: self.pid, storage, sweepTimes };
       if (env !== realEnv) return PartitionSupervisor.startLink({ ...args, env }, { self });
@@ -108,6 +109,17 @@ export function partitionSpecs(
       return startSomewhere(self, args);
     },
   }));
+}
+
+/** Callers and watchers wait while it is there, instead of taking the bucket for stopped. */
+function standIn(supervisor: Self, bucket: string): void {
+  const name = standInName(bucket);
+  if (supervisor.whereis(name) !== undefined) return;
+  const last = (self: Self): Promise<unknown> => {
+    guard(self, name);
+    return self.receive(isDown(self.monitor(supervisor.pid)));
+  };
+  supervisor.spawn(last, { name });
 }
 
 /** Processes of a partition outlive for a moment a supervisor that died with another thread. */

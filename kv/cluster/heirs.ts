@@ -1,8 +1,8 @@
 /** Who gets the seat of a member that stops or is gone, and how long one that stops stays for that. */
 import type { Config, Incarnation } from '../paxos/messages.ts';
-import { bucketThere, connectedHellos, isKept, newcomers } from './evidence.ts';
-import { saidOf } from './messages/hello.ts';
-import { bucketsThatList, isRetired } from './record/record.ts';
+import { bucketThere, isKept, newcomers } from './evidence.ts';
+import { mergingMembers } from './merging.ts';
+import { bucketsThatList, isRetired, newestOf } from './record/record.ts';
 import type { ClusterState, OpenRequest, StepContext } from './state.ts';
 
 /** For how long a node that stops stays when its heir gets no further. */
@@ -25,23 +25,28 @@ export function askHeirs(state: ClusterState, own: Config): void {
 }
 
 /** Somebody got the seat of this node, which stops: the buckets that still count on what it holds. */
-export function handedOver(state: ClusterState, { request }: OpenRequest): readonly string[] {
-  if (request.kind !== 'leave' || request.bucket !== null || !isRetired(state.record)) return [];
+export function handedOver(state: ClusterState, open: OpenRequest): readonly string[] {
+  if (!isStop(open) || !isRetired(state.record)) return [];
   return bucketsThatList(state.record).filter((bucket) => state.running.has(bucket));
 }
 
-/** A large store takes its time: the node stays as long as the others get on with these buckets. */
-export function noteProgress(
-  state: ClusterState,
-  open: OpenRequest,
-  buckets: readonly string[],
-  { now }: StepContext,
-): void {
-  let merged = 0;
-  for (const hello of connectedHellos(state))
-    for (const bucket of buckets) merged += saidOf(hello, bucket)?.merged ?? 0;
-  if (merged !== open.merged) open.until = now + HAND_OVER_MS;
-  open.merged = merged;
+/**
+ * A large store takes its time, and so do members that stop together and hand over one after the other: a node that
+ * stops, and is needed, stays as long as the others get on.
+ */
+export function noteProgress(state: ClusterState, open: OpenRequest, { now }: StepContext): void {
+  const own = newestOf(state.record.system);
+  if (own === null || !isStop(open)) return;
+  const buckets = [...state.running.keys()];
+  const merging = buckets.flatMap((bucket) => mergingMembers(state, own, bucket));
+  if (merging.length === 0 && !isRetired(state.record) && newcomers(state, own).length === 0) return;
+  const progress = JSON.stringify([own.epoch, merging]);
+  if (progress !== open.progress) open.until = now + HAND_OVER_MS;
+  open.progress = progress;
+}
+
+function isStop({ request }: OpenRequest): boolean {
+  return request.kind === 'leave' && request.bucket === null;
 }
 
 export function unfinishedText(state: ClusterState, bucket: string): string {

@@ -88,13 +88,13 @@ export function withdrawRequest(state: ClusterState, id: number): void {
 /** Answers the requests that are done, impossible or too late. */
 export function settleRequests(state: ClusterState, context: StepContext, effects: ClusterEffect[]): void {
   for (const open of [...state.requests]) {
-    const unfinished = handedOver(state, open);
-    if (unfinished.length > 0) noteProgress(state, open, unfinished, context);
+    noteProgress(state, open, context);
     if (isGoodbye(state, open) && context.now < open.sinceMs + GOODBYE_MS) continue;
     const answer = outcomeOf(state, open) ?? (context.now >= open.until ? tooLate(state, open) : null);
     if (answer === null) continue;
     state.requests.splice(state.requests.indexOf(open), 1);
-    for (const bucket of unfinished) effects.push({ kind: 'log', level: 'error', text: unfinishedText(state, bucket) });
+    for (const bucket of handedOver(state, open))
+      effects.push({ kind: 'log', level: 'error', text: unfinishedText(state, bucket) });
     effects.push({ kind: 'answer', id: open.id, answer });
   }
 }

@@ -196,8 +196,9 @@ export function answerVote(
   if (message.base !== null) learn(state, message.chain, [message.base], effects);
   const { record } = state;
   const reply = vote(state, message);
-  if (state.unsaved !== null && state.record !== record) {
-    state.record = record; // a vote that cannot be saved is not given
+  // a vote that cannot be saved is not given, and who cannot catch up must not end the rounds of the others
+  if (state.unsaved !== null && (state.record !== record || reply.kind === 'behind')) {
+    state.record = record;
     return;
   }
   if (reply.kind === 'decided' || reply.kind === 'behind') {

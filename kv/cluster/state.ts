@@ -51,7 +51,7 @@ export interface OpenRequest {
   /** When it is given up. */
   until: number;
   /** How far those were who take over from this node, which stops. */
-  merged?: number;
+  progress?: string;
   /** Seats that were seen last: another resize may move them away. */
   seats: number | null;
 }

@@ -318,3 +318,11 @@ test('a bucket goes on with what is left on a node that has lost its seat in the
   world.run(20_000);
   assert.equal(world.sites.get('n4')?.acceptor.keys.size, 20);
 });
+
+test('a member that cannot save its record does not keep another one from being replaced', () => {
+  const world = withHeir();
+  world.input('n2', { kind: 'unsaved', why: 'the disk is full' });
+  world.ask('n1', { kind: 'replaceMember', leaving: 'n3', joining: 'n4' });
+  world.run(3000);
+  assert.equal(world.sites.get('n4')?.acceptor.keys.size, 20);
+});

@@ -5,8 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { localBucket } from '../../kv/bucket/local.ts';
-import { Cluster, Register, type QuorateOptions } from '../../kv/index.ts';
-import { simulate } from '../../kv/testing/index.ts';
+import { Cluster, PaxosKV, Register, type QuorateOptions } from '../../kv/index.ts';
+import { simulate, type TestNode } from '../../kv/testing/index.ts';
+import { isThorough } from '../kit/thorough.ts';
 import { eventually, withInside } from './kit/cluster-inside.ts';
 
 const ALONE = { clusterSize: 1, founders: ['n1@127.0.0.1'] } satisfies Partial<QuorateOptions>;
@@ -66,3 +67,43 @@ test('what a node had on its disk is given up with its seat, and it says when a 
     assert.match(cluster.log.join('\n'), /bucket not there was not taken over/);
   });
 });
+
+const SEATS = [3, 2, 3, 5, 1];
+const LATENCIES = [
+  [100, 200],
+  [0.1, 5],
+  [5, 120],
+] as const;
+
+test('members that stop at about the same time all hand over, however long they wait for their turn', async () => {
+  for (let seed = 0; seed < (isThorough ? 30 : 2); seed++) {
+    const seats = SEATS[seed % SEATS.length] ?? 0;
+    const [latencyMs = LATENCIES[0], storage] = [LATENCIES[seed % 3], seed % 2 === 0 ? 'memory' : 'disk'] as const;
+    await simulate(
+      { seed, nodes: 2 * seats, clusterSize: seats, storage, latencyMs, locks: false },
+      async (cluster) => {
+        for (let i = 0; i < 20; i++) await cluster.node('n1').run(() => Register.set(i, 'x'.repeat(100_000)));
+        await cluster.advance(3000);
+        const stop = (node: TestNode): Promise<void> =>
+          cluster.advance(cluster.random() * seed * 20).then(() => cluster.stop(node));
+        await Promise.all(cluster.nodes.slice(0, seats).map(stop));
+        const found = await cluster.node(`n${seats + 1}`).run(() => Register.get<string>(0, { noQuorum: 'retry' }));
+        assert.equal(found?.length, 100_000);
+      },
+    );
+  }
+});
+
+test('a watch outlasts the restart of all partitions on a node that loses its seat', () =>
+  simulate({ nodes: 4, clusterSize: 3, buckets: [{ bucket: 'parts', partitions: 4 }] }, async (cluster) => {
+    const [old, heir] = [cluster.node('n1'), cluster.node('n4')];
+    const watch = await old.run(() => PaxosKV.watch('key', { bucket: 'parts' }));
+    const seen = old.run(async () => {
+      for await (const event of watch) if (event.kind === 'value') return event.value;
+      return 'it ended';
+    });
+    await heir.run(() => Cluster.replaceMember(old.quorate.node.name, heir.quorate.node.name));
+    await cluster.advance(2000);
+    await heir.run(() => Register.set('key', 1, { bucket: 'parts' }));
+    assert.equal(await seen, 1);
+  }));
