@@ -25,7 +25,7 @@ export function askHeirs(state: ClusterState, own: Config): void {
 }
 
 /** Somebody got the seat of this node, which stops: the buckets that still count on what it holds. */
-export function handedOver(state: ClusterState, open: OpenRequest): readonly string[] {
+export function notTakenOver(state: ClusterState, open: OpenRequest): readonly string[] {
   if (!isStop(open) || !isRetired(state.record)) return [];
   return bucketsThatList(state.record).filter((bucket) => state.running.has(bucket));
 }

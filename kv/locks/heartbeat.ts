@@ -113,7 +113,7 @@ export class Heartbeat {
   /** What timers would tell soon is told now. */
   check(): void {
     this.noticeSleep();
-    if (this.#leastLeftMs() <= 0) this.#beaters.onOverdue();
+    if (this.#shortestLeftMs() <= 0) this.#beaters.onOverdue();
     this.#look();
   }
 
@@ -215,12 +215,12 @@ export class Heartbeat {
     this.#fence = null;
     this.#fenceMs = Infinity;
     this.noticeSleep();
-    const leftMs = this.#leastLeftMs();
+    const leftMs = this.#shortestLeftMs();
     this.#arm(leftMs > 0 ? leftMs : this.#beaters.onOverdue());
   };
 
   /** Nobody has less. Nearly always a quorum has been heard lately, and nobody doubts. */
-  #leastLeftMs(): number {
+  #shortestLeftMs(): number {
     let leftMs = this.leftMs({ sinceMs: -Infinity, doubters: null });
     for (const one of this.#doubted) leftMs = Math.min(leftMs, this.leftMs(one));
     return leftMs;

@@ -1,6 +1,6 @@
 /** What runs below a singleton, as far as its supervisors are on this thread: none of it may outlast the lock. */
+import type { ServerFace } from '../../runtime/process/crash.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
-import type { ProcessState } from '../../runtime/process/process-state.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -11,15 +11,10 @@ import { endChildren } from '../../supervisors/supervisor/start-child.ts';
  * What `top` supervises, from above. It goes by links, so that a child which is being started counts; a server that
  * somebody else has started, as a registry that has the name of `top`, is no child.
  */
-export function below(
-  at: Scheduler,
-  top: Pid,
-  parent: Pid | null,
-  links: ProcessState['links'] = at.find(top)?.links ?? null,
-): Pid[] {
-  return [...(links?.values() ?? [])].flatMap(({ pid, active }) => {
+export function below(at: Scheduler, top: Pid, parent: Pid | null): Pid[] {
+  return (at.find(top)?.info().links ?? []).flatMap((pid) => {
     const server = at.find(pid)?.server;
-    if (!active || pid.equals(parent) || server?.parent.equals(top) === false) return [];
+    if (pid.equals(parent) || server?.parent.equals(top) === false) return [];
     return server?.kind === 'supervisor' ? [pid, ...below(at, pid, top)] : [pid];
   });
 }
@@ -27,23 +22,22 @@ export function below(
 /** A supervisor that is killed does not wait for its children, and those that trap exits go on for a while. */
 export class Orphans {
   readonly #runner: Self;
-  readonly #top: Pid;
-  /** Null: it is no supervisor. Kept here, since a process that has ended has none any more. */
-  readonly #links: ProcessState['links'];
+  readonly #top: ServerFace | null;
   #noted: readonly Pid[] = [];
 
   constructor(runner: Self, top: Pid) {
     const process = innerOf(runner).scheduler.find(top);
     this.#runner = runner;
-    this.#top = top;
-    this.#links = process?.server?.kind === 'supervisor' ? process.links : null;
-    if (this.#links !== null) process?.signal.addEventListener('abort', () => this.note());
+    this.#top = process?.server ?? null;
+    if (this.#top?.kind === 'supervisor') process?.signal.addEventListener('abort', () => this.note());
   }
 
-  /** Also before it is told to end: it may kill supervisors below it then. */
+  /** Also before it is told to end: it may kill supervisors below it then. Who is only linked to one is no child. */
   note(): void {
-    const { scheduler, pid } = innerOf(this.#runner);
-    this.#noted = this.#noted.concat(below(scheduler, this.#top, pid, this.#links));
+    const { scheduler } = innerOf(this.#runner);
+    const under = (server?: ServerFace | null): Pid[] =>
+      (server?.children ?? []).flatMap((pid) => [pid, ...under(scheduler.find(pid)?.server)]);
+    this.#noted = this.#noted.concat(under(this.#top));
   }
 
   kill(): void {

@@ -13,6 +13,8 @@ export interface ServerFace {
   readonly kind: 'server' | 'supervisor';
   /** Who started it with a link; else itself. */
   readonly parent: Pid;
+  /** Of a supervisor, also when it was killed. */
+  readonly children: readonly Pid[];
   readonly state: unknown;
   readonly lastMessage: unknown;
   /** It ends by its own doing with a reason that was not meant. */

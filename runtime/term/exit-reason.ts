@@ -1,6 +1,6 @@
 /**
  * Exit reasons: why a process ended. They are terms, compared and never thrown. The well-known ones
- * are Erlang's; their effect on linked processes is in `process/relations/signals.ts`.
+ * are Erlang's; their effect on linked processes is in `process/exit-rules.ts`.
  */
 import { nameAtom, type Atom } from './atom.ts';
 

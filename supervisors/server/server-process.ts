@@ -34,6 +34,7 @@ export interface ServerCallbacks {
   handleContinue(term: unknown, state: unknown): unknown;
   terminate(reason: unknown, state: unknown): unknown;
   handOver?(state: unknown): unknown;
+  childPids?(): readonly Pid[];
   /** What people are told that runs here; default: a server of the class's name. */
   readonly face?: Pick<ServerFace, 'name' | 'kind'>;
 }
@@ -89,6 +90,10 @@ class ServerProcess implements ServerFace, SystemTarget {
 
   get name(): string {
     return this.#server.face?.name ?? this.#server.constructor.name;
+  }
+
+  get children(): readonly Pid[] {
+    return this.#server.childPids?.() ?? [];
   }
 
   get kind(): ServerFace['kind'] {

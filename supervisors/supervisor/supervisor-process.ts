@@ -7,7 +7,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { isPid } from '../../runtime/term/pid.ts';
+import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { ERROR, EXIT, GEN_CAST, IGNORE, OK, START_SPEC } from '../atoms.ts';
 import type { ChildKeeper, KeeperContext } from './child-keeper.ts';
@@ -89,6 +89,10 @@ export class SupervisorProcess implements ServerCallbacks {
       report: (context, reason, id, pid) => reportChild(self, context, reason, id, pid),
       isAlive: (pid) => (pid.nodeAtom === self.nodeAtom ? scheduler.isAlive(pid) : true),
     };
+  }
+
+  childPids(): readonly Pid[] {
+    return (this.#keeper?.whichChildren() ?? []).map((child) => (child as readonly unknown[])[1]).filter(isPid);
   }
 
   get #children(): ChildKeeper {

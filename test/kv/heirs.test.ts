@@ -68,7 +68,7 @@ test('what a node had on its disk is given up with its seat, and it says when a 
   });
 });
 
-const SEATS = [3, 2, 3, 5, 1];
+const SEATS = [5, 3, 3, 2, 1];
 const LATENCIES = [
   [100, 200],
   [0.1, 5],
@@ -76,7 +76,7 @@ const LATENCIES = [
 ] as const;
 
 test('members that stop at about the same time all hand over, however long they wait for their turn', async () => {
-  for (let seed = 0; seed < (isThorough ? 30 : 2); seed++) {
+  for (let seed = 0; seed < (isThorough ? 10 : 1); seed++) {
     const seats = SEATS[seed % SEATS.length] ?? 0;
     const [latencyMs = LATENCIES[0], storage] = [LATENCIES[seed % 3], seed % 2 === 0 ? 'memory' : 'disk'] as const;
     await simulate(

@@ -122,6 +122,9 @@ for (const how of ['from outside', 'after its time', 'by the one above it']) {
       await eventually(() => child !== self.pid);
       const first = child;
       const pid = await Paxtor.whereis(Paxtor.name(how, top, { placement: 'local' }));
+      // who is only linked to it lives on
+      self.trapExit(true);
+      self.link(pid);
       const next = Paxtor.withLock(tuple(atom('$singleton'), how), () => isAlive(first));
       if (how === 'from outside') self.exit(pid, Exit.kill);
       await Supervisor.stop(tree);

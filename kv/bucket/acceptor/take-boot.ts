@@ -90,7 +90,7 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
   };
   const found = folder !== null && table.core === null ? await findTable(folder, onDamage) : null;
   const boot = table.core?.me.boot ?? shared.boot ?? found?.acceptor.me.boot ?? null;
-  const owner = shared.ownerPid ?? shared.table.holder ?? self.pid;
+  const owner = shared.ownerPid ?? table.holder ?? self.pid;
   const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner } as const;
   const me = assertKept(bucket, await ClusterServer.call(server, request, caller));
   const isOwn = async (member: Incarnation): Promise<boolean> =>

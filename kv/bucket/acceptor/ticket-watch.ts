@@ -261,6 +261,6 @@ function* judged(peer: Peer): Generator<Watched> {
 }
 
 /** One run of a node. */
-function placeOf({ nodeAtom: node, creation }: Pid): string {
-  return `${node.name} ${creation}`;
+function placeOf({ node, creation }: Pid): string {
+  return `${node} ${creation}`;
 }

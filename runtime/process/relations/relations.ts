@@ -1,6 +1,6 @@
 /**
  * Links, monitors, aliases and node monitors of a thread's processes: what a process asks for, what signals from
- * elsewhere bring, and what an end or a lost connection sets off. The rules themselves are in `signals.ts`; semantics
+ * elsewhere bring, and what an end or a lost connection sets off. The rules are in `../exit-rules.ts`; semantics
  * are those of OTP 25.
  *
  * Between processes of this thread both sides change at once. Towards others the signals of the distribution are used.
