@@ -102,18 +102,12 @@ export async function runClusterRoot(
   const isEnd = isExit(supervisor);
   const isStop = (message: unknown): message is readonly unknown[] => isTagged(message, STOP, 2) || isEnd(message);
   const message = await self.receive(isStop);
-  if (!isEnd(message)) {
-    await leave(self);
-    await endTree(self, supervisor);
-  }
+  if (!isEnd(message)) await endTree(self, supervisor);
   await storage.release();
   if (isEnd(message)) self.exit(message.reason);
   const asker = message[1];
   if (isPid(asker)) self.send(asker, STOPPED);
 }
-
-/** The cluster's process gives up by itself when a hand-over gets no further, unless its disk hangs. */
-const HAND_OVER_MS_MAX = 600_000;
 
 /** What there is to be agreed before this node ends, for all buckets together. */
 async function leave(self: Self): Promise<void> {
@@ -122,9 +116,12 @@ async function leave(self: Self): Promise<void> {
   const request = { kind: 'leave', bucket: null } as const;
   try {
     const call = { kind: 'request', request, timeoutMs: LEAVE_MS } as const;
-    await ClusterServer.call(server, call, { self, timeoutMs: HAND_OVER_MS_MAX });
+    const id = ClusterServer.sendRequest(server, call, { self });
+    // a hand-over takes as long as it takes, but a process whose disk hangs is not waited for
+    while ((await ClusterServer.waitResponse(id, { self, timeoutMs: LEAVE_MS })) === undefined)
+      await ClusterServer.call(server, { kind: 'status' }, { self, timeoutMs: ROOT_MS });
   } catch {
-    // it ended meanwhile: then there is nobody to agree with, and the node stops without it
+    // it ended or hangs: then there is nobody to agree with, and the node stops without it
   }
 }
 
@@ -142,10 +139,11 @@ async function endTree(self: Self, supervisor: Pid): Promise<void> {
  * both.
  */
 export async function stopClusterRoot(self: Self, root: Pid): Promise<void> {
+  await leave(self);
   const ref = self.monitor(root);
   self.send(root, tuple2(STOP, self.pid));
   const isOver = (message: unknown): message is unknown => message === STOPPED || isTagged(message, DOWN, 5);
-  await self.receive(isOver, { timeoutMs: HAND_OVER_MS_MAX + STOP_MS + ROOT_MS, otherwise: null });
+  await self.receive(isOver, { timeoutMs: STOP_MS + ROOT_MS, otherwise: null });
   self.demonitor(ref, { flush: true });
 }
 

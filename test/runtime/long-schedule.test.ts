@@ -86,7 +86,8 @@ test('a turn that is over before anybody has noticed is reported then', async (t
 });
 
 test('a process that never gets to its first await is named, though others live on its thread', async (t) => {
-  const node = await LocalNode.start({ threads: 1, longScheduleMs: 100 });
+  // on a busy machine the loading of the module and the loop would be one standstill
+  const node = await LocalNode.start({ preload: [placed], threads: 1, longScheduleMs: 100 });
   t.after(() => node.stop());
   const { next } = collect(node);
   await node.run(async (self) => {
