@@ -167,6 +167,7 @@ export class MemberWorld extends World {
 
   protected override onEffect(_name: NodeName, effect: ClusterEffect): void {
     if (effect.kind === 'dataLost') this.#forgetBefore(effect.config.epoch);
+    if (effect.kind === 'log' && effect.text.includes('goes on with what is left')) this.#forgetUnheld();
     if (effect.kind === 'answer') this.answers.push(effect.answer.ok ? 'ok' : effect.answer.code);
   }
 
@@ -257,6 +258,13 @@ export class MemberWorld extends World {
   }
 
   /** A bucket that begins anew holds nothing of before. */
+  /** A salvage loses what no node has any more (PROTOCOL.md, 7.12), and nothing else. */
+  #forgetUnheld(): void {
+    const tables = [...this.sites.values()].map(({ acceptor }) => acceptor.keys);
+    for (const key of this.acknowledged.keys())
+      if (!tables.some((keys) => keys.has(key))) this.acknowledged.delete(key);
+  }
+
   #forgetBefore(e: number): void {
     for (const [key, since] of this.acknowledged) if (since < e) this.acknowledged.delete(key);
     for (const [key, { config }] of this.#writing) if (config.epoch < e) this.#writing.delete(key);
