@@ -12,6 +12,7 @@ const NAMES = ['n1', 'n2', 'n3', 'n4', 'n5'];
 /** A cluster of three that restarts, stops, is cut, and is resized to 4 and 5 and back, while keys are written. */
 function life(seed: number, leftOut: LeftOut | null = null, rough = true): MemberWorld {
   const world = new MemberWorld({ seed, lossRate: rough ? 0.05 : 0, tickMs: 25 }, leftOut);
+  world.maySalvage = rough && leftOut === null;
   for (const name of NAMES.slice(0, 3)) world.startNode(name);
   world.run(2000);
   for (let i = 0; i < 60; i++) {

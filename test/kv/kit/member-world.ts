@@ -49,6 +49,8 @@ export class MemberWorld extends World {
   readonly #effects: AcceptorEffect[] = [];
   #written = 0;
   #requests = 0;
+  /** More may crash than the others can make up for: then what a salvage loses is no violation. */
+  maySalvage = false;
 
   constructor(options: WorldOptions, leftOut: LeftOut | null = null) {
     super(options);
@@ -167,7 +169,8 @@ export class MemberWorld extends World {
 
   protected override onEffect(_name: NodeName, effect: ClusterEffect): void {
     if (effect.kind === 'dataLost') this.#forgetBefore(effect.config.epoch);
-    if (effect.kind === 'log' && effect.text.includes('goes on with what is left')) this.#forgetUnheld();
+    if (this.maySalvage && effect.kind === 'log' && effect.text.includes('goes on with what is left'))
+      this.#forgetUnheld();
     if (effect.kind === 'answer') this.answers.push(effect.answer.ok ? 'ok' : effect.answer.code);
   }
 
