@@ -9,7 +9,6 @@ import { runProcess } from '../../runtime/process/run.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2, type Tuple } from '../../runtime/term/tuple.ts';
@@ -37,7 +36,7 @@ import {
 import { otherNodeFor } from './placement.ts';
 import { askRunner, startNext } from './runners.ts';
 import type { Job } from './spec.ts';
-import { below, Orphans } from './tree.ts';
+import { Tree } from './tree.ts';
 
 const OK: Atom = nameAtom('ok');
 const ERROR: Atom = nameAtom('error');
@@ -100,12 +99,13 @@ export class Runner {
   readonly #job: Job;
   /** Who stands by, and again when it was moved; null: it was started for a use. */
   readonly #parent: Pid | null;
-  #orphans: Orphans | null = null;
+  readonly #tree: Tree;
 
   constructor(self: Self, job: Job, parent: Pid | null) {
     this.#self = self;
     this.#job = job;
     this.#parent = parent;
+    this.#tree = new Tree(self, parent);
     guard(self, 'the runner of a singleton', { calls: (request) => request === WHERE || request === MOVE });
   }
 
@@ -145,11 +145,11 @@ export class Runner {
         const reason = started.kind === 'error' ? started.reason : IGNORE;
         return { reason, left, answer: tuple2(ERROR, reason) };
       }
-      this.#orphans = new Orphans(self, started.pid);
+      this.#tree.onStarted(started.pid);
       if (left !== null && left === kept) await forgetKept(hold, key);
       for (const cast of left?.casts ?? []) self.send(started.pid, castTerm(cast));
       const end = await this.#serve(started.pid);
-      await this.#orphans.end();
+      await this.#tree.end();
       if (end.isAsleep !== true || end.left === null || end.left.casts.length === 0) return end;
       left = end.left;
     }
@@ -184,7 +184,7 @@ export class Runner {
 
   /** It may have fallen asleep just now: then what it hands over is its answer to `resting`. */
   async #end(singleton: Pid, resting: Ref | null): Promise<HandedOver | null> {
-    this.#orphans?.note();
+    this.#tree.note();
     const left = await endHandingOver(this.#self, singleton, this.#job);
     if (left !== null || resting === null) return left;
     const isAnswer = (message: unknown): message is Tuple => isAnswerTo(resting, message);
@@ -207,9 +207,7 @@ export class Runner {
 
   /** The lock is lost: what runs here has to be gone at once, whatever it does and whether it traps exits. */
   #endNow(): void {
-    const { scheduler, pid } = innerOf(this.#self);
-    for (const one of below(scheduler, pid, this.#parent)) scheduler.exit(pid, one, Exit.kill);
-    this.#orphans?.kill();
+    this.#tree.kill();
     innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
   }
 }

@@ -5,49 +5,63 @@ import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { endChildren } from '../../supervisors/supervisor/start-child.ts';
-
-/**
- * What `top` supervises, from above. It goes by links, so that a child which is being started counts; a server that
- * somebody else has started, as a registry that has the name of `top`, is no child.
- */
-export function below(at: Scheduler, top: Pid, parent: Pid | null): Pid[] {
-  return (at.find(top)?.info().links ?? []).flatMap((pid) => {
-    const server = at.find(pid)?.server;
-    if (pid.equals(parent) || server?.parent.equals(top) === false) return [];
-    return server?.kind === 'supervisor' ? [pid, ...below(at, pid, top)] : [pid];
-  });
-}
+import { endChildren, isStartingChild } from '../../supervisors/supervisor/start-child.ts';
 
 /** A supervisor that is killed does not wait for its children, and those that trap exits go on for a while. */
-export class Orphans {
+export class Tree {
   readonly #runner: Self;
-  readonly #top: ServerFace | null;
+  readonly #parent: Pid | null;
+  #pid: Pid | null = null;
+  /** It knows its children also when it was killed. */
+  #top: ServerFace | null = null;
   #noted: readonly Pid[] = [];
 
-  constructor(runner: Self, top: Pid) {
-    const process = innerOf(runner).scheduler.find(top);
+  constructor(runner: Self, parent: Pid | null) {
     this.#runner = runner;
+    this.#parent = parent;
+  }
+
+  onStarted(top: Pid): void {
+    const process = innerOf(this.#runner).scheduler.find(top);
     this.#top = process?.server ?? null;
+    this.#pid = top;
     if (this.#top?.kind === 'supervisor') process?.signal.addEventListener('abort', () => this.note());
   }
 
-  /** Also before it is told to end: it may kill supervisors below it then. Who is only linked to one is no child. */
+  /** Also before it is told to end: it may kill supervisors below it then. */
   note(): void {
-    const { scheduler } = innerOf(this.#runner);
-    const under = (server?: ServerFace | null): Pid[] =>
-      (server?.children ?? []).flatMap((pid) => [pid, ...under(scheduler.find(pid)?.server)]);
-    this.#noted = this.#noted.concat(under(this.#top));
+    const { scheduler, pid } = innerOf(this.#runner);
+    const found =
+      this.#pid === null
+        ? below(scheduler, pid, [], this.#parent)
+        : below(scheduler, this.#pid, this.#top?.children, pid);
+    this.#noted = this.#noted.concat(found);
   }
 
+  /** All of it, at once, also while it starts. */
   kill(): void {
+    this.note();
+    if (this.#pid !== null) this.#runner.exit(this.#pid, Exit.kill);
     for (const pid of this.#noted) this.#runner.exit(pid, Exit.kill);
   }
 
-  /** Kills what is left, and resolves when that is gone. */
-  end(): Promise<void> {
+  /** When its top has ended: kills what is left, and resolves when that is gone. */
+  async end(): Promise<void> {
     const { env } = innerOf(this.#runner).scheduler;
     const children = this.#noted.map((pid) => ({ pid, shutdown: 'brutalKill' as const }));
-    return endChildren(this.#runner, children, () => env.now());
+    await endChildren(this.#runner, children, () => env.now());
+    [this.#pid, this.#top, this.#noted] = [null, null, []];
   }
+}
+
+/**
+ * Its children and theirs, from above. Who is only linked is no child; but one that is being started is known by
+ * nothing else, so then links count too, other than those to servers that somebody else has started.
+ */
+function below(at: Scheduler, top: Pid, known: readonly Pid[] | undefined, parent: Pid | null): Pid[] {
+  const process = at.find(top);
+  const links = process !== undefined && isStartingChild(process) ? process.info().links : [];
+  const begun = links.filter((pid) => !pid.equals(parent) && at.find(pid)?.server?.parent.equals(top) !== false);
+  const children = new Map([...(known ?? []), ...begun].map((pid) => [pid.key, pid]));
+  return [...children.values()].flatMap((pid) => [pid, ...below(at, pid, at.find(pid)?.server?.children, top)]);
 }

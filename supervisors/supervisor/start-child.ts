@@ -16,12 +16,20 @@ import { unpackName } from '../start/names.ts';
 import { isRunnable, startClass } from '../start/start-class.ts';
 import { failedStart, readStartTerm, type StartResult } from '../start/start.ts';
 
+const starting: WeakSet<object> = new WeakSet();
+
+/** Then one of its links may be a child whose pid it does not know yet. */
+export function isStartingChild(process: object): boolean {
+  return starting.has(process);
+}
+
 /** Runs a start; `extra` are the arguments that a dynamic child was asked for with. Never rejects. */
 export async function startChildProcess(
   self: Self,
   start: Start,
   extra: readonly unknown[] = [],
 ): Promise<StartResult> {
+  starting.add(self);
   try {
     if (typeof start === 'function') return readStartTerm(await start(self, ...extra));
     if ('server' in start) return await startClassChild(self, start, extra);
@@ -35,6 +43,8 @@ export async function startChildProcess(
     return readStartTerm(await exported(self, ...(start.args ?? []), ...extra));
   } catch (thrown) {
     return resultOfThrow(thrown);
+  } finally {
+    starting.delete(self);
   }
 }
 

@@ -44,6 +44,13 @@ class Stubborn extends GenServer<null, never, never, unknown, string> {
   }
 }
 
+class Deaf extends GenServer<null, never, never, unknown, null> {
+  override init(): InitResult<null> {
+    this.self.trapExit(true);
+    return Next.ok(null);
+  }
+}
+
 function newest(key: string): Run | undefined {
   return runs.get(key)?.at(-1);
 }
@@ -150,6 +157,37 @@ test('a lock that is lost does not end the registry in which a supervisor below 
     });
     assert.ok(isAlive(registry));
   }));
+
+for (const when of ['runs', 'starts']) {
+  test(`a lock that is lost while a tree ${when} ends its children however they were linked`, () =>
+    on(1, async (self) => {
+      const children: Pid[] = [];
+      let bystander = self.pid;
+      const linkedLater = async (own: Self): Promise<Pid> => {
+        const pid = await Deaf.start(null);
+        own.link(pid);
+        if (when === 'runs') own.link((bystander = own.spawn(ignoreExits)));
+        children.push(pid);
+        return pid;
+      };
+      const plain = async (own: Self): Promise<Pid> => {
+        const pid = own.spawnLink(ignoreExits);
+        children.push(pid);
+        if (when === 'starts' && children.length === 2) await own.receive(() => false);
+        return pid;
+      };
+      const specs = [linkedLater, plain].map((start, id) => ({ id, start, shutdown: 'brutalKill' as const }));
+      const tree = await Supervisor.startLink({
+        children: [Paxtor.childSpec(when, Supervisor.childSpec({ children: specs }))],
+      });
+      await eventually(() => children.length === 2);
+      await Paxtor.withLock(tuple(atom('$singleton'), when), { steal: true }, async () => {
+        await eventually(() => !children.some(isAlive));
+        await Supervisor.stop(tree);
+      });
+      assert.ok(isAlive(bystander));
+    }));
+}
 
 test('an eager name runs before its first use, on whichever node, and again when it has ended', async () => {
   const names = await Promise.all(
