@@ -249,6 +249,7 @@ function learn(state: ClusterState, chain: string, configs: readonly Config[], e
       for (const member of config.members) knowPeer(state, member.name);
     } else if (config.forced) {
       effects.push({ kind: 'log', level: 'error', text: forcedText(config) });
+      if (known !== null) effects.push({ kind: 'dataLost', bucket: chain, config });
     } else if (config.fresh && known !== null) {
       effects.push({ kind: 'log', level: config.seats === 1 ? 'info' : 'error', text: freshText(config) });
       effects.push({ kind: 'dataLost', bucket: chain, config });

@@ -110,7 +110,7 @@ export async function runClusterRoot(
 }
 
 /** What there is to be agreed before this node ends, for all buckets together. */
-async function leave(self: Self): Promise<void> {
+async function leave(self: Self, say?: (text: string) => void): Promise<void> {
   const server = self.whereis(CLUSTER);
   if (server === undefined) return;
   const request = { kind: 'leave', bucket: null } as const;
@@ -121,7 +121,9 @@ async function leave(self: Self): Promise<void> {
     while ((await ClusterServer.waitResponse(id, { self, timeoutMs: LEAVE_MS })) === undefined)
       await ClusterServer.call(server, { kind: 'status' }, { self, timeoutMs: ROOT_MS });
   } catch {
-    // it ended or hangs: then there is nobody to agree with, and the node stops without it
+    say?.(
+      `${self.node} stops without a hand-over, as its store does not answer: does the disk of its state folder hang?`,
+    );
   }
 }
 
@@ -138,8 +140,8 @@ async function endTree(self: Self, supervisor: Pid): Promise<void> {
  * Ends the tree and releases the record; resolves when it is done, or takes too long: the node's end is the end of
  * both.
  */
-export async function stopClusterRoot(self: Self, root: Pid): Promise<void> {
-  await leave(self);
+export async function stopClusterRoot(self: Self, root: Pid, say?: (text: string) => void): Promise<void> {
+  await leave(self, say);
   const ref = self.monitor(root);
   self.send(root, tuple2(STOP, self.pid));
   const isOver = (message: unknown): message is unknown => message === STOPPED || isTagged(message, DOWN, 5);

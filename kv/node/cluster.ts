@@ -43,7 +43,7 @@ export interface ClusterEvents {
   /** The quorum or the number of connected members changed. */
   quorum: [status: ClusterStatus];
   status: [status: ClusterStatus];
-  /** All members of a bucket had lost their state, and it began anew. */
+  /** A bucket began anew, or goes on with what some of its members hold: values may be lost. The log says which. */
   dataLost: [bucket: string];
   log: [level: 'info' | 'error', text: string];
 }

@@ -369,7 +369,9 @@ class RunningQuorate implements Quorate {
       // each waits for answers in a process of its own
       const leaving = this.#tree.locks === null ? [] : [leaveNames, drainLocks];
       await Promise.all(leaving.map((leave) => this.node.run(leave)));
-      await this.node.run((self) => stopClusterRoot(self, root));
+      await this.node.run((self) =>
+        stopClusterRoot(self, root, (it) => tellListeners(this.#events, 'log', 'error', it)),
+      );
     }
     await this.node.stop();
     if (this.#hasGlobalNames) removeGlobalNames();

@@ -80,7 +80,7 @@ test('where one node at a time restarts or stops, everything settles again, and 
     heal(world);
     world.check();
     assert.deepEqual(world.violations, [], `seed ${seed}`);
-    assert.deepEqual(world.lost, [], `seed ${seed}: nothing began anew`);
+    assert.deepEqual(world.lost, [], `seed ${seed}: nothing began anew, or was salvaged`);
     const config = world.config('n1', BUCKET);
     const own = world.config('n1');
     assert.ok(world.isSettled(NAMES), `seed ${seed}: settled`);
@@ -318,6 +318,7 @@ test('a bucket goes on with what is left on a node that has lost its seat in the
   for (const name of ['n2', 'n3', 'n4']) world.startNode(name);
   world.run(20_000);
   assert.equal(world.sites.get('n4')?.acceptor.keys.size, 20);
+  assert.equal(world.lost[0]?.forced, true, 'whoever listens is told');
 });
 
 test('a member that cannot save its record does not keep another one from being replaced', () => {

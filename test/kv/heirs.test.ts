@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { localBucket } from '../../kv/bucket/local.ts';
-import { Cluster, PaxosKV, Register, type QuorateOptions } from '../../kv/index.ts';
+import { Cluster, createMemoryStorage, PaxosKV, Register, type QuorateOptions } from '../../kv/index.ts';
 import { simulate, type TestNode } from '../../kv/testing/index.ts';
-import { isThorough } from '../kit/thorough.ts';
+import { isThorough, unlessThorough } from '../kit/thorough.ts';
 import { eventually, withInside } from './kit/cluster-inside.ts';
 
 const ALONE = { clusterSize: 1, founders: ['n1@127.0.0.1'] } satisfies Partial<QuorateOptions>;
@@ -107,3 +107,16 @@ test('a watch outlasts the restart of all partitions on a node that loses its se
     await heir.run(() => Register.set('key', 1, { bucket: 'parts' }));
     assert.equal(await seen, 1);
   }));
+
+test('a node whose disk hangs stops without a hand-over, and says so', { skip: unlessThorough }, () =>
+  withInside(async (cluster) => {
+    const kept = createMemoryStorage();
+    let hanging = Promise.resolve();
+    const save: typeof kept.save = (record) => hanging.then(() => kept.save(record));
+    const old = await cluster.start(1, { ...ALONE, recordStorage: { ...kept, save } });
+    await Promise.all([old.ready(), (await cluster.start(2, ALONE)).ready()]);
+    hanging = new Promise((resolve) => old.on('log', (_, text) => text.includes('does not answer') && resolve()));
+    await old.stop();
+    assert.match(cluster.log.join('\n'), /stops without a hand-over/);
+  }),
+);

@@ -93,3 +93,18 @@ test('after a reply, or the deadline, nothing more arrives', () =>
     await GenServer.call(server, 'release' as never, { self });
     assert.equal(await self.receive({ timeoutMs: 20, otherwise: 'nothing' }), 'nothing');
   }));
+
+test('a server with a thousand calls in its mailbox lets the first callers go on before it has answered all', () =>
+  node.run(async (self) => {
+    let answered = 0;
+    class Counting extends Holder {
+      override handleCall(): ReturnType<Holder['handleCall']> {
+        return Next.reply(++answered, []);
+      }
+    }
+    const server = await Counting.start(undefined, { self });
+    const [first] = Array.from({ length: 1000 }, () => GenServer.sendRequest(server, 0 as never, { self }));
+    assert.ok(first !== undefined);
+    await GenServer.waitResponse(first, { self });
+    assert.ok(answered < 200, `${answered} came first`);
+  }));

@@ -25,11 +25,11 @@ export interface Ended {
 /** A machine of its own, as far as the command can see. Gone when the test ends, with all that runs on it. */
 export class Machine {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'quorate-cli-'));
-  readonly #epmdPort: number;
+  readonly epmdPort: number;
   readonly #running = new Set<RunningCommand>();
 
   private constructor(epmdPort: number) {
-    this.#epmdPort = epmdPort;
+    this.epmdPort = epmdPort;
   }
 
   static async create(context: Owner): Promise<Machine> {
@@ -57,7 +57,7 @@ export class Machine {
       cwd: repositoryRoot,
       env: {
         ...process.env,
-        ERL_EPMD_PORT: String(this.#epmdPort),
+        ERL_EPMD_PORT: String(this.epmdPort),
         XDG_STATE_HOME: join(this.folder, 'state'),
         TMPDIR: this.folder,
       },

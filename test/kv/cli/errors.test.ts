@@ -1,5 +1,6 @@
 /** Each foreseeable failure of the command: one line that names the remedy, and its exit code. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
@@ -7,6 +8,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import type { ExitName } from '../../../kv/cli/exit-codes.ts';
+import { ourFlags } from '../../../runtime/codec/flags.ts';
+import { withLength16 } from '../../../runtime/dist/byte-fields.ts';
+import { createEpmdDirectory } from '../../../runtime/dist/epmd-directory.ts';
+import { encodeChallenge, encodeStatus } from '../../../runtime/dist/handshake-messages.ts';
+import { realEnv } from '../../../runtime/env.ts';
+import { tcpTransport } from '../../../runtime/transport/tcp.ts';
 import { Machine } from './command.ts';
 import type { Ended } from './command.ts';
 
@@ -64,6 +71,24 @@ test('a wrong cookie ends with 5', async (context) => {
   assertFailure(ended, 'wrongCookie', /n1@127\.0\.0\.1 has another cookie.*--cookie/);
   first.child.kill('SIGTERM');
   assert.equal((await first.ended).status, 0, 'the node that was there first served on');
+});
+
+test('who holds the name of a node that is down gets no proof of the cookie from the command', async (context) => {
+  const machine = await Machine.create(context);
+  const heard: string[] = [];
+  const claim = { name: 'n1@127.0.0.1', creation: 9, flags: ourFlags({ hidden: true }), hello: new Uint8Array(0) };
+  const impostor = createServer((socket) => {
+    socket.on('error', () => undefined).on('data', (bytes) => heard.push(bytes.toString('latin1', 2, 3)));
+    for (const said of [encodeStatus('ok'), encodeChallenge({ ...claim, challenge: 7 })])
+      socket.once('data', () => socket.write(withLength16(said)));
+  });
+  context.after(() => impostor.close());
+  await once(impostor.listen(0, '127.0.0.1'), 'listening');
+  const epmd = createEpmdDirectory({ transport: tcpTransport, env: realEnv, port: machine.epmdPort });
+  const registration = await epmd.register(claim.name, (impostor.address() as AddressInfo).port, true);
+  context.after(() => Promise.all([registration.close(), epmd.close()]));
+  assertFailure(await machine.run(['status', '--name', claim.name, '--cookie', 'secret']), 'unreachable', /n1@/);
+  assert.deepEqual([...new Set(heard)], ['N'], 'its name, and no reply');
 });
 
 test('a state folder that cannot be one ends with 6', async (context) => {

@@ -113,7 +113,10 @@ export class MemberWorld extends World {
     );
     const config = voting[0]?.[1].acceptor.config;
     if (config === undefined || config === null) return false;
-    const left = voting.filter(([one]) => one !== name).length;
+    // who has a seat in the cluster and none in the bucket yet may be taking that of one who votes
+    const isIn = (some: Config | null): boolean => some?.members.some((m) => m.name === name) === true;
+    const isTaking = !isIn(config) && up.some(([one]) => isIn(this.config(one)));
+    const left = voting.filter(([one]) => one !== name).length - (isTaking ? 1 : 0);
     return left >= Math.max(quorumSize(config.seats), config.mergeSize);
   }
 
@@ -168,9 +171,8 @@ export class MemberWorld extends World {
   }
 
   protected override onEffect(_name: NodeName, effect: ClusterEffect): void {
-    if (effect.kind === 'dataLost') this.#forgetBefore(effect.config.epoch);
-    if (this.maySalvage && effect.kind === 'log' && effect.text.includes('goes on with what is left'))
-      this.#forgetUnheld();
+    if (effect.kind === 'dataLost' && effect.config.fresh === true) this.#forgetBefore(effect.config.epoch);
+    else if (effect.kind === 'dataLost' && this.maySalvage) this.#forgetUnheld();
     if (effect.kind === 'answer') this.answers.push(effect.answer.ok ? 'ok' : effect.answer.code);
   }
 

@@ -18,6 +18,8 @@ export class Checks {
   /** Looked at: a record keeps the same objects. */
   readonly #seen: WeakSet<Config> = new WeakSet();
   #cluster: string | null = null;
+  /** The newest of the cluster. */
+  #own: Config | null = null;
   /** Of every bucket. */
   readonly #newest: Map<string, Config> = new Map();
 
@@ -54,7 +56,9 @@ export class Checks {
         const { members, seats, mergeSize } = config;
         return members.length === seats || others.length >= Math.min(members.length, mergeSize + 1);
       }
-      return others.length >= Math.max(config.mergeSize, config.prev?.mergeSize ?? 0);
+      // the bucket may be following the cluster to more seats, likewise; an empty one counts as a member that is lost
+      const following = this.#own !== null && this.#own.seats > config.seats ? Math.ceil((config.seats + 1) / 2) : 0;
+      return others.length >= Math.max(config.mergeSize, config.prev?.mergeSize ?? 0, following);
     };
     for (const [bucket, newest] of this.#newest) if (!isSpare(newest, bucket)) return false;
     // what was voted on may have been decided, or will be
@@ -131,6 +135,7 @@ export class Checks {
     if (config.cluster !== this.#cluster) throw new Violation(`two clusters: ${this.#cluster} and ${config.cluster}`);
     if (chain !== CLUSTER_CHAIN && config.epoch > (this.#newest.get(chain)?.epoch ?? 0))
       this.#newest.set(chain, config);
+    if (chain === CLUSTER_CHAIN && config.epoch > (this.#own?.epoch ?? 0)) this.#own = config;
     if (config.fresh === true && chain !== CLUSTER_CHAIN) this.#onFreshDecided(chain, config);
     // machines fail so that the others can always give back what is lost, or all is
     if (config.forced === true && !this.#world.parameters.isReckless)
