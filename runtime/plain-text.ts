@@ -4,6 +4,7 @@
  */
 const OBEYED = /[\p{Cc}\p{Zl}\p{Zp}\u202a-\u202e\u2066-\u2069]/gu;
 const CHARACTERS_MAX = 1000;
+const LINES_MAX = 200;
 
 /** Every text that may have something of a peer in it goes through this before it is logged. */
 export function plainText(text: string, charactersMax: number = CHARACTERS_MAX): string {
@@ -16,7 +17,8 @@ export function plainText(text: string, charactersMax: number = CHARACTERS_MAX):
  * own.
  */
 export function plainLines(text: string, charactersMax?: number): string {
-  const [first = '', ...more] = text.split('\n');
+  const [first = '', ...more] = text.split('\n', LINES_MAX + 1);
+  if (more.length === LINES_MAX) more[LINES_MAX - 1] = '...';
   const indented = more.map((line) => (line.startsWith('    ') ? line : `    ${line}`));
   return [first, ...indented].map((line) => plainText(line, charactersMax)).join('\n');
 }

@@ -14,7 +14,7 @@ import { isTagged, tuple, tuple3 } from '../../runtime/term/tuple.ts';
 import { fieldsOf, readAll, readTicket, writeTicket } from '../bucket/fields.ts';
 import type { Key, Ticket } from '../paxos/messages.ts';
 import type { Manner } from '../paxos/tickets.ts';
-import { isCount, isPid, isText, union, type Shape } from '../server/shape.ts';
+import { isCount, isFlag, isPid, isText, union, type Shape } from '../server/shape.ts';
 
 /** The bucket of locks and singletons. */
 export const LOCK_BUCKET = 'Paxtor';
@@ -49,7 +49,6 @@ export interface CheckCast {
 export type LockCast = AcquireCast | ReleaseCast | CheckCast;
 
 const isManner: Shape = (value) => value === 'wait' || value === 'ifAvailable' || value === 'steal';
-const isFlag: Shape = (value) => typeof value === 'boolean';
 
 export const isLockCast: Shape = union({
   acquire: {
@@ -138,7 +137,7 @@ export interface Notice {
 }
 
 export function isNoticeTerm(term: unknown): term is readonly [Atom, Key, unknown] {
-  return isTagged(term, GRANTED, 3) || isTagged(term, ROBBED, 3);
+  return (isTagged(term, GRANTED, 3) || isTagged(term, ROBBED, 3)) && isText(term[1]);
 }
 
 /** Throws `bad_frame`. */

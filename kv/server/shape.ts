@@ -3,6 +3,7 @@
  * here.
  */
 import { isPid } from '../../runtime/term/pid.ts';
+import { isTuple } from '../../runtime/term/tuple.ts';
 import { isName } from '../key.ts';
 
 export type Shape = (value: unknown) => boolean;
@@ -18,6 +19,12 @@ export function object(fields: Readonly<Record<string, Shape>>): Shape {
   return (value) => isObject(value) && checks.every(({ name, is }) => is(value[name]));
 }
 
+/** No other fields: for what is saved, or sent on, as it came. */
+export function exactly(fields: Readonly<Record<string, Shape>>): Shape {
+  const hasAll = object(fields);
+  return (value) => hasAll(value) && Object.keys(value as object).every((name) => Object.hasOwn(fields, name));
+}
+
 /** One of these kinds, each with its other fields. */
 export function union(kinds: Readonly<Record<string, Readonly<Record<string, Shape>>>>): Shape {
   const shapes = new Map<unknown, Shape>();
@@ -30,7 +37,7 @@ export function mapOf(isKey: Shape, is: Shape): Shape {
 }
 
 export function listOf(is: Shape, lengthMax: number = Infinity): Shape {
-  return (value) => Array.isArray(value) && value.length <= lengthMax && value.every(is);
+  return (value) => !isTuple(value) && Array.isArray(value) && value.length <= lengthMax && value.every(is);
 }
 
 export function orNull(is: Shape): Shape {

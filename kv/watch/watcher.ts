@@ -82,6 +82,8 @@ export class Watcher {
   readonly #plan: WatchPlan;
   readonly #queue: EventQueue<WatchEvent>;
   readonly #tracks: Tracks = new Tracks();
+  /** Other nodes, which were members then. */
+  readonly #asked: Set<string> = new Set();
   #feeders: Feeder[] = [];
   #ids = 0;
   /** No member feeds it. */
@@ -95,7 +97,8 @@ export class Watcher {
     this.#queue = queue;
     // fed by learners and answered by them, here and elsewhere
     guard(self, 'a watcher', {
-      messages: (message) => isLearnedTerm(message) || (isTuple(message) && message.length === 2),
+      messages: (message, from) =>
+        this.#asked.has(from) && (isLearnedTerm(message) || (isTuple(message) && message.length === 2)),
     });
   }
 
@@ -257,6 +260,7 @@ export class Watcher {
   async #activeMember(partition: number): Promise<RemoteName | null> {
     const name = nameAtom(learnerName(this.#plan.bucket, partition));
     for (const node of await this.#members(partition)) {
+      this.#asked.add(node);
       const there = tuple2(name, nameAtom(node));
       if (await this.#isActive(there)) return there;
     }

@@ -25,7 +25,7 @@ export function readTuple(reader: ByteReader, tag: number, left: number): unknow
   const size = tupleSize(reader, tag);
   const first = size === 0 ? undefined : reader.value(left);
   if (first === jsAtom && size > 1) return readJs(reader, size, left);
-  if (left < 0) reader.tooDeep();
+  if (left < (first === jsAtom ? 1 : 0)) reader.tooDeep();
   return size === 0 ? new Tuple() : readElements(reader, first, size, left);
 }
 
@@ -65,10 +65,11 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
   elements[0] = jsAtom;
   elements[1] = kind;
   // The list of a set is the second level itself.
-  const inner = kind === setAtom && next === Tag.LIST ? left : deeper;
-  for (let i = 2; i < size; i++) elements[i] = reader.value(inner);
+  const isSet = kind === setAtom && size === 3 && (next === Tag.LIST || next === Tag.NIL || next === Tag.STRING);
+  for (let i = 2; i < size; i++) elements[i] = reader.value(isSet ? left : deeper);
   if (kind === localAtom && size === 3) return reader.isOwnNode ? new NodeLocal(elements[2]) : elements[2];
   const value = kind instanceof Atom ? buildJsValue(reader, kind.name, elements) : NOT_A_FORM;
+  if (isSet && value === NOT_A_FORM) reader.fail('the list of a set is improper');
   if (left < 1 && (value === NOT_A_FORM || value instanceof Set || value instanceof Error)) reader.tooDeep();
   return value === NOT_A_FORM ? elements : value;
 }

@@ -3,7 +3,7 @@
  * assigned through a setter. A key that comes twice is an error, as it is to the BEAM.
  */
 import { Atom } from '../term/atom.ts';
-import { hasEqualKeys, KEY_DEPTH_MAX } from '../term/map-keys.ts';
+import { hasEqualKeys, KEY_DEPTH_MAX, needsMark } from '../term/map-keys.ts';
 import { emptyStruct, Float } from '../term/opaque.ts';
 import { setField } from '../term/set-field.ts';
 import { KeySpread } from './key-spread.ts';
@@ -25,16 +25,15 @@ export function readMap(reader: ByteReader, left: number, asMap: boolean): objec
   if (!asMap && tag === Tag.BINARY) return readObject(reader, size, left);
   if (!asMap && isAtomTag(tag)) return readStruct(reader, size, left);
   const entries = readEntries(reader, size, left, new MapBuilder(reader, size));
-  return asMap ? entries : objectIfText(entries);
+  return asMap ? entries : plainIfAlike(entries);
 }
 
-/** Text that is not well-formed Unicode is no binary on the wire, and may be the first key all the same. */
-function objectIfText(entries: ReadonlyMap<unknown, unknown>): object {
-  const made: Record<string, unknown> = {};
-  for (const [key, value] of entries) {
-    if (typeof key !== 'string') return entries;
-    setField(made, key, value);
-  }
+/** Keys may be text or atoms whatever their tags say, as is text that is not well-formed Unicode. */
+function plainIfAlike(entries: ReadonlyMap<unknown, unknown>): object {
+  if (!needsMark(entries)) return entries;
+  const [first] = entries.keys();
+  const made = typeof first === 'string' ? {} : emptyStruct();
+  for (const [key, value] of entries) setField(made, fieldName(key), value);
   return made;
 }
 
@@ -91,7 +90,7 @@ function readStruct(reader: ByteReader, size: number, left: number): object {
   for (let i = 0; i < size; i++) {
     const tag = reader.bytes[reader.position];
     const key = readKey(reader, left);
-    if (!isAtomTag(tag)) return continueAsMap(reader, size, left, made, order, key, tag);
+    if (!isAtomTag(tag)) return plainIfAlike(continueAsMap(reader, size, left, made, order, key, tag));
     const name = fieldName(key);
     if (Object.hasOwn(made, name)) reader.fail('a map has a key twice');
     order.push(key);

@@ -4,7 +4,7 @@
 import { createConnection, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { QuorateError } from '../errors.ts';
-import { isLoopback } from './loopback.ts';
+import { addressOf, isLoopback } from './loopback.ts';
 import { userOfSocket } from './socket-user.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Listener, Transport } from './transport.ts';
 
@@ -81,7 +81,12 @@ export const tcpTransport: Transport = {
   },
 
   dial(address, events): Connection {
-    const socket = createConnection({ host: address.host, port: address.port, noDelay: true, keepAlive: true });
+    const socket = createConnection({
+      host: addressOf(address.host),
+      port: address.port,
+      noDelay: true,
+      keepAlive: true,
+    });
     socket.on('connect', () => events.onOpen());
     return new SocketConnection(socket, `${address.host}:${address.port}`, events);
   },
@@ -102,7 +107,7 @@ export function listenOn(server: Server, address: Address): Promise<void> {
   return new Promise((resolve, reject) => {
     const onFailure = (error: Error): void => reject(listenError(error, address));
     server.once('error', onFailure);
-    server.listen({ host: address.host, port: address.port, exclusive: true }, () => {
+    server.listen({ host: addressOf(address.host), port: address.port, exclusive: true }, () => {
       server.off('error', onFailure);
       // A failed accept (no file descriptors left, for example) loses that connection, not the node.
       server.on('error', () => undefined);

@@ -14,6 +14,7 @@ import type { Socket } from 'node:net';
 import { connect, createSecureContext, createServer } from 'node:tls';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { QuorateError } from '../errors.ts';
+import { addressOf } from './loopback.ts';
 import { closeReason, listenOn, SocketConnection } from './tcp.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from './transport.ts';
 
@@ -189,7 +190,8 @@ function dialTls(
   const remote = `${host}:${port}`;
   const socket = connect({
     ...secure,
-    host,
+    host: addressOf(host),
+    ...(addressOf(host) === host ? {} : { servername: host }),
     port,
     rejectUnauthorized: true,
     ...(verifyHost ? {} : { checkServerIdentity: () => undefined }),

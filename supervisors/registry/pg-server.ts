@@ -183,12 +183,8 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     const peer = this.#peers.get(pid.key) ?? this.#addPeer(pid);
     const before = peer.groups;
     const now = new Groups();
-    for (const term of terms) {
-      if (!isTuple(term)) continue;
-      const [group, pids] = [term[0], listOf(term[1])];
-      now.add(group, pids);
-      this.#added(group, without(pids, before.members(group)));
-    }
+    for (const term of terms) if (isTuple(term)) now.add(term[0], listOf(term[1]));
+    for (const { group, pids } of now.entries()) this.#added(group, without(pids, before.members(group)));
     for (const { group, pids } of before.entries()) this.#removed(group, without(pids, now.members(group)));
     peer.groups = now;
   }
@@ -203,8 +199,11 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #onLeave(scope: Pid, pids: readonly Pid[], groups: readonly unknown[]): void {
     const peer = this.#peers.get(scope.key);
-    if (peer === undefined) return;
-    for (const group of groups) this.#removed(group, peer.groups.remove(group, pids));
+    // processes leave one group, or one leaves its groups: many of both would cost their product, and no scope says it
+    if (peer === undefined || (pids.length > 1 && groups.length > 1)) return;
+    const leaving = new Groups();
+    for (const group of groups) leaving.add(group, pids);
+    for (const one of leaving.entries()) this.#removed(one.group, peer.groups.remove(one.group, one.pids));
   }
 
   #onDown({ ref, object, reason }: Down): void {

@@ -14,9 +14,9 @@ import { times } from '../kit/thorough.ts';
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 
 /** Decodes; anything thrown but a WireError with an offset in the input is a failure. */
-function decodesOrRefuses(bytes: Uint8Array): boolean {
+function decodesOrRefuses(bytes: Uint8Array, options?: { depthMax: number }): boolean {
   try {
-    decodeTerm(bytes);
+    decodeTerm(bytes, options);
     return true;
   } catch (error) {
     assert.ok(error instanceof WireError, String(error));
@@ -196,4 +196,39 @@ test('equal terms that look different as keys are two keys', () => {
   const bytes = hex('83 74 00000002 68 01 61 01 61 01 68 01 46 3ff0000000000000 61 02');
   assert.equal((decodeTerm(bytes) as Map<unknown, unknown>).size, 2);
   assert.deepEqual(Buffer.from(encodeTerm(decodeTerm(bytes))), bytes);
+});
+
+/** Terms in forms that no encoder of ours or of the BEAM writes. */
+const { odd } = fc.letrec<{ odd: Buffer }>((tie) => {
+  const bytesOf = (term: unknown): Buffer => Buffer.from(encodeTerm(term).subarray(1));
+  const js = (kind: string, size = '03'): Buffer =>
+    Buffer.concat([hex(`68 ${size}`), ...['$js', kind].map((name) => bytesOf(atom(name)))]);
+  const around = (count: number, ...heads: Buffer[]): fc.Arbitrary<Buffer> =>
+    fc
+      .tuple(fc.constantFrom(...heads), ...Array.from({ length: count }, () => tie('odd')))
+      .map((all) => Buffer.concat(all));
+  const error = Buffer.concat([js('error', '07'), ...['Error', '', ''].map(bytesOf)]);
+  const leaves = [atom('a'), atom('$js'), atom('map'), null, 'a', '\ud800', 1, NaN, [], [1], {}, new Uint8Array([97])];
+  return {
+    odd: fc.oneof(
+      { maxDepth: 4 },
+      { arbitrary: fc.constantFrom(...leaves.map(bytesOf), hex('46 3ff0000000000000')), weight: 3 },
+      around(1, hex('68 01'), hex('6c 00000000'), ...['local', 'map', 'tuple', 'set', 'date'].map((kind) => js(kind))),
+      around(2, hex('68 02'), hex('6c 00000001'), hex('74 00000001'), error),
+      around(4, hex('74 00000002')),
+    ),
+  };
+});
+
+test('whatever form a term came in, it is sent on in no more levels than were counted when it was read', () => {
+  const levelsOf = (bytes: Uint8Array): number =>
+    Array.from({ length: 16 }).findIndex((_, depthMax) => decodesOrRefuses(bytes, { depthMax }));
+  fc.assert(
+    fc.property(odd, (term) => {
+      const bytes = Buffer.concat([hex('83'), term]);
+      if (!decodesOrRefuses(bytes)) return;
+      assert.ok(decodesOrRefuses(encodeTerm(decodeTerm(bytes)), { depthMax: levelsOf(bytes) }), bytes.toString('hex'));
+    }),
+    { numRuns: times(20_000) },
+  );
 });

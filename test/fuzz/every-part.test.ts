@@ -20,7 +20,7 @@ test('no wrong part of a message ends a process of the store', async (t) => {
 test('a wrong part of a control message is a bad frame, and no other error', () => {
   const pid = new Pid(nameAtom('peer@host'), 5, 0, 9);
   const controls = Array.from({ length: 40 }, (_, op) => [tuple(op, pid, pid), tuple(op, pid, pid, pid)]).flat();
-  for (const control of controls.flatMap(allSpoilt)) {
+  for (const control of controls.flatMap((one) => allSpoilt(one))) {
     try {
       readControl(new TermReader(encodeTerm(control), 1));
     } catch (error) {

@@ -8,6 +8,7 @@ import { localBucket } from '../../kv/bucket/local.ts';
 import { pushReply, pushRequest, replyTerm, requestTerm, sealOf } from '../../kv/bucket/wire.ts';
 import { fieldsOf } from '../../kv/bucket/fields.ts';
 import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
+import { nextConfig } from '../../kv/cluster/config.ts';
 import { PROTOCOL_VERSION, systemTerm, type SystemMessage } from '../../kv/cluster/messages/system-messages.ts';
 import { createMemoryStorage, PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
 import { encodeKey } from '../../kv/key.ts';
@@ -19,9 +20,11 @@ import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { WireError } from '../../runtime/errors.ts';
+import { LocalNode } from '../../runtime/index.ts';
 import { dispatchForeign } from '../../runtime/process/dispatch.ts';
 import { isAtom, nameAtom } from '../../runtime/term/atom.ts';
 import { isPid, Pid } from '../../runtime/term/pid.ts';
+import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
 import { MemoryNetwork } from '../kit/memory-network.ts';
 import type { Random } from '../../kv/testing/random.ts';
@@ -45,17 +48,28 @@ export interface LiveStore {
 
 /** `isOpen`: a control, in which the servers take from other nodes whatever comes. */
 export async function startLiveStore(isOpen = false): Promise<LiveStore> {
+  const recordStorage = createMemoryStorage();
+  const network = new MemoryNetwork({ env: realEnv });
   const quorate = await startQuorate({
     name: 'fuzzed@127.0.0.1',
     cookie: 'fuzz',
     threads: 0,
     clusterSize: 1,
-    transport: new MemoryNetwork({ env: realEnv }).transport(),
-    recordStorage: createMemoryStorage(),
+    transport: network.transport(),
+    recordStorage,
     logger: () => undefined,
   });
   const { node } = quorate;
   await node.run(() => PaxosKV.waitForBucket(BUCKET));
+  // some of what it says is sent on only to nodes that are connected
+  const there = await LocalNode.start({
+    name: PEER,
+    cookie: 'fuzz',
+    threads: 0,
+    transport: network.transport(),
+    logger: false,
+  });
+  assert.ok(await there.connect(node.name));
   const servers = [...node.scheduler.processes()].flatMap((process) => {
     const name = process.info().registeredName;
     const given = readOrNull(encodeTerm(process.pid).subarray(1)) as Pid;
@@ -64,6 +78,7 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
   if (isOpen) for (const { process } of servers) process.gate = null;
   const terms = samplesFor(quorate);
   const samples = terms.map((term) => encodeTerm(term).subarray(1));
+  const added = fieldsToAdd(terms);
   let puts = 0;
   return {
     target: {
@@ -90,10 +105,11 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
       const key = `check ${(puts += 1)}`;
       assert.deepEqual(await node.run(() => PaxosKV.put(key, puts, { timeoutMs: 20_000 })), { ok: true, value: puts });
       for (const { name, process } of servers) assert.ok(process.alive, `${name.name} has ended`);
+      assert.ok(JSON.stringify(await recordStorage.load()), 'its record can be saved');
     },
     async sendAllSpoilt() {
       for (const term of terms) {
-        for (const spoilt of allSpoilt(term)) {
+        for (const spoilt of allSpoilt(term, added)) {
           const message = readOrNull(encodeTerm(spoilt).subarray(1));
           for (const { name } of servers)
             dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message });
@@ -101,7 +117,7 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
         await new Promise((resolve) => setImmediate(resolve));
       }
     },
-    stop: () => quorate.stop(),
+    stop: () => quorate.stop().finally(() => there.stop()),
   };
 }
 
@@ -133,11 +149,33 @@ function spoil(random: Random, term: unknown): unknown {
   return random.chance(0.2) ? spoil(random, spoilt) : spoilt;
 }
 
-/** All copies in which one part is something else. */
-export function allSpoilt(term: unknown): unknown[] {
+type Field = readonly [name: string, value: unknown];
+
+/** Every kind that is said anywhere, and what is optional or unknown with values that nobody can save or show. */
+function fieldsToAdd(terms: readonly unknown[]): Field[] {
+  const kindsIn = (term: unknown): unknown[] =>
+    isAtom(term) ? [term.name] : partsOf(term).flatMap(([name, part]) => (name === 'kind' ? [part] : kindsIn(part)));
+  const names = ['more', 'toString', 'toJSON', 'fresh', 'forced', 'bucket', 'partitions'];
+  return [
+    ...[...new Set(terms.flatMap(kindsIn))].map((kind): Field => ['kind', kind]),
+    ...names.flatMap((name) => [10n ** 30n, { toString: 1 }].map((value): Field => [name, value])),
+  ];
+}
+
+/** It arrives where so many levels are left, and cannot be sent on inside of anything more. */
+function nested(levels: number): unknown {
+  return Array.from({ length: levels }).reduce((inner) => [inner], 'x');
+}
+
+/** All copies in which one part is something else, or an object has one field more. */
+export function allSpoilt(term: unknown, added: readonly Field[] = [], left: number = DEPTH_MAX): unknown[] {
+  const parts = partsOf(term);
+  const more = parts.length === 0 || Array.isArray(term) ? [] : [['more', nested(left - 1)] as const, ...added];
   return [
     ...WRONG,
-    ...partsOf(term).flatMap(([name, part]) => allSpoilt(part).map((one) => withPart(term, name, one))),
+    nested(left),
+    ...more.map(([name, value]) => withPart(term, name, value)),
+    ...parts.flatMap(([name, part]) => allSpoilt(part, added, left - 1).map((one) => withPart(term, name, one))),
   ];
 }
 
@@ -241,6 +279,11 @@ function samplesFor({ node }: Quorate): unknown[] {
 }
 
 function systemMessages(config: Config, b: Ballot): SystemMessage[] {
+  // of a bucket that does not run here: who says in good form that something else was decided is believed
+  const base = { ...config, bucket: 'other' };
+  const next = nextConfig(base, { kind: 'fresh', members: config.members });
+  const counts = { boot: 1, merged: 100, partitions: 1, epoch: config.epoch, complete: 1 };
+  const said = { ...counts, running: true, active: false, leaving: false, configs: [base] };
   const hello = {
     name: PEER,
     id: 'an id',
@@ -257,7 +300,9 @@ function systemMessages(config: Config, b: Ballot): SystemMessage[] {
   };
   return [
     { kind: 'hello', hello, ask: true },
+    { kind: 'hello', hello: { ...hello, cluster: config.cluster, epoch: 1, buckets: { other: said } }, ask: true },
     { kind: 'vote', chain: BUCKET, epoch: config.epoch, ballot: b, base: null, config: null },
+    { kind: 'vote', chain: 'other', epoch: config.epoch, ballot: b, base, config: next },
     { kind: 'voted', chain: BUCKET, epoch: config.epoch, ballot: b, id: 'an id', reply: { kind: 'accepted' } },
     { kind: 'snapshotAsk', config },
     { kind: 'snapshotGiven', epoch: config.epoch, id: 'an id', buckets: {} },

@@ -25,7 +25,7 @@ import {
   type HandshakeLocal,
 } from '../../runtime/dist/handshake.ts';
 import { Inbox } from '../../runtime/dist/inbox.ts';
-import { NotSendableError, WireError } from '../../runtime/errors.ts';
+import { WireError } from '../../runtime/errors.ts';
 import { dispatchForeign } from '../../runtime/process/dispatch.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -74,22 +74,11 @@ const terms: Target = {
       () => (term = new TermReader(input, 0, input.length, options).term()),
     );
     if (!isTerm) return false;
-    const once = encoded(term);
-    if (once === null) return true;
+    const once = encodeTerm(term);
     assert.deepEqual(encodeTerm(decodeTerm(once, { keepFloats: true })), once);
     return true;
   },
 };
-
-/** Null when the term is nested deeper than what we send: more is taken than sent. */
-function encoded(term: unknown): Uint8Array | null {
-  try {
-    return encodeTerm(term);
-  } catch (error) {
-    if (error instanceof NotSendableError && error.message.includes('too deep')) return null;
-    throw error;
-  }
-}
 
 interface FuzzedNode {
   readonly scheduler: Scheduler;

@@ -1,6 +1,10 @@
 /** A node that has the cookie and a fault, or means no good: whatever it sends, nothing ends that votes depend on. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { catchUp } from '../../kv/bucket/acceptor/catch-up.ts';
+import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
+import { KeyTable } from '../../kv/bucket/memory/key-table.ts';
+import { foundConfig } from '../../kv/cluster/config.ts';
 import { PROTOCOL_VERSION } from '../../kv/cluster/messages/system-messages.ts';
 import { fieldsOf } from '../../kv/bucket/fields.ts';
 import { AcceptorEngine } from '../../kv/bucket/acceptor/acceptor-engine.ts';
@@ -237,6 +241,38 @@ test('nobody else can answer for a member: a put without a quorum is not ok, wha
     assert.deepEqual(await putAmongForgers(cluster, 'key', true), { ok: true, value: 1 });
   });
 });
+
+test('who catches up for a member on disk cannot be ended from another node', (t) =>
+  withInside(async (cluster) => {
+    const { node } = await startAlone(cluster);
+    const stranger = await cluster.stranger('stranger@127.0.0.1');
+    t.after(() => stranger.stop());
+    const members = [1, 2, 3].map((n) => ({ name: cluster.name(n), id: String(n), boot: 1 }));
+    const config = foundConfig({ cluster: 'others are away', clusterSize: 3, members });
+    const missing = { keys: new KeyTable(), isOver: () => false, fetch: () => undefined };
+    const catching = node.spawn((self) => catchUp(self, { bucket: 'PaxosKV', partition: 0 }, config, missing));
+    const unguarded = node.spawn((self) => self.receive());
+    await stranger.run((self) => [catching, unguarded].forEach((pid) => self.exit(pid, Exit.kill)));
+    await eventually(() => !node.isAlive(unguarded));
+    assert.ok(node.isAlive(catching));
+  }));
+
+test('a watch is fed by nobody whom it has not asked', (t) =>
+  withInside(async (cluster) => {
+    const { node, registers } = await startAlone(cluster);
+    const stranger = await cluster.stranger('stranger@127.0.0.1');
+    t.after(() => stranger.stop());
+    await registers.set('watched', 1);
+    const seen: string[] = [];
+    node.spawn(async () => {
+      for await (const { kind } of PaxosKV.watch('watched')) seen.push(kind);
+    });
+    await eventually(() => seen.length === 1);
+    for (const { pid } of node.scheduler.processes())
+      stranger.send(pid, learnedTerm(1, [{ kind: 'gap', reason: 'missed' }]));
+    await eventually(() => seen.length > 1 || cluster.log.some((line) => line.includes('a watcher refused')));
+    assert.deepEqual(seen, ['value']);
+  }));
 
 test('a size that no cluster can have is refused where it arrives', (t) =>
   withInside(async (cluster) => {

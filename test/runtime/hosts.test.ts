@@ -176,6 +176,30 @@ test('hosts whose names have only addresses of IPv6 form a cluster', { skip: ski
   await Promise.all(programs.map((program) => program.printed(/^put true$/m, PATIENCE_MS)));
 });
 
+const BESIDE_LOCALHOST = `
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { LocalNode } from '${new URL('../../runtime/index.js', import.meta.url).href}';
+const ports = process.argv.slice(1).map(Number);
+const options = { cookie: 'secret', threads: 0, epmd: { port: ports[0] } };
+await LocalNode.start({ name: 'a@localhost', listen: { port: ports[1] }, ...options });
+for (const port of ports) await once(createServer((socket) => socket.destroy()).listen(port, '::1'), 'listening');
+const b = await LocalNode.start({ name: 'b@localhost', ...options });
+console.log('connected', await b.connect('a@localhost'));
+`;
+
+test('who waits at the other address of localhost is not dialled', { skip: skipWithoutMounts() }, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-hosts-'));
+  const hostsFile = join(folder, 'hosts');
+  writeFileSync(hostsFile, '::1 localhost\n127.0.0.1 localhost\n');
+  const ports = [await freePort(), await freePort()].map(String);
+  const args = [hostsFile, process.execPath, '--input-type=module', '-e', BESIDE_LOCALHOST, ...ports];
+  const program = startProgram(t, 'unshare', ['--mount', 'sh', '-c', WITH_HOSTS, 'sh', ...args]);
+  t.after(() => endIn(folder, [program]));
+  await program.printed(/^connected/m, PATIENCE_MS);
+  assert.match(program.output(), /^connected true/m);
+});
+
 const ONE_NODE = `
 import { LocalNode } from '${new URL('../../runtime/index.js', import.meta.url).href}';
 const [name, listen] = process.argv.slice(1);

@@ -10,6 +10,7 @@ test('characters that a terminal obeys are shown by their number, others as they
 
 test('long texts are cut, and lines after the first are indented', () => {
   assert.equal(plainText('x'.repeat(20), 5), 'xxxxx...');
+  assert.match(plainLines('\n'.repeat(1e6)), /^(\n {4}){200}\.\.\.$/);
   assert.equal(plainLines('first\n2026 error forged\n    at here'), 'first\n    2026 error forged\n    at here');
 });
 

@@ -4,11 +4,14 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { tuple } from '../../runtime/term/tuple.ts';
 import {
   Action,
+  GenServer,
   GenStateMachine,
   Pg,
   Registry,
@@ -121,5 +124,36 @@ test('what a state machine postponed is handled in its next state', () =>
       Postponing.cast(machine, 'go');
       assert.equal(await Postponing.call(machine, 'count'), count);
       await Postponing.stop(machine);
+    }),
+  ));
+
+test('another scope says much in one message, and the same group again and again', () =>
+  assertLinear(1500, (count) =>
+    node.run(async (self) => {
+      const scope = await Pg.startLink();
+      const pids = waiting(self, count);
+      const sync = (groups: unknown): void =>
+        self.send(scope, tuple(atom('$gen_cast'), tuple(atom('sync'), self.pid, groups)));
+      sync([
+        tuple('all', pids),
+        tuple(
+          'own',
+          pids.map(() => self.pid),
+        ),
+      ]);
+      self.send(scope, tuple(atom('leave'), self.pid, pids, [...pids.keys()]));
+      self.send(
+        scope,
+        tuple(
+          atom('leave'),
+          self.pid,
+          self.pid,
+          pids.map(() => 'all'),
+        ),
+      );
+      sync(pids.map((pid) => tuple('all', [pid])));
+      assert.equal((await Pg.getMembers('all')).length, count);
+      endAll(self, pids);
+      await GenServer.stop(scope);
     }),
   ));

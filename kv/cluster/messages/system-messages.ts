@@ -88,5 +88,5 @@ export function readSystemTerm(term: readonly [number, unknown, Pid, Record<stri
   }
   const isOwn = name !== 'hello' || (body['hello'] as Hello | undefined)?.name === from;
   if (!isOwn || !hasShape(name, body)) throw new WireError(`${from} sent a malformed cluster message '${name}'`, 0);
-  return { from, message: { kind: name, ...body } as unknown as SystemMessage };
+  return { from, message: { ...body, kind: name } as unknown as SystemMessage };
 }

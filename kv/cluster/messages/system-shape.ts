@@ -5,6 +5,7 @@
  */
 import { SEATS_MAX } from '../../paxos/quorum.ts';
 import {
+  exactly,
   isCount,
   isFlag,
   isName,
@@ -27,21 +28,30 @@ const NODES_MAX = 1000;
 /** What a bucket can be called, so that its processes have names. */
 const isBucketName: Shape = (value) => isText(value) && isName(acceptorName(value as string, PARTITIONS_MAX));
 export const isSeats: Shape = (value) => isCount(value) && value !== 0 && (value as number) <= SEATS_MAX;
-const isBallot: Shape = object({ epoch: isCount, round: isCount, proposer: isCount });
-export const isIncarnation: Shape = object({ name: isName, id: isText, boot: isCount });
-export const isConfig: Shape = object({
+const isBallot: Shape = exactly({ epoch: isCount, round: isCount, proposer: isCount });
+export const isIncarnation: Shape = exactly({ name: isName, id: isText, boot: isCount });
+const isSet: Shape = optional((value) => value === true);
+const CONFIG = {
   cluster: isText,
   epoch: isCount,
-  seats: isCount,
+  seats: isSeats,
   mergeSize: isCount,
   uniform: isFlag,
   mergeAll: isFlag,
   members: listOf(isIncarnation, SEATS_MAX),
-  prev: orNull((value) => isConfig(value)),
+  fresh: isSet,
+  forced: isSet,
+  bucket: optional(isBucketName),
+  partitions: optional((value) => isCount(value) && value !== 0 && (value as number) <= PARTITIONS_MAX),
+};
+export const isConfig: Shape = exactly({
+  ...CONFIG,
+  prev: orNull(exactly({ ...CONFIG, prev: (value) => value === null })),
 });
-const isChain: Shape = object({
+const isChain: Shape = exactly({
+  complete: optional(isCount),
   configs: listOf(isConfig),
-  vote: object({ promised: isBallot, acceptedAt: isBallot, config: orNull(isConfig) }),
+  vote: exactly({ promised: isBallot, acceptedAt: isBallot, config: orNull(isConfig) }),
 });
 const isBucketHello: Shape = object({
   boot: isCount,

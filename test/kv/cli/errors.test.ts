@@ -86,7 +86,8 @@ test('who holds the name of a node that is down gets no proof of the cookie from
   await once(impostor.listen(0, '127.0.0.1'), 'listening');
   const epmd = createEpmdDirectory({ transport: tcpTransport, env: realEnv, port: machine.epmdPort });
   const registration = await epmd.register(claim.name, (impostor.address() as AddressInfo).port, true);
-  context.after(() => Promise.all([registration.close(), epmd.close()]));
+  context.after(() => registration.close());
+  context.after(() => epmd.close());
   assertFailure(await machine.run(['status', '--name', claim.name, '--cookie', 'secret']), 'unreachable', /n1@/);
   assert.deepEqual([...new Set(heard)], ['N'], 'its name, and no reply');
 });
