@@ -19,12 +19,12 @@ async function putWhile(
   writers: number,
   prefix: string,
   value: string,
-  options?: PutOptions,
+  options?: () => PutOptions,
 ): Promise<number> {
   let count = 0;
   const write = async (): Promise<void> => {
     while (goesOn(count)) {
-      const result = await PaxosKV.put(`${prefix} ${count++}`, value, options);
+      const result = await PaxosKV.put(`${prefix} ${count++}`, value, options?.());
       if (!result.ok) throw new Error(`put: ${result.message}`);
     }
   };
@@ -52,10 +52,11 @@ async function driveReturn(
   keys: number,
   valueBytes: number,
   more: Partial<ClusterShape> = {},
+  options?: () => PutOptions,
 ): Promise<Samples> {
   const cluster = await startCluster({ members: 3, threads: 0, folder: createFolder(), ...more });
   const before = usedBytes();
-  const count = await putWhile((done) => done < size.of(keys, 20), FILLERS, 'key', 'x'.repeat(valueBytes));
+  const count = await putWhile((done) => done < size.of(keys, 20), FILLERS, 'key', 'x'.repeat(valueBytes), options);
   const each = (usedBytes() - before) / count;
   const usual = await writeDuring('before', pause(size.of(USUAL_MS, 50)));
   cluster.kill();
@@ -76,7 +77,13 @@ async function driveReturn(
 
 async function driveEnd(size: Size): Promise<Samples> {
   const cluster = await startCluster({ members: 3, threads: 0 });
-  const count = await putWhile((done) => done < size.of(BOUND, 20), FILLERS, 'key', '', { node: memberName(2) });
+  const count = await putWhile(
+    (done) => done < size.of(BOUND, 20),
+    FILLERS,
+    'key',
+    '',
+    () => ({ node: memberName(2) }),
+  );
   const startedMs = performance.now();
   cluster.kill();
   // to list them all the time would be most of the work
@@ -88,10 +95,17 @@ async function driveEnd(size: Size): Promise<Samples> {
   return { gone: [(endedMs - startedMs) * 1000] };
 }
 
+const forAnHour = (): PutOptions => ({ until: Date.now() + 3_600_000 });
+
 const returns: BenchCase['variants'] = [
   { name: 'a million of 100 bytes', run: (size) => driveReturn(size, MILLION, 100) },
   { name: 'the same on disk', run: (size) => driveReturn(size, MILLION, 100, { storage: 'disk' }) },
   { name: 'the same, 20 ms apart', run: (size) => driveReturn(size, MILLION, 100, { roundTripMs: 20 }) },
+  { name: 'the same, each for an hour', run: (size) => driveReturn(size, MILLION, 100, {}, forAnHour) },
+  {
+    name: 'the same, bound to a node',
+    run: (size) => driveReturn(size, MILLION, 100, {}, () => ({ node: memberName(1) })),
+  },
   { name: '500 of 500 KB', run: (size) => driveReturn(size, 500, 500_000) },
 ];
 
@@ -104,7 +118,7 @@ export const largeStoreCases: readonly BenchCase[] = [
     figures: { each: 'bytes', votes: 'us', served: 'times', pause: 'us', own: 'us' },
     variants: returns,
     goals: [
-      { figure: 'each', of: 'a million of 100 bytes', atMost: 400 },
+      ...returns.slice(0, -1).map(({ name: of }): Goal => ({ figure: 'each', of, atMost: 400 })),
       ...returns.flatMap(({ name: of }): Goal[] => [
         { figure: 'votes', of, atMost: 30_000_000 },
         { figure: 'served', of, atLeast: 0.5 },

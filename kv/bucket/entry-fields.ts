@@ -1,6 +1,7 @@
 /**
  * What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps.
  */
+import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { isZero, ZERO } from '../paxos/ballot.ts';
 import type { Ballot, Entry, Holding, Key, KeyedEntry, Observation } from '../paxos/messages.ts';
@@ -96,7 +97,7 @@ const packing: TermWriter = new TermWriter(4096);
 
 /**
  * An entry in as little room as there is, without its observations; of a text, its bytes. They are there until the next
- * call. It must not be bound to a process.
+ * call.
  */
 export function packEntry(entry: Entry | string): TermWriter {
   packing.position = 0;
@@ -104,8 +105,11 @@ export function packEntry(entry: Entry | string): TermWriter {
   return packing;
 }
 
+/** Who gave its pids is not kept: they count as given by another node. */
 export function unpackEntry(packed: string): Entry {
-  return readStanding(new FieldReader(packEntry(packed).buffer, undefined, true));
+  const reader = new FieldReader(packEntry(packed).buffer, undefined, true);
+  reader.giver = SOMEBODY;
+  return readStanding(reader);
 }
 
 function readStanding(reader: FieldReader): Entry {

@@ -5,6 +5,7 @@
  * Reading is strict, so that nothing malformed reaches a core: nothing is missing, and no round is more than 2^40 above
  * the receiver's clock, since it would poison every clock that hears of it. Everything wrong is a `bad_frame`.
  */
+import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
 import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import type { ByteWriter } from '../../runtime/codec/byte-writer.ts';
 import { readLatin1, writeLatin1 } from '../../runtime/codec/latin1.ts';
@@ -29,6 +30,9 @@ export function malformed(what: string): WireError {
   return new WireError(`a register message does not have the form of the protocol: ${what}`, 0);
 }
 
+/** What this node wrote it can read, however many atoms others have made it hold. */
+const OWN = { isOwnNode: true, atoms: new AtomBudget(Infinity) };
+
 /** Reads the parts one after the other. */
 export class FieldReader extends TermReader {
   /** No round may be above it. */
@@ -38,7 +42,7 @@ export class FieldReader extends TermReader {
 
   /** `isOwn`: another thread of this node, or this node's disk, and not somebody else wrote it. */
   constructor(bytes: Uint8Array, roundMax: number = Number.MAX_SAFE_INTEGER, isOwn = false) {
-    super(bytes, 0, bytes.length, { isOwnNode: isOwn });
+    super(bytes, 0, bytes.length, isOwn ? OWN : undefined);
     this.roundMax = roundMax;
     if (!isOwn) this.giver = SOMEBODY;
   }

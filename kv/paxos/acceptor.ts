@@ -17,6 +17,7 @@ import { placeOf } from './quorum.ts';
 import type {
   Accept,
   Ballot,
+  Bind,
   Cell,
   Chosen,
   Config,
@@ -63,7 +64,7 @@ export type AcceptorEffect =
   | { readonly kind: 'reply'; readonly message: RegisterReply }
   | { readonly kind: 'persist'; readonly record: StoredRecord; readonly then: readonly AcceptorEffect[] }
   /** Monitor what this cell depends on, instead of what the key's cell before depended on (none: not bound). */
-  | { readonly kind: 'watch'; readonly key: Key; readonly cell: Cell }
+  | { readonly kind: 'watch'; readonly key: Key; readonly cell: Cell; readonly before: Bind | null }
   /** For the learner: this cell is known to be chosen at `acceptedAt`. */
   | { readonly kind: 'learned'; readonly key: Key; readonly acceptedAt: Ballot; readonly cell: Cell }
   /** For the learner and for watches: the key is not in the table any more. */
@@ -278,7 +279,7 @@ function isOfUse({ life }: Observation, cell: Cell): boolean {
 function watch(key: Key, before: Cell | null, cell: Cell, effects: AcceptorEffect[]): void {
   const [life, now] = [before?.bind?.life, cell.bind?.life];
   if (life === now || (life !== undefined && now !== undefined && sameBallot(life, now))) return;
-  effects.push({ kind: 'watch', key, cell });
+  effects.push({ kind: 'watch', key, cell, before: before?.bind ?? null });
 }
 
 function promise(acceptor: Acceptor, m: Prepare, entry: Entry, effects: AcceptorEffect[]): void {

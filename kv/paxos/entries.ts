@@ -16,10 +16,7 @@ export interface Entries extends Iterable<[Key, Entry]> {
   clear(): void;
   keys(): Iterable<Key>;
   values(): Iterable<Entry>;
-  /**
-   * Those about which something may have to be done. The others are live and known to be chosen, and neither bound to
-   * anything nor observed.
-   */
+  /** Those about which something may have to be done. The others are settled. */
   awake(): IterableIterator<[Key, Entry]>;
   /** Between two steps, when nobody holds an entry: whatever makes the table smaller is done a little. */
   rest(): void;
@@ -66,9 +63,9 @@ export class PlainEntries extends Map<Key, Entry> implements Entries {
   }
 }
 
-/** Live, known to be chosen, bound to nothing, and nothing was observed against it. */
+/** Live, known to be chosen, no lock, and nothing was observed against it. */
 export function isSettled({ cell, chosen, seen }: Entry): boolean {
-  return chosen && seen.length === 0 && cell !== null && cell.live && cell.bind === null;
+  return chosen && seen.length === 0 && cell !== null && cell.live && cell.bind?.tickets === undefined;
 }
 
 /** Ballots and flags. */

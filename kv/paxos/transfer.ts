@@ -155,10 +155,10 @@ function isInOneOf(tables: readonly Lookup[], count: number, key: Key): boolean 
   return false;
 }
 
-/** Asks for monitors of everything that cells are bound to: on a restarted shell. */
+/** Asks for monitors of everything that cells which are awake are bound to: on a restarted shell. */
 export function watchAll(acceptor: Acceptor, effects: AcceptorEffect[]): void {
   for (const [key, { cell }] of acceptor.keys.awake()) {
-    if (cell !== null && cell.bind !== null) effects.push({ kind: 'watch', key, cell });
+    if (cell !== null && cell.bind !== null) effects.push({ kind: 'watch', key, cell, before: null });
   }
 }
 
@@ -179,7 +179,8 @@ function mergeKey(
   const entry = inherit(own, chosen, held, acceptor.floor);
   acceptor.clock = Math.max(acceptor.clock, entry.promised.round);
   acceptor.keys.set(key, entry);
-  if (chosen.cell.bind !== null) effects.push({ kind: 'watch', key, cell: chosen.cell });
+  const before = own?.cell?.bind ?? null;
+  if (chosen.cell.bind !== null || before !== null) effects.push({ kind: 'watch', key, cell: chosen.cell, before });
 }
 
 function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[], floor: Ballot): Entry {

@@ -74,6 +74,8 @@ export class AcceptorEngine implements LocalAcceptor {
     shared.table.owner = self.pid;
     if (core.config !== null) this.#seal = sealOf(core.config.cluster, shared, core.me);
     watchAll(core, this.#effects);
+    this.#carryOut(null); // first: some of these are among the sleepers too
+    this.#lifetimes.watchSleepers();
     this.#carryOut(null);
     shared.learner?.gap('restarted');
     this.#joinAgain();
@@ -325,7 +327,7 @@ export class AcceptorEngine implements LocalAcceptor {
           break;
         case 'watch':
           if (this.#tickets.knows(effect.key, effect.cell)) this.#tickets.watch(effect.key, effect.cell);
-          else this.#lifetimes.watch(effect.key, effect.cell);
+          else this.#lifetimes.watch(effect.key, effect.cell.bind, effect.before);
           break;
         case 'learned':
           this.#shared.table.disk?.hint({ kind: 'chosen', key: effect.key, acceptedAt: effect.acceptedAt });

@@ -5,16 +5,17 @@
  */
 import { isDown, isNodeDown } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
-import { nameAtom } from '../../../runtime/term/atom.ts';
-import type { Pid } from '../../../runtime/term/pid.ts';
+import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
+import { isPid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
-import { sameBallot } from '../../paxos/ballot.ts';
+import { describeBallot, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { isIncarnationGone, observe } from '../../paxos/lifetimes.ts';
-import type { Ballot, Cell, Key, NodeName } from '../../paxos/messages.ts';
+import type { Ballot, Bind, Key, NodeName } from '../../paxos/messages.ts';
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { isName } from '../../key.ts';
-import { addTo, removeFrom } from '../../sets.ts';
+import { BoundKeys } from '../memory/bound-keys.ts';
+import type { KeyTable } from '../memory/key-table.ts';
 import { FarKeys, readKeyGone } from './far-keys.ts';
 import type { Needs } from '../partition.ts';
 import type { Witness } from './witness.ts';
@@ -22,44 +23,64 @@ import type { Witness } from './witness.ts';
 const isAnyNodeDown = isNodeDown();
 const isAnyDown = isDown();
 
-interface Watch {
-  readonly key: Key;
-  readonly life: Ballot;
-  readonly owner: Owner | null;
-  readonly node: NodeName | null;
-  readonly otherKey: Key | null;
-  readonly otherVer: Ballot | null;
-  readonly moment: Moment | null;
-  /** The end was observed; the erase is repeated until the key is gone. */
-  isOver: boolean;
-  isDropped: boolean;
+/**
+ * Keys whose time is far off wait together, in the widest of these slots that is still to come, and are sorted into
+ * narrower ones a little before it begins (Varghese and Lauck, "Hashed and hierarchical timing wheels", 1987).
+ */
+const SLOTS_MS: readonly number[] = [2 ** 20, 2 ** 11];
+
+/** When a key of that time is looked at, the earliest first. */
+function momentsOf(until: number): number[] {
+  return [...SLOTS_MS.map((widthMs) => (Math.floor(until / widthMs) - 1 / 4) * widthMs), until];
 }
 
-/** A process that keys are bound to: one monitor for all of them. */
-interface Owner {
-  readonly pid: Pid;
-  readonly ref: Ref;
-  readonly watches: Set<Watch>;
-}
+/** What keys are bound to, of one kind: each is watched once, for as long as it has any. */
+class Causes<Id, Watch> {
+  readonly all: Map<Id, { readonly keys: BoundKeys; readonly watch: Watch }> = new Map();
+  readonly #unwatch: (watch: Watch) => void;
 
-/** A time that keys are bound to: one timer for all of them. */
-interface Moment {
-  readonly atMs: number;
-  timer: TimerHandle;
-  readonly watches: Set<Watch>;
+  constructor(unwatch: (watch: Watch) => void) {
+    this.#unwatch = unwatch;
+  }
+
+  keysOf(id: Id, watch: () => Watch): BoundKeys {
+    let cause = this.all.get(id);
+    if (cause === undefined) this.all.set(id, (cause = { keys: new BoundKeys(), watch: watch() }));
+    return cause.keys;
+  }
+
+  drop(id: Id, key: Key): void {
+    const cause = this.all.get(id);
+    cause?.keys.delete(key);
+    if (cause?.keys.isEmpty !== true) return;
+    this.all.delete(id);
+    this.#unwatch(cause.watch);
+  }
+
+  /** It has ended. What is bound to it from now on is watched anew. */
+  take(id: Id): Iterable<[Key, Ballot]> {
+    const keys = this.all.get(id)?.keys ?? [];
+    this.all.delete(id);
+    return keys;
+  }
+
+  clear(): void {
+    for (const { watch } of this.all.values()) this.#unwatch(watch);
+    this.all.clear();
+  }
 }
 
 export class LifetimeWatch {
   readonly #env: Env;
   readonly #self: Self;
   readonly #witness: Witness;
-  readonly #watches: Map<Key, Watch> = new Map();
-  readonly #byPid: Map<string, Owner> = new Map();
-  readonly #byRef: Map<string, Owner> = new Map();
-  readonly #byNode: Map<NodeName, Set<Watch>> = new Map();
-  readonly #byKey: Map<Key, Set<Watch>> = new Map();
-  readonly #byTime: Map<number, Moment> = new Map();
-  readonly #over: Set<Watch> = new Set();
+  readonly #pids = new Causes<string, Ref>((ref) => this.#self.demonitor(ref));
+  readonly #nodes = new Causes<NodeName, Atom>((node) => this.#self.monitorNode(node, false));
+  readonly #times = new Causes<number, TimerHandle>((timer) => timer.cancel());
+  /** The incarnations of other keys. */
+  readonly #others: Map<Key, Causes<string, Ballot>> = new Map();
+  /** The end was observed; the erase is repeated until the key is gone. */
+  readonly #over: Map<Key, Ballot> = new Map();
   readonly #far: FarKeys;
 
   constructor(shared: Needs<'bucket' | 'partition' | 'partitions' | 'env'>, self: Self, witness: Witness) {
@@ -69,160 +90,144 @@ export class LifetimeWatch {
     this.#far = new FarKeys(shared, self, witness.core);
   }
 
-  /** Watches what this cell is bound to instead of what the key's cell before was bound to. */
-  watch(key: Key, cell: Cell): void {
-    const before = this.#watches.get(key);
-    if (before !== undefined) this.#drop(before);
-    const { bind } = cell;
+  /** Watches what the key is bound to instead of what it was bound to before. */
+  watch(key: Key, bind: Bind | null, before: Bind | null): void {
+    if (before !== null) this.#drop(key, before);
     if (bind === null) return;
+    const { life, node, until } = bind;
     const pid = bind.pid ?? bind.anchor;
-    const watch: Watch = {
-      key,
-      life: bind.life,
-      owner: pid === undefined ? null : this.#ownerOf(pid),
-      node: bind.node,
-      otherKey: bind.key?.key ?? null,
-      otherVer: bind.key?.created ?? null,
-      moment: bind.until === null ? null : this.#momentOf(bind.until),
-      isOver: false,
-      isDropped: false,
-    };
-    this.#watches.set(key, watch);
-    watch.owner?.watches.add(watch);
-    if (bind.node !== null) this.#watchNode(watch, bind.node);
-    if (watch.otherKey !== null) addTo(this.#byKey, watch.otherKey, watch);
-    watch.moment?.watches.add(watch);
-    this.#lookAtOther(watch);
+    if (pid !== undefined) this.#pids.keysOf(pid.key, () => this.#self.monitor(pid)).add(key, life);
+    if (node !== null) this.#watchNode(key, life, node);
+    if (until !== null) this.#watchTime(key, life, until);
+    if (bind.key !== null) this.#watchOther(key, life, bind.key.key, bind.key.created);
   }
 
-  /** True when the message was about a lifetime, whether or not a watch still waits for it. */
+  /** After a restart: those that `watchAll` does not see. */
+  watchSleepers(): void {
+    const table = this.#table;
+    this.#witness.turns.each(table.sleepers(), (key) => {
+      const bind = table.peek(key)?.cell?.bind ?? null;
+      if (bind?.tickets === undefined) this.watch(key, bind, bind);
+    });
+  }
+
+  /** True when the message was about a lifetime, whether or not a key still waits for it. */
   onMessage(message: unknown): boolean {
     if (this.#far.onMessage(message)) return true;
     const gone = readKeyGone(message);
     if (gone !== null) {
       this.#far.answered(gone.key, gone.created);
-      this.#each(this.#byKey.get(gone.key), (watch) => {
-        if (watch.otherVer !== null && sameBallot(watch.otherVer, gone.created)) this.#observe(watch);
-      });
-      return true;
-    }
-    if (isAnyDown(message)) {
-      const owner = this.#byRef.get(message.ref.key);
-      if (owner !== undefined) this.#forget(owner);
-      this.#each(owner?.watches, (watch) => this.#observe(watch));
-      return true;
-    }
-    if (!isAnyNodeDown(message)) return false;
-    const node = message[1].name;
-    const watches = this.#byNode.get(node);
-    this.#byNode.delete(node);
-    this.#each(watches, (watch) => this.#observe(watch));
+      this.#onOtherGone(gone.key, gone.created);
+    } else if (isAnyDown(message)) {
+      const id = isPid(message.object) ? message.object.key : '';
+      if (this.#pids.all.get(id)?.watch.equals(message.ref) === true) this.#observeAll(this.#pids.take(id));
+    } else if (isAnyNodeDown(message)) this.#observeAll(this.#nodes.take(message[1].name));
+    else return false;
     return true;
   }
 
   /** The key is another incarnation, a tombstone or forgotten: keys bound to it may go too. */
   onKeyChanged(key: Key): void {
     this.#far.onKeyChanged(key);
-    const bound = this.#byKey.get(key);
-    if (bound !== undefined) this.#each(bound, (watch) => this.#lookAtOther(watch));
+    this.#lookAtOther(key);
   }
 
   /** Repeats erases that did not go through, and looks again at keys bound to keys (a hint may have been lost). */
   sweep(upkeep: { willErase(key: Key): boolean }): void {
-    this.#each(this.#over, (watch) => {
-      if (upkeep.willErase(watch.key)) return;
-      const cell = this.#witness.core.keys.get(watch.key)?.cell ?? null;
-      if (hasLife(cell, watch.life))
-        this.#witness.effects.push({ kind: 'eraseSoon', key: watch.key, life: watch.life });
-      else this.#drop(watch);
+    const { turns, effects } = this.#witness;
+    turns.each(this.#over, ([key, life]) => {
+      if (upkeep.willErase(key)) return;
+      if (hasLife(this.#table.peek(key)?.cell ?? null, life)) effects.push({ kind: 'eraseSoon', key, life });
+      else this.#over.delete(key);
     });
-    this.#witness.turns.each(this.#byKey.values(), (bound) =>
-      this.#each(bound, (watch) => watch.isOver || this.#lookAtOther(watch)),
-    );
-    this.#far.sweep(this.#witness.turns);
+    turns.each(this.#others.keys(), (other) => this.#lookAtOther(other));
+    this.#far.sweep(turns);
   }
 
   /** The table was emptied. */
   clear(): void {
-    for (const watch of [...this.#watches.values()]) this.#drop(watch);
+    for (const other of this.#others.keys()) this.#far.drop(other);
+    for (const all of [this.#pids, this.#nodes, this.#times, this.#others, this.#over]) all.clear();
   }
 
   close(): void {
-    for (const { timer } of this.#byTime.values()) timer.cancel();
+    this.#times.clear();
   }
 
-  /** Those of them that are still watched when it is their turn. */
-  #each(watches: Iterable<Watch> = [], step: (watch: Watch) => void): void {
-    this.#witness.turns.each(watches, (watch) => watch.isDropped || step(watch));
+  get #table(): KeyTable {
+    return this.#witness.core.keys as KeyTable;
   }
 
-  #ownerOf(pid: Pid): Owner {
-    const known = this.#byPid.get(pid.key);
-    if (known !== undefined) return known;
-    const owner: Owner = { pid, ref: this.#self.monitor(pid), watches: new Set() };
-    this.#byPid.set(pid.key, owner);
-    this.#byRef.set(owner.ref.key, owner);
-    return owner;
+  #observeAll(keys: Iterable<[Key, Ballot]>): void {
+    this.#witness.turns.each(keys, ([key, life]) => this.#observe(key, life));
   }
 
-  /** False: it was forgotten before. */
-  #forget({ pid, ref }: Owner): boolean {
-    return this.#byRef.delete(ref.key) && this.#byPid.delete(pid.key);
+  /** Unless it has another lifetime by now. */
+  #observe(key: Key, life: Ballot): void {
+    const { core, effects } = this.#witness;
+    if (!hasLife(core.keys.get(key)?.cell ?? null, life)) return;
+    this.#over.set(key, life);
+    observe(core, key, life, effects);
   }
 
-  #observe(watch: Watch): void {
-    watch.isOver = true;
-    this.#over.add(watch);
-    observe(this.#witness.core, watch.key, watch.life, this.#witness.effects);
+  #watchOther(key: Key, life: Ballot, other: Key, created: Ballot): void {
+    const incarnations = this.#others.get(other) ?? new Causes<string, Ballot>(() => undefined);
+    this.#others.set(other, incarnations);
+    incarnations.keysOf(describeBallot(created), () => created).add(key, life);
+    this.#lookAtOther(other);
   }
 
-  #lookAtOther(watch: Watch): void {
-    const { otherKey, otherVer } = watch;
-    if (otherKey === null || otherVer === null) return;
-    if (this.#far.isFar(otherKey)) this.#far.ask(otherKey, otherVer);
-    else if (isIncarnationGone(this.#witness.core, otherKey, otherVer)) this.#observe(watch);
+  #lookAtOther(other: Key): void {
+    this.#others.get(other)?.all.forEach(({ watch: created }) => {
+      if (this.#far.isFar(other)) this.#far.ask(other, created);
+      else if (isIncarnationGone(this.#witness.core, other, created)) this.#onOtherGone(other, created);
+    });
   }
 
-  #watchNode(watch: Watch, node: NodeName): void {
+  #onOtherGone(other: Key, created: Ballot): void {
+    this.#observeAll(this.#others.get(other)?.take(describeBallot(created)) ?? []);
+    this.#forgetIfFree(other);
+  }
+
+  #forgetIfFree(other: Key): void {
+    if (this.#others.get(other)?.all.size !== 0) return;
+    this.#others.delete(other);
+    this.#far.drop(other);
+  }
+
+  #watchNode(key: Key, life: Ballot, node: NodeName): void {
     if (node === this.#self.node) return; // while this acceptor lives, its node is up
     // whatever another node let through must not end this acceptor again and again
-    if (!isName(node)) return this.#observe(watch);
-    const isFirst = !this.#byNode.has(node);
-    addTo(this.#byNode, node, watch);
-    if (isFirst) this.#self.monitorNode(nameAtom(node), true);
+    if (!isName(node)) return this.#observe(key, life);
+    if (!this.#nodes.all.has(node)) this.#self.monitorNode(nameAtom(node), true);
+    this.#nodes.keysOf(node, () => nameAtom(node)).add(key, life);
   }
 
-  #momentOf(until: number): Moment {
-    const atMs = Math.max(until, this.#env.systemTime());
-    const known = this.#byTime.get(atMs);
-    if (known !== undefined) return known;
-    // not inside the step that brought the cell
-    const wait = (): TimerHandle => this.#env.setTimer(Math.max(0, atMs - this.#env.systemTime()), onTime, true);
-    const onTime = (): void => {
-      if (this.#env.systemTime() < atMs) return void (moment.timer = wait());
-      this.#byTime.delete(atMs);
-      this.#each(moment.watches, (watch) => this.#observe(watch));
-      this.#witness.carryOut();
-    };
-    const moment: Moment = { atMs, timer: wait(), watches: new Set() };
-    this.#byTime.set(atMs, moment);
-    return moment;
+  /** By a timer also when it is over: not inside the step that brought the cell. */
+  #watchTime(key: Key, life: Ballot, until: number): void {
+    const nowMs = this.#env.systemTime();
+    const atMs = momentsOf(until).find((moment) => moment > nowMs) ?? nowMs;
+    this.#times.keysOf(atMs, () => this.#env.setTimer(atMs - nowMs, () => this.#onTime(atMs), true)).add(key, life);
   }
 
-  #drop(watch: Watch): void {
-    const { owner, moment } = watch;
-    watch.isDropped = true;
-    this.#watches.delete(watch.key);
-    this.#over.delete(watch);
-    moment?.watches.delete(watch);
-    if (moment?.watches.size === 0 && this.#byTime.get(moment.atMs) === moment) {
-      this.#byTime.delete(moment.atMs);
-      moment.timer.cancel();
-    }
-    owner?.watches.delete(watch);
-    if (owner?.watches.size === 0 && this.#forget(owner)) this.#self.demonitor(owner.ref);
-    if (watch.otherKey !== null && removeFrom(this.#byKey, watch.otherKey, watch)) this.#far.drop(watch.otherKey);
-    if (watch.node === null) return;
-    if (removeFrom(this.#byNode, watch.node, watch)) this.#self.monitorNode(nameAtom(watch.node), false);
+  #onTime(atMs: number): void {
+    this.#witness.turns.each(this.#times.take(atMs), ([key, life]) => {
+      const bind = this.#table.peek(key)?.cell?.bind;
+      if (bind?.until == null || !sameBallot(bind.life, life)) return;
+      if (bind.until > this.#env.systemTime()) this.#watchTime(key, life, bind.until);
+      else this.#observe(key, life);
+    });
+    this.#witness.carryOut();
+  }
+
+  #drop(key: Key, { pid, anchor, node, until, key: other }: Bind): void {
+    this.#over.delete(key);
+    const owner = pid ?? anchor;
+    if (owner !== undefined) this.#pids.drop(owner.key, key);
+    if (node !== null) this.#nodes.drop(node, key);
+    if (until !== null) for (const atMs of momentsOf(until)) this.#times.drop(atMs, key);
+    if (other === null) return;
+    this.#others.get(other.key)?.drop(describeBallot(other.created), key);
+    this.#forgetIfFree(other.key);
   }
 }

@@ -127,6 +127,11 @@ export class KeyTable implements Entries {
       if (shard !== undefined) for (const one of shard.awake) if (!recent.has(one[0])) yield one;
   }
 
+  /** All keys that sleep now, and perhaps some more. */
+  *sleepers(): IterableIterator<Key> {
+    for (const shard of this.#shards) if (shard !== undefined) yield* Array.from(shard.asleep, ([key]) => key);
+  }
+
   /** Between two steps, when nobody holds an entry: when enough have come together, the settled ones go to sleep. */
   rest(): void {
     const recent = this.#recent;

@@ -162,7 +162,7 @@ describe('adopting a configuration', () => {
     assert.equal(joiner.keys.get('minor')?.cell?.value, 'y');
     assert.deepEqual(joiner.floor, ballot(1, 0));
     assert.equal(joiner.clock, 3);
-    assert.deepEqual(effects, [{ kind: 'watch', key: 'k', cell: x }]);
+    assert.deepEqual(effects, [{ kind: 'watch', key: 'k', cell: x, before: null }]);
   });
 
   it('takes no fast value from states that do not all hold it', () => {

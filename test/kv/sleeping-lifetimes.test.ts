@@ -1,0 +1,83 @@
+/** Keys with lifetimes lie packed like any others, and end like those that do not. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { localBucket } from '../../kv/bucket/local.ts';
+import { BoundKeys } from '../../kv/bucket/memory/bound-keys.ts';
+import { PaxosKV, Register, type PutOptions } from '../../kv/index.ts';
+import { simulate, type TestCluster } from '../../kv/testing/index.ts';
+import { Exit, type Pid } from '../../runtime/index.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+
+const KEYS = Array.from({ length: 2400 }, (_, i) => i);
+const QUARTER = KEYS.length / 4;
+const ONE_SEAT = { nodes: 2, clusterSize: 1, storage: 'disk', locks: false } as const;
+
+async function putAll(cluster: TestCluster, optionsOf: (key: number) => PutOptions | undefined): Promise<void> {
+  await cluster.node('n1').run(async (self) => {
+    for (const key of KEYS) assert.ok((await PaxosKV.put(key, 0, optionsOf(key))).ok);
+    const awake = [...(localBucket(innerOf(self).scheduler, 'PaxosKV')?.table.core?.keys.awake() ?? KEYS)];
+    assert.ok(awake.length < KEYS.length / 2, `${awake.length} are awake`);
+  });
+}
+
+const MEANWHILE: Readonly<Record<string, (cluster: TestCluster) => Promise<unknown>>> = {
+  nothing: () => Promise.resolve(),
+  'the end of the acceptor': ({ nodes }) =>
+    nodes[0].run((self) => self.exit(self.whereis('PaxosKV.Acceptor') as Pid, Exit.kill)),
+  'a restart from the disk': (cluster) => (cluster.crash('n1'), cluster.restart('n1')),
+};
+
+for (const [what, happen] of Object.entries(MEANWHILE)) {
+  test(`keys that sleep end with their process, key, time and node, after ${what}`, () =>
+    simulate(ONE_SEAT, async (cluster) => {
+      const [n1, n2] = [cluster.node('n1'), cluster.node('n2')];
+      const pid = await n2.run((self) => self.spawn((own) => own.receive()));
+      await n1.run(() => Register.set('root', 0));
+      const until = cluster.now.getTime() + 120_000;
+      await putAll(cluster, (key) => [{ pid }, { key: 'root' }, { until }, { node: pid.node }][key % 4]);
+      const leftAfter = async (done: unknown): Promise<number> => {
+        await done;
+        await cluster.advance(3000);
+        return (await n1.run(() => PaxosKV.keys())).filter((key) => key !== 'root').length / QUARTER;
+      };
+      assert.equal(await leftAfter(happen(cluster)), 4);
+      assert.equal(await leftAfter(n2.run((self) => self.exit(pid, Exit.kill))), 3);
+      assert.equal(await leftAfter(n1.run(() => Register.delete('root'))), 2);
+      assert.equal(await leftAfter(cluster.advance(until - cluster.now.getTime())), 1);
+      assert.equal(await leftAfter(cluster.stop(n2)), 0);
+    }));
+}
+
+test('times that are far off are kept to the tenth of a second, also when one was put off', () =>
+  simulate({ nodes: 1, clusterSize: 1, locks: false }, async (cluster) => {
+    const n1 = cluster.node('n1');
+    const firstMs = cluster.now.getTime() + 1_500_000;
+    await n1.run(() => Register.set('later', 0, { until: firstMs }));
+    await putAll(cluster, (key) => ({ until: firstMs + key * 200 }));
+    await n1.run(() => Register.set('later', 1, { until: firstMs + 1_000_000 }));
+    for (const ended of [0, 1, 2, 777, KEYS.length]) {
+      await cluster.advance(firstMs + ended * 200 - 100 - cluster.now.getTime());
+      assert.equal((await n1.run(() => PaxosKV.keys())).length, KEYS.length - ended + 1);
+    }
+  }));
+
+test('a pid that slept counts as given by another node', () =>
+  simulate({ nodes: 1, clusterSize: 1, locks: false }, async (cluster) => {
+    const n1 = cluster.node('n1');
+    const pid = await n1.run((self) => self.spawn((own) => own.receive()));
+    await putAll(cluster, () => ({ pid }));
+    const found = await n1.run(() => PaxosKV.pid(0));
+    assert.ok(found.ok && found.value.equals(pid) && found.value.giver !== null);
+  }));
+
+test('any number of keys that end together are kept with their lifetimes', () => {
+  const keys = new BoundKeys();
+  const count = 200_000;
+  for (let round = 0; round < count; round++) keys.add(String(round), { epoch: 1, round, proposer: 2 ** 52 });
+  for (let round = 0; round < count; round += 2) keys.delete(String(round));
+  const left = [...keys];
+  assert.equal(left.length, count / 2);
+  assert.ok(left.every(([key, { round }]) => round % 2 === 1 && key === String(round)));
+  for (const [key] of left) keys.delete(key);
+  assert.ok(keys.isEmpty);
+});
