@@ -29,7 +29,7 @@ export interface Folder {
   readonly place: string;
   /** Empty when there is no such folder. */
   list(): Promise<readonly string[]>;
-  /** Makes the folder too. A file of that name is replaced. A log is synced often, and may end in zeros. */
+  /** The first makes the folder too. A file of that name is replaced. A log is synced often, and may end in zeros. */
   create(name: string, isLog?: boolean): Promise<WritableFile>;
   open(name: string): Promise<ReadableFile>;
   rename(from: string, to: string): Promise<void>;
@@ -41,6 +41,8 @@ export interface Folder {
 }
 
 export function openFolder(place: string): Folder {
+  // one that is removed later has taken with it what new files would need
+  let isMade = false;
   return {
     place,
     async list() {
@@ -52,7 +54,8 @@ export function openFolder(place: string): Folder {
       }
     },
     async create(name, isLog = false) {
-      await makeFolder(place);
+      if (!isMade) await makeFolder(place);
+      isMade = true;
       return writing(await open(join(place, name), 'w', 0o600), isLog);
     },
     open: async (name) => reading(await open(join(place, name), 'r')),
@@ -73,10 +76,13 @@ export function openFolder(place: string): Folder {
  */
 const AHEAD_BYTES = 256 * 1024;
 const SMALL_BYTES = 32 * 1024;
+/** A file that was removed takes writes as before: so often it is asked whether it still has a name. */
+const LOOK_MS = 100;
 
 function writing(file: FileHandle, isLog: boolean): WritableFile {
   let end = 0;
   let size = 0;
+  let lookAtMs = 0;
   return {
     async write(bytes) {
       for (let at = 0; at < bytes.length;)
@@ -89,7 +95,13 @@ function writing(file: FileHandle, isLog: boolean): WritableFile {
         if (!isFull(error)) throw error;
       });
     },
-    sync: () => file.datasync(),
+    async sync() {
+      await file.datasync();
+      if (performance.now() < lookAtMs) return;
+      if ((await file.stat()).nlink === 0)
+        throw Object.assign(new Error('ENOENT: its files were removed'), { code: 'ENOENT' });
+      lookAtMs = performance.now() + LOOK_MS;
+    },
     close: () => file.close(),
   };
 }

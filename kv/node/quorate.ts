@@ -18,16 +18,11 @@ import { tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { explainReason } from '../../runtime/term/explain.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
 import { ANCHOR } from '../operations/lifetime.ts';
 import { followCluster, type ClusterEvents } from './cluster.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
-import { startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-tree.ts';
+import type { TreeOptions } from './cluster-tree.ts';
 import { checkClusterOptions } from '../cluster/options.ts';
-import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import { boundTo, startCaller } from './bound.ts';
 import type { WaitOptions } from '../operations/kv-options.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
@@ -40,7 +35,6 @@ import {
   type NodeBucket,
   type QuorateOptions,
 } from './quorate-options.ts';
-import { guard } from '../server/gate.ts';
 import { explainForeign, startForeign } from './foreign-buckets.ts';
 import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
 import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
@@ -48,18 +42,18 @@ import { awaitsSeat, isServing, STARTING, type Health } from './health.ts';
 import { serveHealth } from './health-server.ts';
 import { metricsText } from './metric-families.ts';
 import { bucketMetrics, peerMetrics, type Metrics } from './metrics.ts';
-import { drainLocks } from '../locks/lock-server.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { whenReady, type Ready } from './ready.ts';
 import { Observatory } from '../observe/observatory.ts';
 import type { ObserverPage } from '../observe/observe.ts';
 import type { ObserveOptions } from '../observe/options.ts';
 import { Register } from '../keys/register.ts';
-import { leaveNames, startNamesServer } from '../singletons/names-server.ts';
+import { startNamesServer } from '../singletons/names-server.ts';
 import { explainUnknownVariables, withEnvironment } from './settings.ts';
 import { forget, stopOnSignals } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
+import { StoreKeeper } from './store-keeper.ts';
 import { survivalLine } from './survival.ts';
 import { Versions } from '../keys/versions.ts';
 
@@ -196,14 +190,11 @@ class RunningQuorate implements Quorate {
   readonly #events = new EventEmitter<ClusterEvents>();
   readonly #hasGlobalNames: boolean;
   readonly #env: Env | undefined;
-  readonly #storage: RecordStorage | undefined;
   readonly #probes: Server | null;
   readonly #finder: Finder | null;
   readonly #observatory: Observatory;
-  #root: Pid | null = null;
+  readonly #store: StoreKeeper;
   #wasReady = false;
-  /** The store here ended, and nobody starts it again. */
-  #isOver = false;
   #stopped: Promise<void> | null = null;
   readonly #stopping: Stopping;
 
@@ -223,7 +214,9 @@ class RunningQuorate implements Quorate {
     this.#foreign = foreign;
     this.#hasGlobalNames = globalNames;
     this.#env = env;
-    this.#storage = recordStorage;
+    this.#store = new StoreKeeper(node, tree, { env, storage: recordStorage }, (text) =>
+      tellListeners(this.#events, 'log', 'error', text),
+    );
     this.#probes = probes;
     this.#finder = finder;
     this.#events.on('status', (status) => {
@@ -232,6 +225,7 @@ class RunningQuorate implements Quorate {
         writeLog(logger, 'info', line, { node: node.name });
       }
       this.status = status;
+      this.#store.onStatus(status);
       this.#noteReady();
     });
     this.#observatory = new Observatory(node, () => this.#measure(tree.buckets));
@@ -244,9 +238,8 @@ class RunningQuorate implements Quorate {
   async start(): Promise<void> {
     if (this.#hasGlobalNames) installGlobalNames();
     this.node.spawn((self) => followCluster(self, this.#events));
-    await this.#startRoot();
-    for (const pid of await startForeign(this.node, this.#foreign, this.#env))
-      this.node.spawn((self) => this.#watchPart(self, pid));
+    await this.#store.start();
+    for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
     if (this.#tree.locks !== null) await this.node.run((self) => startNamesServer(self));
     await this.#observatory.start();
     if (this.#finder !== null) this.#look(this.#finder);
@@ -255,13 +248,6 @@ class RunningQuorate implements Quorate {
     this.kv = boundTo(caller, PaxosKV);
     this.registers = boundTo(caller, Register);
     this.versions = boundTo(caller, Versions);
-    // a system thread that died took the tree with it; its memory is gone, so the buckets come back as new boots
-    this.node.on('thread', (thread, what) => {
-      if (what !== 'replaced' || thread !== this.node.systemThread || this.#stopped !== null) return;
-      this.#startRoot().catch((error: unknown) =>
-        tellListeners(this.#events, 'log', 'error', `cannot start again: ${String(error)}`),
-      );
-    });
   }
 
   on<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this {
@@ -312,7 +298,7 @@ class RunningQuorate implements Quorate {
   #isServing(): boolean {
     const names = this.#tree.buckets.map(({ bucket }) => bucket);
     const isAnswered = this.status !== null && isServing(this.status, names);
-    return !this.#isOver && isAnswered && explainForeign(this.node, this.#foreign).length === 0;
+    return this.#store.trouble === null && isAnswered && explainForeign(this.node, this.#foreign).length === 0;
   }
 
   #noteReady(): void {
@@ -322,11 +308,13 @@ class RunningQuorate implements Quorate {
 
   health(): Health {
     this.#noteReady(); // no status tells of buckets that are not the cluster's
+    const { trouble } = this.#store;
+    const waits = trouble === null ? (this.status?.waits ?? STARTING.waits) : [trouble];
     return {
-      live: !this.#isOver,
+      live: trouble === null,
       started: this.#wasReady,
       ready: this.#stopped === null && this.#wasReady && this.#isServing(),
-      waits: [...(this.status?.waits ?? STARTING.waits), ...explainForeign(this.node, this.#foreign)],
+      waits: [...waits, ...explainForeign(this.node, this.#foreign)],
     };
   }
 
@@ -364,37 +352,10 @@ class RunningQuorate implements Quorate {
   async #stop(): Promise<void> {
     forget(this);
     await this.#observatory.stop();
-    const root = this.#root;
-    if (root !== null) {
-      // each waits for answers in a process of its own
-      const leaving = this.#tree.locks === null ? [] : [leaveNames, drainLocks];
-      await Promise.all(leaving.map((leave) => this.node.run(leave)));
-      await this.node.run((self) =>
-        stopClusterRoot(self, root, (it) => tellListeners(this.#events, 'log', 'error', it)),
-      );
-    }
+    await this.#store.stop();
     await this.node.stop();
     if (this.#hasGlobalNames) removeGlobalNames();
     this.#events.removeAllListeners();
     this.#probes?.close();
-  }
-
-  async #startRoot(): Promise<void> {
-    const root = await startClusterRoot(this.node, this.#tree, { env: this.#env, storage: this.#storage });
-    this.#root = root;
-    this.#isOver = false;
-    this.node.spawn((self) => this.#watchPart(self, root));
-  }
-
-  /** A tree that gave up leaves a node without a store: say so. */
-  async #watchPart(self: Self, part: Pid): Promise<void> {
-    guard(self, 'who watches the store');
-    const root = this.#root;
-    const down = await self.receive(isDown(self.monitor(part)));
-    if (this.#stopped !== null || (part === root && this.#root !== root)) return;
-    this.#isOver = true;
-    const text = `the store of this node ended: ${explainReason(down.reason).text}`;
-    const remedy = 'it comes back by itself if its thread was lost; else stop the node and start it again';
-    tellListeners(this.#events, 'log', 'error', `${text}; ${remedy}`);
   }
 }

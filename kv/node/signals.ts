@@ -26,11 +26,22 @@ export function forget(node: Stoppable): void {
 
 function onSignal(signal: NodeJS.Signals): void {
   // the application, or its tools, end the program in their own way
-  if (process.listenerCount(signal) > 1) return;
+  if (process.listenerCount(signal) > 1 + deferringListeners()) return;
+  // they are called next, and would end the program if they were alone
+  const company = (): void => undefined;
+  process.on(signal, company);
+  process.nextTick(() => process.off(signal, company));
   const stopped = Array.from(running, (node) => {
     // the next signal ends the program at once
     forget(node);
     return node.stop({ endsProgram: true });
   });
   void Promise.allSettled(stopped).then(() => process.kill(process.pid, signal));
+}
+
+/** Of `signal-exit` 3 and 4, as in execa and many others: like ours, they leave it to whoever else listens. */
+function deferringListeners(): number {
+  const countOf = (owner: object, name: PropertyKey): number =>
+    (Reflect.get(owner, name) as { count?: number } | undefined)?.count ?? 0;
+  return countOf(process, '__signal_exit_emitter__') + countOf(globalThis, Symbol.for('signal-exit emitter'));
 }

@@ -7,28 +7,39 @@
 const UNCHECKED_MAX = 64;
 /** Of one comparison, as if it were bytes. */
 const COMPARING_COST = 16;
-const BUCKETS_MAX = 2 ** 22;
+/** So many share a bucket by chance. */
+const USUAL_MAX = 2;
 const UINT32_MAX = 0xffff_ffff;
 
 const floatBytes = new DataView(new ArrayBuffer(8));
 
 export class KeySpread {
-  readonly #counts: Uint32Array | null;
+  readonly #keys: ReadonlySet<unknown> | ReadonlyMap<unknown, unknown>;
+  #counts: Uint32Array | null = null;
 
-  /** @param size how many keys there will be */
-  constructor(size: number) {
-    const buckets = 2 ** Math.max(0, Math.ceil(Math.log2(size)) - 1);
-    this.#counts = size <= UNCHECKED_MAX ? null : new Uint32Array(Math.min(buckets, BUCKETS_MAX));
+  /** Its buckets grow with what is in it, whatever size was announced. */
+  constructor(keys: ReadonlySet<unknown> | ReadonlyMap<unknown, unknown>) {
+    this.#keys = keys;
   }
 
-  /** Of comparing it with the keys before it that have the same bucket. */
+  /** Of comparing one that is about to be added with the keys that have the same bucket. */
   costOf(key: unknown): number {
-    const counts = this.#counts;
-    if (counts === null || (typeof key !== 'number' && typeof key !== 'bigint')) return 0;
-    const bucket = hashOf(key) & (counts.length - 1);
-    counts[bucket] = (counts[bucket] as number) + 1;
-    return ((counts[bucket] as number) - 1) * COMPARING_COST;
+    const { size } = this.#keys;
+    if (size <= UNCHECKED_MAX || !isNumber(key)) return 0;
+    if (this.#counts === null || size > 2 * this.#counts.length) {
+      this.#counts = new Uint32Array(2 ** (Math.ceil(Math.log2(size)) - 1));
+      for (const known of this.#keys.keys()) if (isNumber(known)) count(this.#counts, known);
+    }
+    return Math.max(0, count(this.#counts, key) - USUAL_MAX) * COMPARING_COST;
   }
+}
+
+const isNumber = (key: unknown): key is number | bigint => typeof key === 'number' || typeof key === 'bigint';
+
+/** How many were in its bucket before. */
+function count(counts: Uint32Array, key: number | bigint): number {
+  const bucket = hashOf(key) & (counts.length - 1);
+  return (counts[bucket] = (counts[bucket] as number) + 1) - 1;
 }
 
 function hashOf(key: number | bigint): number {
@@ -38,7 +49,7 @@ function hashOf(key: number | bigint): number {
   return hashLong(floatBytes.getBigUint64(0));
 }
 
-function hashInteger(key: number): number {
+export function hashInteger(key: number): number {
   let hash = (~key + (key << 15)) | 0;
   hash ^= hash >>> 12;
   hash = (hash + (hash << 2)) | 0;

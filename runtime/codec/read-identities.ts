@@ -64,8 +64,9 @@ export function readPort(reader: ByteReader, tag: number): Port {
 export function readExportFun(reader: ByteReader): ExportFun {
   const module = readName(reader);
   const fn = readName(reader);
-  const arity = reader.value(0);
-  if (typeof arity !== 'number' || arity < 0 || arity > 255) return reader.fail('the arity of a fun is not 0 to 255');
+  const tag = reader.u8();
+  const arity = tag === Tag.SMALL_INTEGER ? reader.u8() : tag === Tag.INTEGER ? reader.i32() : -1;
+  if (arity < 0 || arity > 255) return reader.fail('the arity of a fun is not 0 to 255');
   return new ExportFun(module, fn, arity);
 }
 

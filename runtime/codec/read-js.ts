@@ -56,9 +56,13 @@ function buildUtf16(value: unknown): unknown {
 }
 
 function buildSet(reader: ByteReader, items: readonly unknown[]): unknown {
-  const spread = new KeySpread(items.length);
-  for (const item of items) reader.spend(spread.costOf(reader.asKey(item)));
-  return new Set(items);
+  const set = new Set();
+  const spread = new KeySpread(set);
+  for (const item of items) {
+    reader.spend(spread.costOf(reader.asKey(item)));
+    set.add(item);
+  }
+  return set;
 }
 
 /**

@@ -24,7 +24,7 @@ export function readMap(reader: ByteReader, left: number, asMap: boolean): objec
   const tag = reader.bytes[reader.position];
   if (!asMap && tag === Tag.BINARY) return readObject(reader, size, left);
   if (!asMap && isAtomTag(tag)) return readStruct(reader, size, left);
-  const entries = readEntries(reader, size, left, new MapBuilder(reader, size));
+  const entries = readEntries(reader, size, left, new MapBuilder(reader));
   return asMap ? entries : plainIfAlike(entries);
 }
 
@@ -115,7 +115,7 @@ function continueAsMap(
   key: unknown,
   keyTag: number | undefined,
 ): Map<unknown, unknown> {
-  const builder = new MapBuilder(reader, size);
+  const builder = new MapBuilder(reader);
   for (const known of order) builder.add(known, 0, made[fieldName(known)]);
   builder.add(key, keyTag, reader.value(left));
   return readEntries(reader, size - order.length - 1, left, builder);
@@ -136,11 +136,10 @@ class MapBuilder {
   readonly #entries = new Map<unknown, unknown>();
   #wholeFloats: Set<number> | null = null;
   #hasObjects = false;
-  readonly #spread: KeySpread;
+  readonly #spread = new KeySpread(this.#entries);
 
-  constructor(reader: ByteReader, size: number) {
+  constructor(reader: ByteReader) {
     this.#reader = reader;
-    this.#spread = new KeySpread(size);
   }
 
   add(key: unknown, tag: number | undefined, value: unknown): void {

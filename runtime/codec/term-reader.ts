@@ -17,7 +17,13 @@ const CONTAINER_BYTES = 128;
 export class TermReader extends ByteReader {
   /** @throws `bad_frame` (WireError) when the bytes are not a term. */
   term(): unknown {
-    return this.value(this.depthMax);
+    try {
+      return this.value(this.depthMax);
+    } catch (error) {
+      // whatever is too much for the engine, as for its stack, costs the connection and not the thread
+      if (error instanceof RangeError) this.fail(`a term is more than can be read (${error.message})`);
+      throw error;
+    }
   }
 
   /** @internal */

@@ -116,7 +116,7 @@ export function askOnce(ask: EpmdAsk, request: EpmdRequest): Promise<Uint8Array>
     onClose: (reason) => {
       if (reason !== 'closed') return fail(reason);
       timer.cancel();
-      resolve(joinBytes(...parts));
+      resolve(Buffer.concat(parts));
     },
   });
   const timer = ask.env.setTimer(EPMD_TIMEOUT_MS, () => {

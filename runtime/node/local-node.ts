@@ -3,13 +3,12 @@
  * may live side by side in one thread with `threads: 0`, as tests and simulations do.
  */
 import { EventEmitter } from 'eventemitter3';
-import { MessageChannel } from 'node:worker_threads';
-import { createResolveDirectory } from '../dist/node-directory.ts';
 import { assertNodeName } from '../dist/node-name.ts';
 import { describeCopies } from '../copies.ts';
 import { realEnv, type Env } from '../env.ts';
 import { BadArgumentError, fromPlainError, hasCode } from '../errors.ts';
 import { writeOrLose } from '../log.ts';
+import { Networking } from './networking.ts';
 import { offloadFrom, type OffloadOptions } from './offload.ts';
 import { runProcess } from '../process/run.ts';
 import { toName } from '../process/targets.ts';
@@ -26,22 +25,18 @@ import type { Atom } from '../term/atom.ts';
 import { nameAtom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { makePid, type Pid } from '../term/pid.ts';
-import { moved, type NetworkOptions, type NodeControl, type ThreadStats } from '../thread/control.ts';
+import type { NodeControl, ThreadStats } from '../thread/control.ts';
 import { NodeThread } from '../thread/node-thread.ts';
 import type { OpenWorkers } from '../thread/pool.ts';
 import { processList } from '../thread/process-list.ts';
 import { tellListeners } from '../listeners.ts';
 import { publishReport } from '../thread/reports.ts';
-import { tcpTransport } from '../transport/tcp.ts';
 import { hasDefaultScheduler, releaseDefaultScheduler, setDefaultScheduler } from './default.ts';
-import { distChannel, longScheduleChannel, type LongScheduleReport } from '../channels.ts';
-import { openDirectory, exposeResolver } from './open-directory.ts';
+import { longScheduleChannel, type LongScheduleReport } from '../channels.ts';
 import { createModuleLoader, defaultResolveFrom } from './load-module.ts';
 import { createHost, Offloading } from './offloading.ts';
 import { createTextLogger, logReports } from './logger.ts';
 import type { NodeEvents } from './events.ts';
-import { startNetwork, type StartedNetwork } from './start-network.ts';
-import { networkOptions } from './network-options.ts';
 import { assertNodeOptions, type NodeOptions } from './options.ts';
 import { startRex, withRpc } from './rpc.ts';
 import { statsOf } from './thread-stats.ts';
@@ -50,8 +45,6 @@ import { assertOwnThread, loadWorkers } from './workers.ts';
 
 const NONODE = nameAtom('nonode@nohost');
 const LONG_SCHEDULE_MS = 500;
-/** How soon a network that could not be started again is tried once more. */
-const RESTART_NETWORK_MS = 1000;
 
 export class LocalNode {
   readonly name: string;
@@ -61,7 +54,6 @@ export class LocalNode {
   /** The thread that holds the connections; 0 is the one that started the node. */
   readonly systemThread: number;
   readonly #options: NodeOptions;
-  readonly #env: Env;
   readonly #events = new EventEmitter<NodeEvents>();
   readonly #thread: NodeThread;
   readonly #threads: Threads | null;
@@ -71,6 +63,7 @@ export class LocalNode {
   readonly #offloading: Offloading;
   /** Connected now, for the day the system thread is lost. */
   readonly #peers = new Set<string>();
+  readonly #formerPeers = new Set<string>();
   readonly #control: NodeControl = {
     nodeUp: (node, hidden) => {
       this.#peers.add(node);
@@ -84,15 +77,13 @@ export class LocalNode {
     refused: (error) => this.#emit('refused', fromPlainError(error)),
     report: publishReport,
   };
-  #network: StartedNetwork | null = null;
-  #port = 0;
+  readonly #network: Networking;
   #stopped: Promise<void> | null = null;
   readonly #stopLogging: () => void;
 
   private constructor(options: NodeOptions, name: Atom, open: OpenWorkers | null) {
     const { threads = 1, implicitSelf = true, env = realEnv, placement = 'caller', resolveFrom } = options;
     this.#options = options;
-    this.#env = env;
     this.name = name.name;
     this.nodeAtom = name;
     this.creation = createCreation(env);
@@ -123,6 +114,13 @@ export class LocalNode {
       host: createHost(this.#threads, this.#offloading),
       ...this.#threads?.shared,
     });
+    this.#network = new Networking({
+      options,
+      thread: this.#thread,
+      threads: this.#threads,
+      systemThread,
+      control: this.#control,
+    });
   }
 
   /**
@@ -145,7 +143,7 @@ export class LocalNode {
       await node.#threads?.start(node.#thread);
       if (options.name !== undefined) {
         startRex(node.scheduler, options.modules ?? {});
-        await node.#startNetwork();
+        await node.#network.start();
       }
     } catch (error) {
       await node.stop();
@@ -163,7 +161,7 @@ export class LocalNode {
 
   /** The port that other nodes connect to; 0 when the node is not distributed. */
   get port(): number {
-    return this.#port;
+    return this.#network.port;
   }
 
   /** How many worker threads the node has. */
@@ -250,7 +248,7 @@ export class LocalNode {
     if (cookie === '' || (cookie !== null && typeof cookie !== 'string')) {
       throw new BadArgumentError('setCookie: the cookie must be a non-empty string, or null for that of the node');
     }
-    return this.#thread.setCookie(toName(node, 'setCookie'), cookie);
+    return this.#network.setCookie(toName(node, 'setCookie'), cookie);
   }
 
   /** The nodes to which or from which a connection is being made. */
@@ -297,7 +295,7 @@ export class LocalNode {
   }
 
   async #stop(): Promise<void> {
-    await this.#network?.stop();
+    await this.#network.stop();
     this.scheduler.stop(Exit.shutdown);
     await this.#threads?.stop();
     await this.#offloading.close();
@@ -322,9 +320,12 @@ export class LocalNode {
       memoryLimitMb: this.#options.threadMemoryLimitMb,
       longScheduleMs: this.#options.longScheduleMs ?? LONG_SCHEDULE_MS,
       control: this.#control,
-      onLost: (thread, reason) => this.#emit('thread', thread, 'lost', reason),
+      onLost: (thread, reason) => {
+        if (thread === this.systemThread) void this.#network.stop();
+        this.#emit('thread', thread, 'lost', reason);
+      },
       onReplaced: async (thread) => {
-        if (thread === this.systemThread && this.#options.name !== undefined) await this.#restartNetwork();
+        if (thread === this.systemThread && this.#options.name !== undefined && !(await this.#joinAgain())) return;
         this.#emit('thread', thread, 'replaced', undefined);
       },
       onLongSchedule: (found, pid) => {
@@ -335,50 +336,17 @@ export class LocalNode {
     });
   }
 
-  /** The system thread was lost with all connections: joins the other nodes again, under the same name and creation. */
-  async #restartNetwork(): Promise<void> {
-    const peers = [...this.#peers];
-    this.#peers.clear();
-    for (const peer of peers) this.#emit('nodedown', peer, 'system_thread_lost');
-    while (this.#stopped === null) {
-      try {
-        await this.#startNetwork();
-        break;
-      } catch (error) {
-        const message = `network not restarted: ${String(error)}`;
-        distChannel.publish({ node: this.name, peer: this.name, code: 'restart_failed', message });
-        await new Promise<void>((resolve) => this.#env.setTimer(RESTART_NETWORK_MS, resolve, true));
-      }
+  /** The system thread was lost with all connections. False: the new one is lost too, or the node stops. */
+  async #joinAgain(): Promise<boolean> {
+    for (const peer of this.#peers) {
+      this.#formerPeers.add(peer);
+      this.#control.nodeDown(peer, 'system_thread_lost');
     }
-    await Promise.all(peers.map((peer) => this.connect(peer)));
-  }
-
-  async #startNetwork(): Promise<void> {
-    const { resolve } = this.#options;
-    const options = networkOptions({ nodeName: this.name, creation: this.creation }, this.#options);
-    if (this.#threads === null) await this.#startOwnNetwork(options);
-    else {
-      let resolver = null;
-      if (resolve !== undefined) {
-        const { port1, port2 } = new MessageChannel();
-        exposeResolver(resolve, port1);
-        resolver = port2;
-      }
-      const started = await this.#threads.call(this.systemThread, (control) =>
-        control.startNetwork(options, resolver === null ? null : moved(resolver)),
-      );
-      if (started.error !== null) throw fromPlainError(started.error);
-      this.#port = started.port;
-    }
-  }
-
-  async #startOwnNetwork(options: NetworkOptions): Promise<void> {
-    const { resolve, transport = tcpTransport } = this.#options;
-    const env = this.#env;
-    const directory =
-      resolve === undefined ? openDirectory(options, { env, transport }) : createResolveDirectory(resolve);
-    this.#network = await startNetwork(this.#thread, options, { directory, env, transport }, this.#control);
-    this.#port = this.#network.port;
+    if (this.isStopping || !(await this.#network.restart())) return false;
+    const connected = Array.from(this.#formerPeers, (peer) => this.connect(peer));
+    this.#formerPeers.clear();
+    await Promise.allSettled(connected);
+    return true;
   }
 
   #emit<E extends keyof NodeEvents>(event: E, ...args: NodeEvents[E]): void {

@@ -4,10 +4,11 @@
  * isolated processes come on top, with numbers of their own; they end with their processes and are not replaced.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import { distChannel } from '../channels.ts';
 import { createSharedTable, clearSharedTable, findRunning } from '../process/table.ts';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
 import { realEnv } from '../env.ts';
-import { fromPlainError, hasCode, QuorateError } from '../errors.ts';
+import { fromPlainError, QuorateError } from '../errors.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import type { Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
@@ -69,6 +70,8 @@ const KILL_GRACE_MS = 50;
  * it.
  */
 const KILLED_STUCK_MS = 500;
+/** Before a thread that could not be started is tried again. */
+const AGAIN_MS = 1000;
 /** Threads beat this often within the time after which they count as stuck. */
 const BEATS_PER_THRESHOLD = 2;
 
@@ -86,6 +89,8 @@ export class Threads {
   readonly #beatMs: number;
   #watcher: ThreadWatcher | null = null;
   #own: NodeThread | null = null;
+  /** Those that were to replace a lost one, and are not ready. */
+  readonly #unready = new Set<number>();
   #stopping = false;
 
   constructor(options: ThreadsOptions) {
@@ -94,7 +99,6 @@ export class Threads {
     this.#tables = Array.from({ length: options.count + 1 }, createSharedTable);
     this.#pool = new ThreadPool({
       open: options.open,
-      threads: options.count,
       entry: options.entry,
       memoryLimitMb: options.memoryLimitMb,
       onLost: (thread, reason, error) => void this.#onLost(thread, reason, error),
@@ -179,7 +183,6 @@ export class Threads {
     this.#tables[thread] ??= createSharedTable();
     const pool = new ThreadPool({
       open: this.#options.open,
-      threads: 1,
       entry: this.#options.entry,
       memoryLimitMb,
       onLost: (_, reason, error) => void this.#onIsolatedEnd(thread, pool, reason, error),
@@ -336,15 +339,19 @@ export class Threads {
   async #onLost(thread: number, reason: unknown, error: unknown): Promise<void> {
     if (this.#stopping) return;
     await this.#tellLoss(thread, reason);
-    this.#options.onLost(thread, reason, error);
+    if (this.#unready.has(thread)) await new Promise<void>((resolve) => realEnv.setTimer(AGAIN_MS, resolve));
+    else this.#options.onLost(thread, reason, error);
     if (this.#stopping) return;
+    this.#unready.add(thread);
     try {
-      await this.#launch(thread, this.#pool);
+      await this.#inTime(thread, this.#launch(thread, this.#pool));
     } catch (failed) {
-      // Lost again while it started, which is the next loss and reported as such.
-      if (hasCode(failed, 'thread_ended')) return;
-      throw failed;
+      const node = this.#options.nodeName.name;
+      const message = `thread ${thread} is not replaced yet, and tried again: ${String(failed)}`;
+      if (!this.#stopping) distChannel.publish({ node, peer: node, code: 'restart_failed', message });
+      return this.kill(thread); // its loss leads here again
     }
+    this.#unready.delete(thread);
     await this.#options.onReplaced(thread);
   }
 }

@@ -55,8 +55,24 @@ export async function loadWorkers(): Promise<OpenWorkers> {
       workerData: OF_NODE,
       ...limitHeap(memoryLimitMb),
     });
-    piscina.on('error', () => undefined);
-    return piscina;
+    const waiting = new Set<(error: unknown) => void>();
+    // a thread that could not start has no task to fail, and those in the queue would wait for ever
+    piscina.on('error', (error: unknown) => {
+      if (piscina.threads.length > 0) return;
+      for (const reject of waiting) reject(error);
+      void piscina.destroy();
+    });
+    return {
+      run: (task, options) =>
+        new Promise((resolve, reject) => {
+          waiting.add(reject);
+          void (piscina as Workers)
+            .run(task, options)
+            .then(resolve, reject)
+            .then(() => waiting.delete(reject));
+        }),
+      destroy: () => piscina.destroy(),
+    };
   };
 }
 

@@ -31,7 +31,6 @@ export type OpenWorkers = (options: WorkersOptions) => Workers;
 
 export interface ThreadPoolOptions {
   readonly open: OpenWorkers;
-  readonly threads: number;
   /** The module that runs in each worker: a file URL. */
   readonly entry: string;
   /** Most that the JavaScript heap of a thread may grow to, in megabytes. */
@@ -50,23 +49,18 @@ interface Running {
 const THREAD_EXIT = nameAtom('thread_exit');
 
 export class ThreadPool {
-  readonly #workers: Workers;
+  readonly #workers = new Set<Workers>();
   readonly #options: ThreadPoolOptions;
   readonly #running = new Map<number, Running>();
 
   constructor(options: ThreadPoolOptions) {
     this.#options = options;
-    const { threads, entry, memoryLimitMb } = options;
-    const size = { minThreads: threads, maxThreads: threads, idleMs: Infinity, memoryLimitMb };
-    this.#workers = options.open({ entry, ...size });
   }
 
   start(task: ThreadTask): void {
     const { thread } = task;
     const abort = new AbortController();
-    const transferList = [task.control, ...task.ports.map(([, port]) => port)];
-    const run = this.#workers.run(task, { signal: abort.signal, transferList });
-    const ended = run.then(
+    const ended = this.#run(task, abort.signal).then(
       () => Promise.reject(createEndedError(thread)),
       (error: unknown) => Promise.reject(createEndedError(thread, error)),
     );
@@ -78,6 +72,23 @@ export class ThreadPool {
       const cause = error.cause;
       this.#options.onLost(thread, running.killed ? Exit.killed : tuple(THREAD_EXIT, describeEnd(cause)), cause);
     });
+  }
+
+  /** With workers of its own: where one could not start, as without free file handles, piscina starts no more. */
+  async #run(task: ThreadTask, signal: AbortSignal): Promise<void> {
+    const { open, entry, memoryLimitMb } = this.#options;
+    const workers = open({ entry, minThreads: 1, maxThreads: 1, idleMs: Infinity, memoryLimitMb });
+    this.#workers.add(workers);
+    try {
+      await workers.run(task, { signal, transferList: [task.control, ...task.ports.map(([, port]) => port)] });
+    } finally {
+      void this.#destroy(workers);
+    }
+  }
+
+  async #destroy(workers: Workers): Promise<void> {
+    // it rejects with the error of a thread that fails meanwhile
+    if (this.#workers.delete(workers)) await workers.destroy().catch(() => undefined);
   }
 
   /** Settles as `call` does, or rejects with `thread_ended` when the thread ends first. */
@@ -103,7 +114,7 @@ export class ThreadPool {
 
   async destroy(): Promise<void> {
     for (const thread of this.#running.keys()) this.expectEnd(thread);
-    await this.#workers.destroy();
+    await Promise.all(Array.from(this.#workers, (workers) => this.#destroy(workers)));
   }
 }
 

@@ -5,9 +5,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeKey, encodeValue } from '../../kv/key.ts';
+import { hashInteger } from '../../runtime/codec/key-spread.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
-import { hasCode } from '../../runtime/errors.ts';
+import { hasCode, WireError } from '../../runtime/errors.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { KEY_DEPTH_MAX } from '../../runtime/term/map-keys.ts';
@@ -91,6 +92,15 @@ test('numbers that all hash alike are refused as keys of maps and in sets, other
     const map = decodeTerm(Buffer.concat([hex('83 74'), size32(keys.length), ...keys])) as Map<unknown, unknown>;
     assert.equal(map.size, keys.length);
   }
+});
+
+test('nor does it help them that their map claims to be so large that they would not meet', () => {
+  const keys: Buffer[] = [];
+  for (let i = 0; keys.length < 12_000; i++)
+    if (hashInteger(i) % 8192 === 0) keys.push(Buffer.concat([hex('62'), size32(i), hex('61 01')]));
+  const head = Buffer.concat([hex('83 74'), size32(2 ** 22), ...keys]);
+  const isEarly = (error: unknown): boolean => error instanceof WireError && error.offset < head.length;
+  assert.throws(() => decodeTerm(Buffer.concat([head, Buffer.alloc(2 ** 23)])), isEarly);
 });
 
 test('what is small on the wire and large in memory is refused before it fills it', () => {

@@ -123,13 +123,19 @@ for (const [name, level, innermost] of [
   ['keys of maps', '7400000001', '6a'],
   ['tails of lists', '6c0000000161016801', '6a'],
   ['marked tuples', '68037703246a7377057475706c65', '6a'],
+  ['arities of funs', '71770161770161', '6101'],
   ['marked dates', '68037703246a73770464617465', '6a'],
 ] as const) {
   test(`a million nested ${name} are refused without exhausting the stack`, () => {
     const bytes = Buffer.concat([hex('83'), Buffer.alloc((1_000_000 * level.length) / 2, hex(level)), hex(innermost)]);
-    assert.ok(!decodesOrRefuses(bytes));
+    assert.throws(() => decodeTerm(bytes), { code: 'bad_frame', message: /nested levels|arity/ });
   });
 }
+
+test('a term that does exhaust the stack is a bad frame too', () => {
+  const bytes = Buffer.concat([hex('83'), Buffer.alloc(2_000_000, hex('6801')), hex('6a')]);
+  assert.ok(!decodesOrRefuses(bytes, { depthMax: Infinity }));
+});
 
 test('a list of a million cells, each the tail of the one before, is one list', () => {
   const bytes = Buffer.concat([hex('83'), Buffer.alloc(7_000_000, hex('6c000000016101')), hex('6a')]);

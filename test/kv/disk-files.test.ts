@@ -1,11 +1,19 @@
 /** What real files do, and simulated ones do not. */
 import assert from 'node:assert/strict';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
+import { partitionFolder } from '../../kv/bucket/acceptor/kept-table.ts';
 import { frameOf, readBatches } from '../../kv/bucket/disk/batches.ts';
+import { recover } from '../../kv/bucket/disk/recover.ts';
+import { lockFolder } from '../../kv/cluster/record/folder-lock.ts';
+import type { Quorate } from '../../kv/index.ts';
+import { realEnv } from '../../runtime/env.ts';
 import { openFolder } from '../../runtime/files.ts';
+import { until } from '../kit/wait.ts';
+import { InsideCluster } from './kit/cluster-inside.ts';
 
 test('a real log that has grown ahead of its batches is read to the last of them, and damage in it is seen', async (t) => {
   const place = await mkdtemp(join(tmpdir(), 'quorate-log-'));
@@ -23,4 +31,53 @@ test('a real log that has grown ahead of its batches is read to the last of them
   const path = join(place, 'log-1');
   await writeFile(path, (await readFile(path)).fill(0, 51_000, 60_000));
   assert.deepEqual(await read(), ['damaged', 50]);
+});
+
+async function startOnDisk(t: TestContext): Promise<{ quorate: Quorate; stateDir: string }> {
+  const stateDir = await mkdtemp(join(tmpdir(), 'quorate-removed-'));
+  const cluster = new InsideCluster();
+  t.after(() => cluster.end().then(() => rm(stateDir, { recursive: true, force: true })));
+  const quorate = await cluster.start(1, {
+    clusterSize: 1,
+    stateDir,
+    storage: 'disk',
+    recordStorage: undefined as never,
+  });
+  await quorate.ready();
+  await quorate.kv.put('before', 1);
+  return { quorate, stateDir };
+}
+
+test('a member whose folder is removed stops to vote, and says why', async (t) => {
+  const { quorate, stateDir } = await startOnDisk(t);
+  await rm(stateDir, { recursive: true, maxRetries: 3 });
+  let key = 0;
+  await until(async () => !(await quorate.kv.put(key++, 1, { timeoutMs: 2000 })).ok);
+  await until(() => quorate.health().waits.some((text) => text.includes(`cannot write to ${stateDir}`)));
+  assert.equal(existsSync(stateDir), false);
+});
+
+test('one whose files are removed writes all that it holds anew', async (t) => {
+  const { quorate, stateDir } = await startOnDisk(t);
+  const folder = partitionFolder(realEnv, stateDir, 'PaxosKV', 0);
+  for (const name of await folder.list()) if (!name.startsWith('synced')) await folder.remove(name);
+  let keys = 1;
+  await until(async () => {
+    await quorate.kv.put(keys++, 1, { noQuorum: 'retry' });
+    return (await folder.list()).some((name) => name.startsWith('checkpoint'));
+  });
+  await quorate.stop();
+  assert.equal((await recover(folder))?.acceptor.keys.size, keys);
+});
+
+test('a folder is given free also when its lock cannot be removed', async (t) => {
+  const place = await mkdtemp(join(tmpdir(), 'quorate-lock-'));
+  t.after(() => rm(place, { recursive: true }));
+  const [folder, aside] = [join(place, 'state'), join(place, 'aside')];
+  await mkdir(folder);
+  const lock = await lockFolder(folder);
+  await rename(folder, aside);
+  await writeFile(folder, '');
+  await lock.release();
+  await (await lockFolder(aside)).release();
 });

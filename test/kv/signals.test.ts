@@ -35,3 +35,8 @@ test('a program that does not listen to SIGTERM stops its node before it ends by
 test('one that does ends in its own way', async (t) => {
   assert.deepEqual(await end(t, `process.once('SIGTERM', () => process.exit(7));`), [7, 'works\n']);
 });
+
+test('the hooks of signal-exit, which leaves the end to others too, run when the node has stopped', async (t) => {
+  const hook = `(await import('${import.meta.resolve('signal-exit')}')).onExit(() => console.log('hook'));`;
+  assert.deepEqual(await end(t, hook), ['SIGTERM', 'works\nis told\nhook\n']);
+});

@@ -89,13 +89,7 @@ describe('a learner', () => {
   const cells = line('a', 'b', 'c', 'd') as [Cell, Cell, Cell, Cell];
   const fed = (learned: Learned, credit = 100): unknown[][] => {
     const lists: unknown[][] = [];
-    learned.add(
-      new Feed(
-        () => true,
-        credit,
-        (list) => lists.push(list.flatMap(flat)),
-      ),
-    );
+    learned.add(new Feed({ kind: 'key', key: 'k' }, credit, (list) => lists.push(list.flatMap(flat))));
     return lists;
   };
   const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -117,20 +111,26 @@ describe('a learner', () => {
     assert.deepEqual(lists, [['k', cells[0], 'k', cells[1], 'k', cells[3], 'k', null]]);
   });
 
+  it('has no work with those who watch other keys', async (t) => {
+    const learned = new Learned(realEnv);
+    const other = new Feed({ kind: 'key', key: 'other' }, 1, () => undefined);
+    const used = [t.mock.method(other, 'selects'), t.mock.method(other, 'flush')];
+    learned.add(other);
+    const lists = fed(learned);
+    learned.learned('k', cells[0]);
+    await turn();
+    assert.deepEqual([lists.length, ...used.map(({ mock }) => mock.callCount())], [1, 0, 0]);
+  });
+
   it('tells who does not keep up that something was dropped, once there is room again', async () => {
     const learned = new Learned(realEnv);
     const lists: unknown[][] = [];
-    const feed = new Feed(
-      () => true,
-      2,
-      (list) => lists.push(list.flatMap(flat)),
-    );
+    const feed = new Feed({ kind: 'key', key: 'k' }, 2, (list) => lists.push(list.flatMap(flat)));
     learned.add(feed);
     for (const cell of cells) learned.learned('k', cell);
     await turn();
     assert.deepEqual(lists, [['k', cells[0], 'k', cells[1]]]);
-    feed.taken(2);
-    learned.armFlush();
+    learned.flushSoon(feed).taken(2);
     await turn();
     assert.deepEqual(lists[1], [null, 'overflow']);
   });

@@ -157,3 +157,15 @@ test('another scope says much in one message, and the same group again and again
       await GenServer.stop(scope);
     }),
   ));
+
+test('many join a group with a long name', () =>
+  assertLinear(10_000, (count) =>
+    node.run(async (self) => {
+      const scope = await Pg.startLink();
+      const group = 'x'.repeat(50 * count);
+      await Pg.join(group, self.pid);
+      const pids = Array.from({ length: count }, () => self.pid);
+      await Pg.join(group, pids);
+      await GenServer.stop(scope);
+    }),
+  ));

@@ -13,6 +13,7 @@
  */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
+import { hasCode } from '../../../runtime/errors.ts';
 import { remedyOf } from '../../cluster/record/record-file.ts';
 import { frameOf } from './batches.ts';
 import { sizeOf, SLICE_BYTES, slicesOf, type Kept } from './checkpoint.ts';
@@ -364,6 +365,7 @@ export class AcceptorDisk {
   #fail(error: unknown): void {
     if (this.#isClosed) return;
     this.#isRenewing = false;
+    if (hasCode(error, 'ENOENT')) this.#isWhole = false;
     const former = this.#log;
     this.#log = null;
     void former?.close().catch(() => undefined);

@@ -3,7 +3,7 @@
  * nothing that is not in the acceptor's table: restarted it begins anew, and its watchers, which see its end, come back
  * and look for themselves what is there.
  */
-import { isDown } from '../../../runtime/process/message.ts';
+import { isDown, type Down } from '../../../runtime/process/message.ts';
 import { samePid, type Pid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
 import {
@@ -20,7 +20,7 @@ import { isCount, isPid, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { isTakenTerm, learnedTerm } from './feed-terms.ts';
 import { Feed, Learned } from './learner.ts';
-import { isSelector, selectsOf, type Selector } from '../selector.ts';
+import { isSelector, type Selector } from '../selector.ts';
 import { takePart, type Partition } from '../partition.ts';
 
 /** Is this node's acceptor a member that votes? Another one hears of nothing. */
@@ -46,7 +46,6 @@ interface Watching {
   readonly id: number;
   readonly feed: Feed;
   readonly monitor: Ref;
-  readonly isEnd: (message: unknown) => boolean;
 }
 
 const isCall: Shape = union({
@@ -91,8 +90,7 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
   override handleInfo(message: unknown, learned: Learned): CastResult<Learned> {
     if (isTakenTerm(message)) {
       const watching = this.#watching.get(message[1].key);
-      if (watching?.id === message[2]) watching.feed.taken(message[3]);
-      learned.armFlush();
+      if (watching?.id === message[2]) learned.flushSoon(watching.feed).taken(message[3]);
     } else if (isAnyDown(message)) this.#end(message, learned);
     return Next.noreply(learned);
   }
@@ -102,11 +100,11 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
     // A watcher that comes again, after a lost answer or since another partition's learner ended, has given up what it
     // had.
     this.#drop(pid, learned);
-    const feed = new Feed(selectsOf(selector), entriesMax, (list) => {
+    const feed = new Feed(selector, entriesMax, (list) => {
       if (!self.signal.aborted) self.send(pid, learnedTerm(id, list));
     });
     const monitor = self.monitor(pid);
-    this.#watching.set(pid.key, { id, feed, monitor, isEnd: isDown(monitor) });
+    this.#watching.set(pid.key, { id, feed, monitor });
     learned.add(feed);
   }
 
@@ -118,11 +116,11 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
     learned.delete(before.feed);
   }
 
-  #end(message: unknown, learned: Learned): void {
-    for (const [pid, { feed, isEnd }] of this.#watching) {
-      if (!isEnd(message)) continue;
-      this.#watching.delete(pid);
-      learned.delete(feed);
-    }
+  #end({ object, ref }: Down, learned: Learned): void {
+    const { key } = object as Pid;
+    const watching = this.#watching.get(key);
+    if (watching?.monitor.equals(ref) !== true) return;
+    this.#watching.delete(key);
+    learned.delete(watching.feed);
   }
 }

@@ -11,7 +11,8 @@ import type { Env } from '../../../runtime/env.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
-import type { Selects } from '../selector.ts';
+import { addTo, removeFrom } from '../../sets.ts';
+import { selectsOf, type Selector, type Selects } from '../selector.ts';
 
 /** Why a watcher may have missed something. */
 export type GapReason =
@@ -42,14 +43,17 @@ const OFFERS_MAX = 16;
 const KEYS_MAX = 10_000;
 
 export class Feed {
+  /** Null: it is for all keys with a prefix. */
+  readonly key: Key | null;
   readonly selects: Selects;
   readonly #send: (list: readonly Fed[]) => void;
   #list: Fed[] = [];
   #credit: number;
   #gap: GapReason | null = null;
 
-  constructor(selects: Selects, credit: number, send: (list: readonly Fed[]) => void) {
-    this.selects = selects;
+  constructor(selector: Selector, credit: number, send: (list: readonly Fed[]) => void) {
+    this.key = selector.kind === 'key' ? selector.key : null;
+    this.selects = selectsOf(selector);
     this.#credit = credit;
     this.#send = send;
   }
@@ -86,9 +90,9 @@ export class Feed {
 
 export class Learned {
   readonly #env: Env;
-  readonly #feeds: Set<Feed> = new Set();
+  readonly #feeds: Map<Key | null, Set<Feed>> = new Map();
   readonly #offered: Map<Key, Offered> = new Map();
-  #isFlushing = false;
+  readonly #due: Set<Feed> = new Set();
 
   constructor(env: Env) {
     this.#env = env;
@@ -99,11 +103,12 @@ export class Learned {
   }
 
   add(feed: Feed): void {
-    this.#feeds.add(feed);
+    addTo(this.#feeds, feed.key, feed);
   }
 
   delete(feed: Feed): void {
-    this.#feeds.delete(feed);
+    removeFrom(this.#feeds, feed.key, feed);
+    this.#due.delete(feed);
     if (this.#feeds.size === 0) this.#offered.clear();
   }
 
@@ -118,37 +123,35 @@ export class Learned {
     const feeds = this.#feedsOf(key);
     if (feeds.length === 0) return;
     const cells = this.#lineOf(key, cell);
-    for (const feed of feeds) for (const one of cells) feed.push(key, one);
-    this.armFlush();
+    for (const feed of feeds) for (const one of cells) this.flushSoon(feed).push(key, one);
   }
 
   forgotten(key: Key): void {
     if (this.#feeds.size === 0) return;
     this.#offered.delete(key);
-    for (const feed of this.#feedsOf(key)) feed.push(key, null);
-    this.armFlush();
+    for (const feed of this.#feedsOf(key)) this.flushSoon(feed).push(key, null);
   }
 
   gap(reason: GapReason): void {
     this.#offered.clear();
-    for (const feed of this.#feeds) feed.gap(reason);
-    this.armFlush();
+    for (const feeds of this.#feeds.values()) for (const feed of feeds) this.flushSoon(feed).gap(reason);
   }
 
-  armFlush(): void {
-    if (this.#isFlushing || this.#feeds.size === 0) return;
-    this.#isFlushing = true;
-    this.#env.endOfTurn(this.#flush);
+  /** At the end of this turn it sends what it has by then. */
+  flushSoon(feed: Feed): Feed {
+    if (this.#due.size === 0) this.#env.endOfTurn(this.#flush);
+    this.#due.add(feed);
+    return feed;
   }
 
   readonly #flush = (): void => {
-    this.#isFlushing = false;
-    for (const feed of this.#feeds) feed.flush();
+    for (const feed of this.#due) feed.flush();
+    this.#due.clear();
   };
 
   #feedsOf(key: Key): Feed[] {
-    const found: Feed[] = [];
-    for (const feed of this.#feeds) if (feed.selects(key)) found.push(feed);
+    const found = [...(this.#feeds.get(key) ?? [])];
+    for (const feed of this.#feeds.get(null) ?? []) if (feed.selects(key)) found.push(feed);
     return found;
   }
 

@@ -76,7 +76,8 @@ async function showSocket(folder: string): Promise<FolderLock & { readonly name:
         (error: unknown) => !hasCode(error, 'ENOENT') && !hasCode(error, 'ENOTDIR'),
       ),
     async release() {
-      await rm(join(folder, name), { force: true });
+      // one that stays, as in a folder that is read-only now, does not answer
+      await rm(join(folder, name), { force: true }).catch(() => undefined);
       await new Promise((resolve) => server.close(resolve));
     },
   };

@@ -1,0 +1,115 @@
+/**
+ * Keeps the store of a node running, from the thread that started the node. A system thread that dies takes the tree
+ * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
+ */
+import { realEnv } from '../../runtime/env.ts';
+import type { LocalNode } from '../../runtime/index.ts';
+import { isDown } from '../../runtime/process/message.ts';
+import type { Self } from '../../runtime/process/self.ts';
+import { nameAtom } from '../../runtime/term/atom.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
+import { explainReason } from '../../runtime/term/explain.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
+import { isTagged } from '../../runtime/term/tuple.ts';
+import { standInName } from '../cluster/messages/view.ts';
+import type { ClusterStatus } from '../cluster/status.ts';
+import { drainLocks } from '../locks/lock-server.ts';
+import { guard } from '../server/gate.ts';
+import { leaveNames } from '../singletons/names-server.ts';
+import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
+
+const AGAIN_MS = 1000;
+
+export class StoreKeeper {
+  /** Why there is no store now, after there was one. */
+  trouble: string | null = null;
+  readonly #node: LocalNode;
+  readonly #tree: TreeOptions;
+  readonly #parts: LocalParts;
+  readonly #say: (text: string) => void;
+  /** While they are there, callers and watchers wait for a bucket instead of taking it for stopped. */
+  #standIns: readonly Pid[] = [];
+  #root: Pid | null = null;
+  #threadsLost = 0;
+  #wasAlone = true;
+  #isStopping = false;
+
+  constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, say: (text: string) => void) {
+    this.#node = node;
+    this.#tree = tree;
+    this.#parts = parts;
+    this.#say = say;
+  }
+
+  async start(): Promise<void> {
+    const node = this.#node;
+    if (node.systemThread !== 0)
+      this.#standIns = this.#tree.buckets.map(({ bucket }) => node.spawn(standIn, { name: standInName(bucket) }));
+    await this.#startRoot(this.#tree);
+    node.on('thread', (thread, what) => {
+      if (thread !== node.systemThread) return;
+      if (what === 'lost') this.#threadsLost += 1;
+      else void this.#startAgain();
+    });
+  }
+
+  onStatus({ members, clients, clusterSize }: ClusterStatus): void {
+    this.#wasAlone &&= clusterSize === 1 && [...members, ...clients].every((name) => name === this.#node.name);
+  }
+
+  /** Says so when that part of the store ends. */
+  watch(part: Pid): void {
+    const isRoot = part === this.#root;
+    this.#node.spawn(async (self) => {
+      guard(self, 'who watches the store');
+      const { reason } = await self.receive(isDown(self.monitor(part)));
+      const isByThread = reason === Exit.killed || isTagged(reason, nameAtom('thread_exit'), 2);
+      const comesBack = isRoot && isByThread && this.#node.systemThread !== 0;
+      if (isRoot && !comesBack) for (const pid of this.#standIns) self.exit(pid, Exit.kill);
+      const remedy = comesBack ? 'it comes back with its thread' : 'stop the node and start it again';
+      this.#complain(`the store of this node ended: ${explainReason(reason).text}; ${remedy}`);
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    const root = this.#root;
+    if (root === null) return;
+    // each waits for answers in a process of its own
+    const leaving = this.#tree.locks === null ? [] : [leaveNames, drainLocks];
+    await Promise.all(leaving.map((leave) => this.#node.run(leave)));
+    await this.#node.run((self) => stopClusterRoot(self, root, this.#say));
+  }
+
+  async #startRoot(tree: TreeOptions): Promise<void> {
+    this.#root = await startClusterRoot(this.#node, tree, this.#parts);
+    this.trouble = null;
+    this.watch(this.#root);
+  }
+
+  async #startAgain(): Promise<void> {
+    const { options } = this.#tree;
+    // a record in memory went with the thread, and `bootstrap: 'new'` is not true any more
+    const mayFound = options.mayFound && (options.stateDir !== null || this.#wasAlone);
+    for (const lost = this.#threadsLost; lost === this.#threadsLost && !this.#isStopping && !this.#node.isStopping;) {
+      try {
+        return await this.#startRoot({ ...this.#tree, options: { ...options, mayFound } });
+      } catch (error) {
+        this.#complain(`the store of this node cannot start, and is tried again: ${(error as Error).message}`);
+      }
+      await new Promise<void>((resolve) => realEnv.setTimer(AGAIN_MS, resolve, true));
+    }
+  }
+
+  #complain(text: string): void {
+    if (this.#isStopping) return;
+    // names of files differ from one attempt to the next
+    if (text.split('(')[0] !== this.trouble?.split('(')[0]) this.#say(text);
+    this.trouble = text;
+  }
+}
+
+function standIn(self: Self): Promise<unknown> {
+  guard(self, 'who stands in for a bucket');
+  return self.receive();
+}

@@ -1,0 +1,98 @@
+/** The network of a node, as the thread that started the node sees it: started, and again on a new system thread. */
+import { MessageChannel } from 'node:worker_threads';
+import { distChannel } from '../channels.ts';
+import { createResolveDirectory } from '../dist/node-directory.ts';
+import { fromPlainError } from '../errors.ts';
+import type { Atom } from '../term/atom.ts';
+import { moved, type NetworkOptions, type NodeControl } from '../thread/control.ts';
+import type { NodeThread } from '../thread/node-thread.ts';
+import { tcpTransport } from '../transport/tcp.ts';
+import { networkOptions } from './network-options.ts';
+import { exposeResolver, openDirectory } from './open-directory.ts';
+import type { NodeOptions } from './options.ts';
+import { startNetwork, type StartedNetwork } from './start-network.ts';
+import type { Threads } from './threads.ts';
+
+/** How soon a network that could not be started again is tried once more. */
+const AGAIN_MS = 1000;
+
+interface NodeParts {
+  readonly options: NodeOptions;
+  readonly thread: NodeThread;
+  readonly threads: Threads | null;
+  readonly systemThread: number;
+  readonly control: NodeControl;
+}
+
+export class Networking {
+  port = 0;
+  readonly #node: NodeParts;
+  readonly #cookies = new Map<Atom, string | null>();
+  #own: StartedNetwork | null = null;
+  /** A later restart, and the stop, end the attempts of one before. */
+  #turn = 0;
+
+  constructor(node: NodeParts) {
+    this.#node = node;
+  }
+
+  async start(): Promise<void> {
+    const { thread, threads } = this.#node;
+    const { nodeName, creation } = thread.scheduler;
+    const options = networkOptions({ nodeName: nodeName.name, creation }, this.#node.options);
+    this.port = await (threads === null ? this.#startHere(options) : this.#startThere(threads, options));
+    await Promise.all(Array.from(this.#cookies, ([node, cookie]) => thread.setCookie(node, cookie)));
+  }
+
+  /** Under the same name and creation, until it works. False: it is not wanted any more. */
+  async restart(): Promise<boolean> {
+    const { env, nodeName } = this.#node.thread.scheduler;
+    for (const turn = ++this.#turn; turn === this.#turn;) {
+      try {
+        await this.start();
+        return true;
+      } catch (error) {
+        const message = `network not restarted: ${String(error)}`;
+        distChannel.publish({ node: nodeName.name, peer: nodeName.name, code: 'restart_failed', message });
+        await new Promise<void>((resolve) => env.setTimer(AGAIN_MS, resolve, true));
+      }
+    }
+    return false;
+  }
+
+  setCookie(node: Atom, cookie: string | null): Promise<void> {
+    this.#cookies.set(node, cookie);
+    return this.#node.thread.setCookie(node, cookie);
+  }
+
+  /** Its thread is lost, or the node stops. */
+  async stop(): Promise<void> {
+    this.#turn += 1;
+    await this.#own?.stop();
+  }
+
+  async #startThere(threads: Threads, options: NetworkOptions): Promise<number> {
+    const { resolve } = this.#node.options;
+    let resolver = null;
+    if (resolve !== undefined) {
+      const { port1, port2 } = new MessageChannel();
+      exposeResolver(resolve, port1);
+      resolver = port2;
+    }
+    const started = await threads.call(this.#node.systemThread, (control) =>
+      control.startNetwork(options, resolver === null ? null : moved(resolver)),
+    );
+    if (started.error !== null) throw fromPlainError(started.error);
+    return started.port;
+  }
+
+  async #startHere(options: NetworkOptions): Promise<number> {
+    const { thread, control } = this.#node;
+    const { resolve, transport = tcpTransport } = this.#node.options;
+    const { env } = thread.scheduler;
+    const directory =
+      resolve === undefined ? openDirectory(options, { env, transport }) : createResolveDirectory(resolve);
+    this.#own = await startNetwork(thread, options, { directory, env, transport }, control);
+    return this.#own.port;
+  }
+}

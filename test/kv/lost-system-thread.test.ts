@@ -1,0 +1,100 @@
+/** The thread with the store and the connections dies, and the program goes on. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { startQuorate, Cluster, type Quorate, type QuorateOptions } from '../../kv/index.ts';
+import { LocalNode } from '../../runtime/index.ts';
+import { freePort } from '../kit/ports.ts';
+import { startProgram } from '../kit/programs.ts';
+import { until } from '../kit/wait.ts';
+
+const NODE = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
+const ALONE = { ...NODE, name: 'a@127.0.0.1', clusterSize: 1, stateDir: null, bootstrap: 'new' } as const;
+
+async function start(t: TestContext, options: QuorateOptions = {}): Promise<Quorate> {
+  const quorate = await startQuorate({ ...ALONE, ...options });
+  t.after(() => quorate.stop());
+  await quorate.ready();
+  return quorate;
+}
+
+async function loseThread(quorate: Quorate): Promise<void> {
+  quorate.node.killThread(quorate.node.systemThread);
+  await until(() => !quorate.health().live);
+}
+
+test('a node without a state folder founds no second cluster', async (t) => {
+  const a = await start(t);
+  const joining = { founders: [ALONE.name], bootstrap: 'join', threads: 0 } as const;
+  for (const name of ['b@127.0.0.1', 'c@127.0.0.1']) await start(t, { ...joining, name });
+  await a.node.run(() => Cluster.resizeCluster(3));
+  await a.ready();
+  await a.kv.put('key', 'first');
+  await loseThread(a);
+  await a.ready();
+  assert.deepEqual(await a.kv.put('key', 'second'), { ok: true, value: 'first' });
+});
+
+test('one that was always alone begins anew, and still knows the cookies that it was given', async (t) => {
+  const a = await start(t);
+  const other = await LocalNode.start({ ...NODE, name: 'other@127.0.0.1', cookie: 'its own', threads: 0 });
+  t.after(() => other.stop());
+  await a.node.setCookie(other.name, 'its own');
+  await loseThread(a);
+  await a.ready();
+  assert.equal(await a.node.connect(other.name), true);
+});
+
+test('the store waits for a folder that cannot be used just then, says so, and its watches go on', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const [stateDir, aside] = [join(folder, 'state'), join(folder, 'aside')];
+  const a = await start(t, { stateDir, storage: 'disk' });
+  t.after(() => rmSync(folder, { recursive: true }));
+  await a.registers.set('key', 1);
+  const seen: unknown[] = [];
+  a.node.spawn(async () => {
+    for await (const event of a.kv.watch('key')) seen.push(event.kind === 'value' ? event.value : event.kind);
+    seen.push('ended');
+  });
+  await until(() => seen.length > 0);
+  renameSync(stateDir, aside);
+  writeFileSync(stateDir, '');
+  await loseThread(a);
+  await until(() => a.health().waits.some((text) => text.includes(`cannot use ${stateDir}`)));
+  rmSync(stateDir);
+  renameSync(aside, stateDir);
+  await a.ready();
+  await a.registers.set('key', 2);
+  await until(() => seen.includes(2) || seen.includes('ended'));
+  assert.deepEqual([...new Set(seen)], [1, 'gap', 2]);
+});
+
+const WITHOUT_HANDLES = `
+  import { closeSync, openSync } from 'node:fs';
+  import { startQuorate } from '${new URL('../../kv/index.js', import.meta.url).href}';
+  import { offload } from '${new URL('../../runtime/index.js', import.meta.url).href}';
+  let logger;
+  const said = new Promise((resolve) => (logger = (_, text) => text.includes('is not replaced yet') && resolve(text)));
+  const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, logger });
+  await quorate.ready();
+  const handles = [];
+  const takeAll = () => { try { for (;;) handles.push(openSync('/dev/null')); } catch {} };
+  const taking = setInterval(takeAll, 1);
+  takeAll();
+  const basename = () => offload('node:path', 'basename', ['a/b']).catch(({ code }) => code);
+  console.log(await basename());
+  quorate.node.killThread(1);
+  await said;
+  clearInterval(taking);
+  handles.forEach((handle) => closeSync(handle));
+  console.log((await quorate.ready()).role, await basename());
+  await quorate.stop();
+`;
+
+test('a thread that cannot start for want of file handles does when there are some again', async (t) => {
+  const node = [process.execPath, '--input-type=module', '-e', WITHOUT_HANDLES];
+  const program = startProgram(t, 'sh', ['-c', 'ulimit -n 1000 && exec "$@"', 'sh', ...node]);
+  assert.deepEqual([await program.ended(), program.output()], [0, 'thread_ended\nmember b\n']);
+});
