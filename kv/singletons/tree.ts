@@ -41,8 +41,8 @@ export class Tree {
   /** All of it, at once, also while it starts. */
   kill(): void {
     this.note();
-    if (this.#pid !== null) this.#runner.exit(this.#pid, Exit.kill);
-    for (const pid of this.#noted) this.#runner.exit(pid, Exit.kill);
+    const { scheduler, pid: own } = innerOf(this.#runner); // which may have ended with its node
+    for (const pid of [this.#pid, ...this.#noted]) if (pid !== null) scheduler.exit(own, pid, Exit.kill);
   }
 
   /** When its top has ended: kills what is left, and resolves when that is gone. */

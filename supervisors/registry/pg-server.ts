@@ -203,7 +203,12 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     if (peer === undefined || (pids.length > 1 && groups.length > 1)) return;
     const leaving = new Groups();
     for (const group of groups) leaving.add(group, pids);
-    for (const one of leaving.entries()) this.#removed(one.group, peer.groups.remove(one.group, one.pids));
+    for (const { group, pids: all } of leaving.entries()) {
+      const left = peer.groups.remove(group, all);
+      this.#all.remove(group, left);
+      // once for each time that the group was named
+      for (let at = 0; at < left.length; at += pids.length) this.#tell(LEAVE, group, left.slice(at, at + pids.length));
+    }
   }
 
   #onDown({ ref, object, reason }: Down): void {

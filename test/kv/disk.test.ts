@@ -309,20 +309,22 @@ for (const [what, lives, isMarked, lose] of losses) {
   });
 }
 
-test('the disk holds at most three times what is live', async () => {
-  const member = new Member(7, null, 1000);
-  await member.start();
-  await member.run(10_000);
-  let most = 0;
-  for (let i = 0; i < 1000; i++) {
-    await member.run(10);
-    most = Math.max(most, member.disk.bytes);
+test('the disk holds at most three times what is live, also when writers are quicker than a checkpoint', async () => {
+  for (const bytes of [100, 20_000]) {
+    const member = new Member(7);
+    await member.start();
+    let [most, written] = [0, 0];
+    const write = async (): Promise<void> => {
+      while (written < 2500) {
+        await member.write(`k${written++ % 500}`, 'x'.repeat(bytes));
+        most = Math.max(most, member.disk.bytes);
+      }
+    };
+    await Promise.all(Array.from({ length: 16 }, write));
+    await member.close();
+    const live = member.disk.sizeOf(member.disk.names().find((name) => /^checkpoint-\d+$/.test(name)) ?? '');
+    assert.ok(live > 500 * bytes && most < 3 * live, `${most} bytes for ${live}`);
   }
-  const live = Math.max(
-    ...member.disk.names().map((name) => (name.startsWith('checkpoint') ? member.disk.sizeOf(name) : 0)),
-  );
-  assert.ok(live > 50_000, `${live} bytes are live`);
-  assert.ok(most < 3 * live, `${most} bytes for ${live}`);
 });
 
 test('new keys are written once, and the room of large values is free soon after their end', async () => {

@@ -16,7 +16,7 @@ import type { Env } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { remedyOf } from '../../cluster/record/record-file.ts';
 import { frameOf } from './batches.ts';
-import { sizeOf, SLICE_BYTES, slicesOf, type Kept } from './checkpoint.ts';
+import { sizeOf, SLICE_BYTES, writeCheckpoint, type Kept } from './checkpoint.ts';
 import { isFull, type Folder, type WritableFile } from '../../../runtime/files.ts';
 import { firstBatch, numberOf, type Former } from './log-files.ts';
 import { Mark, NO_LOG, type LogEnd } from './mark.ts';
@@ -27,6 +27,8 @@ import { writeRecord, type DiskRecord } from './records.ts';
  * with the one that is being written that is less than three times. A log of new keys has little to be left out.
  */
 const WASTE_MAX = 0.5;
+/** Meanwhile the log grows by so much for each byte of the checkpoint: writers who are quicker than that wait. */
+const PACE = 0.3;
 const LOG_BYTES_LEAST = 1024 * 1024;
 const AGAIN_MS = 500;
 const AGAIN_MAX_MS = 8000;
@@ -65,6 +67,8 @@ export class AcceptorDisk {
   /** What was told is in the files that are there: a log can go on after them. */
   #isWhole = false;
   #isCompacting = false;
+  /** Of the checkpoint that is being written. */
+  #writtenBytes = 0;
   #isClosed = false;
   #failures = 0;
   /** Why nothing can be promised now. */
@@ -172,7 +176,7 @@ export class AcceptorDisk {
   /** Resolves when what was recorded is written, as far as that is possible, and the files are closed. */
   async close(): Promise<void> {
     while (this.#writing !== null || (this.#log !== null && this.#writer.position > 0)) {
-      this.#flush();
+      this.#flush(true);
       await this.#writing;
     }
     this.#isClosed = true;
@@ -191,7 +195,8 @@ export class AcceptorDisk {
     });
   }
 
-  #flush(): void {
+  #flush(isLast = false): void {
+    if (!isLast && this.#isCompacting && this.#logBytes > this.#logBytesLeast + PACE * this.#writtenBytes) return;
     if (this.#writing !== null || this.#log === null || this.#isClosed) return;
     if (this.#writer.position === 0 && this.#waiting.length === 0 && !this.#isWasteful()) return;
     this.#writing = this.#writeBatch(this.#log).then(() => {
@@ -328,34 +333,19 @@ export class AcceptorDisk {
   /** False: another one was begun meanwhile. What it replaces is removed. */
   async #checkpoint(turn: number): Promise<boolean> {
     const number = this.#number;
-    const name = `checkpoint-${number}`;
-    const beside = `${name}.new`;
-    const file = await this.#folder.create(beside);
-    const { bytes } = this.#kept.acceptor.keys;
-    let size = 0;
-    let isWhole = false;
-    try {
-      let batches = 0;
-      for (const slice of slicesOf(this.#kept)) {
-        const frame = frameOf(name, batches++, slice);
-        size += frame.length;
-        await file.write(frame);
-        if (turn !== this.#checkpoints || this.#isClosed) return false;
-      }
-      await file.sync();
-      isWhole = true;
-    } catch (error) {
+    this.#writtenBytes = 0;
+    const written = await writeCheckpoint(this.#folder, `checkpoint-${number}`, this.#kept, (size) => {
+      if (turn !== this.#checkpoints || this.#isClosed) return false;
+      this.#writtenBytes = size;
+      this.#flush();
+      return true;
+    }).catch(async (error: unknown) => {
       if (isFull(error)) this.#wantedBytes = await sizeOf(this.#kept, this.#env);
       throw error;
-    } finally {
-      await file.close().catch(() => undefined);
-      // part of a file takes the room that the next attempt needs
-      if (!isWhole) await this.#folder.remove(beside).catch(() => undefined);
-    }
-    await this.#folder.rename(beside, name);
-    await this.#folder.sync();
-    this.#checkpointBytes = size;
-    this.#uncountedBytes = size - bytes;
+    });
+    if (written === null) return false;
+    this.#checkpointBytes = written.checkpointBytes;
+    this.#uncountedBytes = written.uncountedBytes;
     this.#isOwed = false;
     this.#wantedBytes = 0;
     for (const old of await this.#folder.list()) if (numberOf(old) < number) await this.#folder.remove(old);
