@@ -40,7 +40,8 @@ export interface Folder {
   sync(): Promise<void>;
 }
 
-export function openFolder(place: string): Folder {
+/** `now`: a clock, in milliseconds. */
+export function openFolder(place: string, now: () => number): Folder {
   // one that is removed later has taken with it what new files would need
   let isMade = false;
   return {
@@ -56,7 +57,7 @@ export function openFolder(place: string): Folder {
     async create(name, isLog = false) {
       if (!isMade) await makeFolder(place);
       isMade = true;
-      return writing(await open(join(place, name), 'w', 0o600), isLog);
+      return writing(await open(join(place, name), 'w', 0o600), isLog, now);
     },
     open: async (name) => reading(await open(join(place, name), 'r')),
     rename: (from, to) => rename(join(place, from), join(place, to)),
@@ -79,7 +80,7 @@ const SMALL_BYTES = 32 * 1024;
 /** A file that was removed takes writes as before: so often it is asked whether it still has a name. */
 const LOOK_MS = 100;
 
-function writing(file: FileHandle, isLog: boolean): WritableFile {
+function writing(file: FileHandle, isLog: boolean, now: () => number): WritableFile {
   let end = 0;
   let size = 0;
   let lookAtMs = 0;
@@ -97,10 +98,10 @@ function writing(file: FileHandle, isLog: boolean): WritableFile {
     },
     async sync() {
       await file.datasync();
-      if (performance.now() < lookAtMs) return;
+      if (now() < lookAtMs) return;
       if ((await file.stat()).nlink === 0)
         throw Object.assign(new Error('ENOENT: its files were removed'), { code: 'ENOENT' });
-      lookAtMs = performance.now() + LOOK_MS;
+      lookAtMs = now() + LOOK_MS;
     },
     close: () => file.close(),
   };

@@ -18,7 +18,7 @@ import { tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
-import { ANCHOR } from '../operations/lifetime.ts';
+import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { followCluster, type ClusterEvents } from './cluster.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import type { TreeOptions } from './cluster-tree.ts';
@@ -238,13 +238,13 @@ class RunningQuorate implements Quorate {
   async start(): Promise<void> {
     if (this.#hasGlobalNames) installGlobalNames();
     this.node.spawn((self) => followCluster(self, this.#events));
+    this.node.spawn(runAnchor, { name: ANCHOR });
     await this.#store.start();
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
     if (this.#tree.locks !== null) await this.node.run((self) => startNamesServer(self));
     await this.#observatory.start();
     if (this.#finder !== null) this.#look(this.#finder);
     const caller = await startCaller(this.node);
-    this.node.register(ANCHOR, caller.pid);
     this.kv = boundTo(caller, PaxosKV);
     this.registers = boundTo(caller, Register);
     this.versions = boundTo(caller, Versions);

@@ -3,6 +3,7 @@
  * would have. So a plain `kill` of one node after the other costs no value, which it would if two died at once.
  */
 import { isMainThread } from 'node:worker_threads';
+import { realEnv } from '../../runtime/env.ts';
 
 interface Stoppable {
   /** `endsProgram`: what waits for the node need not hear of its end. */
@@ -10,6 +11,7 @@ interface Stoppable {
 }
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
+const ECHO_MS = 1000;
 const running: Set<Stoppable> = new Set();
 
 /** Until `forget`. */
@@ -27,16 +29,17 @@ export function forget(node: Stoppable): void {
 function onSignal(signal: NodeJS.Signals): void {
   // the application, or its tools, end the program in their own way
   if (process.listenerCount(signal) > 1 + deferringListeners()) return;
-  // they are called next, and would end the program if they were alone
+  // Those are called next, and would end the program if they were alone. Nor may the same signal end it when it comes
+  // once more, passed on by a parent in the same process group.
   const company = (): void => undefined;
   process.on(signal, company);
-  process.nextTick(() => process.off(signal, company));
+  realEnv.setTimer(ECHO_MS, () => process.off(signal, company), true);
   const stopped = Array.from(running, (node) => {
-    // the next signal ends the program at once
+    // a later signal ends the program at once
     forget(node);
     return node.stop({ endsProgram: true });
   });
-  void Promise.allSettled(stopped).then(() => process.kill(process.pid, signal));
+  void Promise.allSettled(stopped).then(() => process.off(signal, company).kill(process.pid, signal));
 }
 
 /** Of `signal-exit` 3 and 4, as in execa and many others: like ours, they leave it to whoever else listens. */

@@ -54,8 +54,9 @@ export interface Lifetimes {
   /** The key goes when that process ends. */
   readonly pid?: Pid;
   /**
-   * The key goes when that node goes down or disconnects. Members on disk that were down at the same time notice that
-   * only of keys that the node has bound to itself.
+   * The key goes when that node goes down or disconnects. Another node is asked first which run of it is meant. If it
+   * cannot say within half a second, as an Erlang node, or `pid` is given too, only members that see it go know that
+   * it went: when they restart before the key is erased, and the node is back, the key stays.
    */
   readonly node?: Atom | string;
   /** The key goes when the present incarnation of that key of the same bucket goes. */

@@ -1,13 +1,12 @@
 /** The lifetimes that a caller gave, as a cell has them. */
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
+import { ANCHOR, askAnchor } from './anchor.ts';
 import type { ReadLifetimes, CommonOptions } from './kv-options.ts';
 import { findScheduler, presentEnv } from '../../runtime/node/default.ts';
-import type { Cell, Key, Lifetime } from '../paxos/messages.ts';
+import type { Cell, Lifetime } from '../paxos/messages.ts';
 import { plain, type Style } from './results.ts';
 import { runRequest } from './run-request.ts';
-
-/** A process that is there as long as its node. */
-export const ANCHOR: Atom = nameAtom('Quorate.Anchor');
 
 interface Given {
   /** Null when none was given. */
@@ -17,8 +16,8 @@ interface Given {
 }
 
 /**
- * Runs an operation at once, except for a key that is bound to another one. That one is looked up first: rejects as a
- * read does.
+ * Runs an operation at once, except for a key that is bound to another key or node. That is looked up first: rejects
+ * as a read does.
  */
 export function withLifetime<T>(
   read: ReadLifetimes,
@@ -26,27 +25,37 @@ export function withLifetime<T>(
   run: (given: Given) => Promise<T>,
 ): Promise<T> {
   const { timeoutMs, pid, node, otherKey, until } = read;
-  if (otherKey !== null) return boundToKey(read, otherKey, options).then(run);
-  const isGiven = pid !== null || node !== null || until !== null;
-  return run({ lifetime: isGiven ? anchored({ pid, node, key: null, until }) : null, timeoutMs });
+  if (otherKey === null && pid === null && node === null && until === null) return run({ lifetime: null, timeoutMs });
+  const at = node === null || pid !== null ? undefined : findScheduler();
+  const own = at?.nodeName.name === node ? at.whereis(ANCHOR) : undefined;
+  const asking = at?.nodeName.name === node ? undefined : at;
+  const lifetime = anchored({ pid, node, key: null, until }, own);
+  if (otherKey === null && asking == null) return run({ lifetime, timeoutMs });
+  return lookUp(lifetime, read, options, asking ?? null).then(run);
 }
 
-/** Bound to the present incarnation of the other key; when that is not there the lifetime is over already. */
-async function boundToKey(read: ReadLifetimes, otherKey: Key, options: CommonOptions): Promise<Given> {
-  const { bucket, timeoutMs, pid, node, until } = read;
+/** The present run of the node, and incarnation of the other key; without that key the lifetime is over already. */
+async function lookUp(
+  lifetime: Lifetime,
+  read: ReadLifetimes,
+  options: CommonOptions,
+  asking: Scheduler | null,
+): Promise<Given> {
+  const { bucket, timeoutMs, node, otherKey } = read;
   const env = presentEnv();
   const deadline = env.now() + timeoutMs;
-  const cell = await runRequest(bucket, { kind: 'get', key: otherKey, timeoutMs }, options, liveCell);
-  const leftMs = Math.max(0, deadline - env.now());
-  if (cell === null) return { lifetime: { pid, node, key: null, until: 0 }, timeoutMs: leftMs };
-  return { lifetime: anchored({ pid, node, key: { key: otherKey, created: cell.created }, until }), timeoutMs: leftMs };
+  if (otherKey !== null) {
+    const cell = await runRequest(bucket, { kind: 'get', key: otherKey, timeoutMs }, options, liveCell);
+    lifetime =
+      cell === null ? { ...lifetime, until: 0 } : { ...lifetime, key: { key: otherKey, created: cell.created } };
+  }
+  const leftMs = (): number => Math.max(0, deadline - env.now());
+  if (asking !== null && node !== null) lifetime = anchored(lifetime, await askAnchor(asking, node, leftMs() / 4));
+  return { lifetime, timeoutMs: leftMs() };
 }
 
-/** Only a node itself knows which run of it is meant. */
-function anchored(lifetime: Lifetime): Lifetime {
-  const { pid, node, key, until } = lifetime;
-  const anchor = node === null || pid !== null ? undefined : findScheduler()?.whereis(ANCHOR);
-  return anchor?.node === node ? { pid, node, key, until, anchor } : lifetime;
+function anchored(lifetime: Lifetime, anchor: Pid | undefined): Lifetime {
+  return anchor === undefined ? lifetime : { ...lifetime, anchor };
 }
 
 /** What a read found, null when nothing is there. */

@@ -24,11 +24,12 @@ export function observe(acceptor: Acceptor, key: Key, life: Ballot, effects: Acc
 
 /**
  * Whether the incarnation of another key is gone as far as this acceptor knows: its entry is known to be chosen,
- * later than that incarnation's creation and not it; or it knows nothing of the key and its floor is above.
+ * later than that incarnation's creation and not it; or it knows nothing of the key and its floor is above. That says
+ * nothing while it merges: the floor comes first, and the key may come later.
  */
 export function isIncarnationGone(acceptor: Acceptor, key: Key, created: Ballot): boolean {
   const entry = acceptor.keys.get(key);
-  if (entry === undefined) return isLower(created, acceptor.floor);
+  if (entry === undefined) return acceptor.active && isLower(created, acceptor.floor);
   if (!entry.chosen || entry.cell === null || !isLower(created, entry.acceptedAt)) return false;
   return !entry.cell.live || !sameBallot(entry.cell.created, created);
 }

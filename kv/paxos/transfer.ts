@@ -174,13 +174,20 @@ function mergeKey(
   const own = acceptor.keys.get(key);
   if (chosen === null) return;
   if (own !== undefined && !isZero(own.acceptedAt) && !isForced) {
-    if (chosen.fast || (!own.fast && !isLower(own.acceptedAt, chosen.acceptedAt))) return;
+    if (chosen.fast || (!own.fast && !isLower(own.acceptedAt, chosen.acceptedAt))) return judgeAnew(key, own, effects);
   }
   const entry = inherit(own, chosen, held, acceptor.floor);
   acceptor.clock = Math.max(acceptor.clock, entry.promised.round);
   acceptor.keys.set(key, entry);
   const before = own?.cell?.bind ?? null;
   if (chosen.cell.bind !== null || before !== null) effects.push({ kind: 'watch', key, cell: chosen.cell, before });
+}
+
+/** Who had missed a key took it for gone. Those were a minority, and must not become a majority of fewer seats. */
+function judgeAnew(key: Key, own: Entry, effects: AcceptorEffect[]): void {
+  if (own.seen.length === 0 || own.cell?.bind?.key == null) return;
+  own.seen = [];
+  effects.push({ kind: 'watch', key, cell: own.cell, before: own.cell.bind });
 }
 
 function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[], floor: Ballot): Entry {

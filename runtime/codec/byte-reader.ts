@@ -27,6 +27,10 @@ export interface DecodeOptions {
 export const SOMEBODY: Atom = nameAtom('nonode@nohost');
 
 const MEMORY_MAX = 512 * 1024 * 1024;
+/** Of each element of a list or tuple. */
+export const ELEMENT_COST = 16;
+/** Of each key of a map or set, for its time too: the engine's tables are slow beyond two million. */
+export const KEY_COST = 256;
 const PATTERN_CHARACTERS_MAX = 4096;
 const sharedAtoms = new AtomBudget();
 

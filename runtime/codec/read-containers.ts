@@ -9,7 +9,7 @@ import { Tuple } from '../term/tuple.ts';
 import { buildJsValue, NOT_A_FORM } from './read-js.ts';
 import { readMap } from './read-maps.ts';
 import * as Tag from './tags.ts';
-import type { ByteReader } from './byte-reader.ts';
+import { ELEMENT_COST, type ByteReader } from './byte-reader.ts';
 
 /** What a short one takes. */
 const STRING_LIST_BYTES = 160;
@@ -32,6 +32,7 @@ export function readTuple(reader: ByteReader, tag: number, left: number): unknow
 function tupleSize(reader: ByteReader, tag: number): number {
   const size = tag === Tag.SMALL_TUPLE ? reader.u8() : reader.count(1);
   reader.need(size);
+  reader.spend(ELEMENT_COST * size);
   return size;
 }
 
@@ -82,6 +83,7 @@ export function readList(reader: ByteReader, left: number): unknown {
   const elements: unknown[] = [];
   for (;;) {
     const length = reader.count(1);
+    reader.spend(ELEMENT_COST * length);
     for (let i = 0; i < length; i++) elements.push(reader.value(left));
     const tag = reader.u8();
     if (tag === Tag.NIL) return elements;

@@ -5,7 +5,7 @@
 import { Atom } from '../term/atom.ts';
 import { rebuildError } from '../term/error-fields.ts';
 import { KeySpread } from './key-spread.ts';
-import type { ByteReader } from './byte-reader.ts';
+import { KEY_COST, type ByteReader } from './byte-reader.ts';
 import { typedArrayClasses } from '../term/kind.ts';
 
 /** @internal */
@@ -56,6 +56,7 @@ function buildUtf16(value: unknown): unknown {
 }
 
 function buildSet(reader: ByteReader, items: readonly unknown[]): unknown {
+  reader.spend(KEY_COST * items.length);
   const set = new Set();
   const spread = new KeySpread(set);
   for (const item of items) {

@@ -9,7 +9,7 @@ import { setField } from '../term/set-field.ts';
 import { KeySpread } from './key-spread.ts';
 import { readKeyBinary } from './read-text.ts';
 import * as Tag from './tags.ts';
-import type { ByteReader } from './byte-reader.ts';
+import { KEY_COST, type ByteReader } from './byte-reader.ts';
 
 /** Of each byte of a key inside of a key: it is gone through once more for each map around it. */
 const INNER_KEY_COST = 256;
@@ -20,6 +20,7 @@ const LARGE_KEY_BYTES = 256;
 /** `asMap`: a Map whatever its keys are. */
 export function readMap(reader: ByteReader, left: number, asMap: boolean): object {
   const size = reader.count(2);
+  reader.spend(KEY_COST * size);
   if (size === 0) return asMap ? new Map() : {};
   const tag = reader.bytes[reader.position];
   if (!asMap && tag === Tag.BINARY) return readObject(reader, size, left);

@@ -12,6 +12,7 @@ import * as Tag from './tags.ts';
 
 /** What containers take, about, with few elements. */
 const EMPTY_LIST_BYTES = 44;
+const NUMBER_BYTES = 16;
 const CONTAINER_BYTES = 128;
 
 export class TermReader extends ByteReader {
@@ -61,6 +62,7 @@ export class TermReader extends ByteReader {
 }
 
 function readRare(reader: TermReader, tag: number, left: number): unknown {
+  reader.spend(tag === Tag.NEW_FLOAT || tag === Tag.SMALL_BIG ? NUMBER_BYTES : CONTAINER_BYTES);
   switch (tag) {
     case Tag.PID_V4:
     case Tag.PID:

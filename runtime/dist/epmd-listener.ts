@@ -1,7 +1,7 @@
 /**
  * The connections of an EPMD that runs in this program: one request each. What others can cost is bounded: the size of
- * a request, the time to send it, and the number of those that have sent none; the oldest of these goes for the next
- * one.
+ * a request, the time to send it and to read the answer, and the number of those that are at it; the oldest of these
+ * goes for the next one.
  */
 import { ByteFields, joinBytes } from './byte-fields.ts';
 import { EPMD_REQUEST_BYTES_MAX, parseEpmdRequest, type EpmdRequest } from './epmd-messages.ts';
@@ -37,7 +37,7 @@ export async function listenForRequests(
     open.add(connection);
     asking.add(connection);
     return serve(env, connection, answer, {
-      onAnswered: () => asking.delete(connection),
+      onKept: () => asking.delete(connection),
       onEnd: () => {
         asking.delete(connection);
         open.delete(connection);
@@ -58,7 +58,7 @@ function serve(
   env: Env,
   connection: Connection,
   answer: EpmdAnswerer,
-  { onAnswered, onEnd }: { onAnswered(): void; onEnd(): void },
+  { onKept, onEnd }: { onKept(): void; onEnd(): void },
 ): ConnectionEvents {
   let received: Uint8Array = new Uint8Array(0);
   let isDone = false;
@@ -66,11 +66,12 @@ function serve(
   let release: (() => void) | undefined;
   const timer = env.setTimer(REQUEST_TIMEOUT_MS, () => connection.destroy(), true);
   const reply = (given: EpmdReply): void => {
-    onAnswered();
     if (hasEnded) return given.onEnd?.();
     release = given.onEnd;
     connection.write(given.bytes);
-    if (release === undefined) connection.close();
+    if (release === undefined) return connection.close();
+    timer.cancel();
+    onKept();
   };
   return {
     onOpen: () => undefined,
@@ -83,7 +84,6 @@ function serve(
       if (fields.ok && size > EPMD_REQUEST_BYTES_MAX) return connection.destroy();
       if (!fields.ok || fields.left < size) return;
       isDone = true;
-      timer.cancel();
       const request = parseEpmdRequest(fields.bytes(size));
       if (request === null) return connection.destroy();
       Promise.resolve(answer(request, connection)).then(reply, () => connection.destroy());

@@ -164,7 +164,7 @@ function onYielded(set: NodeSet, node: KnownNode, socket: SocketId): readonly No
   if (node.dialled !== socket) return [];
   node.dialled = null;
   node.yielded = true;
-  return [{ kind: 'drop', socket }, startTimer(set, node, YIELD_PATIENCE_MS)];
+  return [{ kind: 'drop', socket }, ...release(node), startTimer(set, node, YIELD_PATIENCE_MS)];
 }
 
 function onProved(node: KnownNode, socket: SocketId): readonly NodeSetEffect[] {

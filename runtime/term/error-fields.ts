@@ -4,6 +4,7 @@
  * not travel, except for the language's own ones: match errors on `code` or `name`.
  */
 import { kindOf } from './kind.ts';
+import { setField } from './set-field.ts';
 
 export interface ErrorFields {
   readonly name: string;
@@ -90,7 +91,8 @@ export function rebuildError({ name, message, stack, cause, own = {} }: ErrorFie
   if (error.name !== name) define(error, 'name', name);
   define(error, 'stack', stack);
   if (cause !== undefined) define(error, 'cause', cause);
-  for (const field of Object.keys(own)) if (!NOT_OWN.has(field)) define(error, field, own[field], true);
+  for (const field of Object.keys(own))
+    if (!NOT_OWN.has(field)) setField(error as unknown as Record<string, unknown>, field, own[field]);
   return error;
 }
 
@@ -105,6 +107,6 @@ function newErrorWithoutStack(Class: ErrorConstructor, message: string): Error {
   }
 }
 
-function define(error: Error, key: string, value: unknown, enumerable = false): void {
-  Object.defineProperty(error, key, { value, writable: true, configurable: true, enumerable });
+function define(error: Error, key: string, value: unknown): void {
+  Object.defineProperty(error, key, { value, writable: true, configurable: true, enumerable: false });
 }

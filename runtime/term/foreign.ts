@@ -1,28 +1,44 @@
 /**
  * Arguments of starts that another node asked for. They are data: a child specification among them cannot name a module
- * to load here. The objects are remembered and not marked, so that code sees them as they are.
+ * to load here. The mark is a private field, so that code sees the objects as they are; a WeakSet takes a minute for
+ * three million.
  */
 import { Atom } from './atom.ts';
 import { Pid } from './pid.ts';
 import { Ref } from './ref.ts';
 
-const foreign = new WeakSet<object>();
+/** Gives the fields of a subclass to an object that exists. */
+class Upon extends Object {
+  constructor(target: object) {
+    super();
+    return target;
+  }
+}
+
+class Foreign extends Upon {
+  readonly #mark = true;
+
+  static has(value: object): boolean {
+    return #mark in value && value.#mark;
+  }
+}
+
 let isAny = false;
 
 /** From now on every container in `value` is known to have come from another node. */
 export function markForeign(value: unknown): void {
   isAny = true;
-  for (const found of objectsIn(value)) foreign.add(found);
+  for (const found of objectsIn(value)) if (!Foreign.has(found)) void new Foreign(found);
 }
 
 export function isForeign(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && foreign.has(value);
+  return typeof value === 'object' && value !== null && Foreign.has(value);
 }
 
 /** Whether anything in `value` is: a copy of it has to be marked anew. */
 export function hasForeign(value: unknown): boolean {
   if (!isAny) return false;
-  for (const found of objectsIn(value)) if (foreign.has(found)) return true;
+  for (const found of objectsIn(value)) if (Foreign.has(found)) return true;
   return false;
 }
 

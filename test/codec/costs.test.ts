@@ -4,6 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { encodeKey, encodeValue } from '../../kv/key.ts';
 import { hashInteger } from '../../runtime/codec/key-spread.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
@@ -11,7 +13,10 @@ import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode, WireError } from '../../runtime/errors.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
+import { isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import { KEY_DEPTH_MAX } from '../../runtime/term/map-keys.ts';
+import { tuple } from '../../runtime/term/tuple.ts';
+import { unlessThorough } from '../kit/thorough.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 const size32 = (size: number): Buffer => hex(size.toString(16).padStart(8, '0'));
@@ -98,37 +103,58 @@ test('nor does it help them that their map claims to be so large that they would
   const keys: Buffer[] = [];
   for (let i = 0; keys.length < 12_000; i++)
     if (hashInteger(i) % 8192 === 0) keys.push(Buffer.concat([hex('62'), size32(i), hex('61 01')]));
-  const head = Buffer.concat([hex('83 74'), size32(2 ** 22), ...keys]);
+  const head = Buffer.concat([hex('83 74'), size32(2 ** 20), ...keys]);
   const isEarly = (error: unknown): boolean => error instanceof WireError && error.offset < head.length;
-  assert.throws(() => decodeTerm(Buffer.concat([head, Buffer.alloc(2 ** 23)])), isEarly);
+  assert.throws(() => decodeTerm(Buffer.concat([head, Buffer.alloc(2 ** 21)])), isEarly);
 });
 
-test('what is small on the wire and large in memory is refused before it fills it', () => {
-  const items = 10_000;
-  for (const [what, one, least] of [
-    ['empty lists', '6a', 40],
-    ['empty tuples', '6800', 90],
-    ['tuples', '68016101', 90],
-    ['empty objects', '7400000000', 60],
-    ['bytes', '4d000000010861', 190],
-    ['lists of bytes', '6b000161', 160],
-  ] as const) {
-    const bytes = Buffer.concat([
-      hex('6c'),
-      size32(items),
-      Buffer.alloc((items * one.length) / 2, hex(one)),
-      hex('6a'),
-    ]);
+const form = (term: unknown): Buffer => Buffer.from(encodeTerm(term).subarray(1));
+const SMALL_ON_THE_WIRE: readonly Buffer[] = [
+  // bits, a list of bytes, old forms of a reference, a pid and a port, a fun by name
+  ...[
+    '4d000000010761',
+    '6b000161',
+    '657700ffffffff01',
+    '6777000000000100000001 01',
+    '667700ffffffff01',
+    '71770077006101',
+  ].map(hex),
+  ...[1, 1.5, 2n ** 70n, 'text', [], [1], tuple(), tuple(1), {}, { a: 1 }, { 16: 1 }, { 1023: 1 }].map(form),
+  ...[new Uint8Array(1), new Float64Array(1), new Date(0), new Set(), new Set([1]), new Map(), new Map([[1, 1]])].map(
+    form,
+  ),
+  ...[{}, { 1023: 1 }].map((own) => form(Object.assign(new Error(), { stack: '' }, own))),
+];
+
+test('no kind of term takes much more memory than is counted for it, and what is counted is a limit', () => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as () => void;
+  const used = (): number => (collect(), process.memoryUsage().heapUsed);
+  const items = 20_000;
+  const kept: unknown[] = [];
+  for (const one of SMALL_ON_THE_WIRE) {
+    const bytes = Buffer.concat([hex('6c'), size32(items), Buffer.alloc(items * one.length, one), hex('6a')]);
     const reader = new TermReader(bytes);
-    const before = reader.memoryLeft;
-    assert.equal((reader.term() as unknown[]).length, items);
-    const spent = before - reader.memoryLeft;
-    assert.ok(spent >= items * least, `${what}: ${spent / items} bytes each`);
+    const [left, before] = [reader.memoryLeft, used()];
+    kept.push(reader.term());
+    const [spent, took] = [left - reader.memoryLeft, used() - before];
+    assert.ok(took < 2 * (spent + bytes.length), `${one.toString('hex')}: ${took / items} bytes for ${spent / items}`);
     const poor = new TermReader(bytes);
     poor.memoryLeft = spent - 1;
-    assert.throws(() => poor.term(), isBad, what);
+    assert.throws(() => poor.term(), isBad);
   }
   assert.ok(new TermReader(hex('6a')).memoryLeft < 2 ** 24 * 40, 'a frame of 16 MiB of empty lists');
+});
+
+test('a map of millions of keys is refused before the first is read', () => {
+  assert.throws(() => decodeTerm(Buffer.concat([hex('83 74'), size32(3e6), Buffer.alloc(6e6)])), /more than one may/);
+});
+
+test('millions of objects are marked as foreign in seconds', { skip: unlessThorough }, () => {
+  const objects = Array.from({ length: 3_500_000 }, () => ({}));
+  const from = process.cpuUsage();
+  markForeign(objects);
+  assert.ok(process.cpuUsage(from).user < 15_000_000 && isForeign(objects[0]));
 });
 
 test('fields named by numbers take no room for all numbers below, in what came and in its copies', () => {

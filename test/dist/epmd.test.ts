@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { after, test } from 'node:test';
+import { listenForRequests } from '../../runtime/dist/epmd-listener.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { createResolveDirectory, type Registration } from '../../runtime/dist/node-directory.ts';
@@ -317,4 +318,21 @@ test("a user's resolve finds nodes by their full name, and its errors mean unkno
   assert.equal(await directory.lookup(nameAtom('n2@h')), null);
   assert.equal(await directory.lookup(nameAtom('bad@h')), null);
   assert.equal((await directory.register('n1@h', 5, true)).creation, 0);
+});
+
+test('who does not read a long answer is not waited for', async (t) => {
+  const env = new VirtualEnv();
+  let asked: Connection | undefined;
+  const listener = await listenForRequests(tcpTransport, env, { host: '127.0.0.1', port: 0 }, (_, connection) => {
+    asked = connection;
+    return { bytes: new Uint8Array(50_000_000) };
+  });
+  const socket = connect(listener.port, '127.0.0.1')
+    .pause()
+    .on('error', () => undefined);
+  t.after(() => (socket.destroy(), listener.close()));
+  socket.write(encodeEpmdRequest({ kind: 'names' }));
+  await until(() => (asked?.bufferedBytes ?? 0) > 0);
+  await env.advance(6000);
+  await until(() => asked?.bufferedBytes === 0);
 });

@@ -133,6 +133,13 @@ test('after nok the other side is waited for, and its connection is taken', () =
   assert.deepEqual(stepNodeSet(set, { kind: 'timer', node: GREATER, token }), [], 'the timer means nothing any more');
 });
 
+test('a claim that waited for our own attempt goes on when that is told nok', () => {
+  const set = createNodeSet(SELF);
+  const socket = dialling(set, SMALLER);
+  assert.deepEqual(kinds(claim(set, SMALLER).effects), ['timer']);
+  assert.deepEqual(kinds(stepNodeSet(set, { kind: 'yielded', node: SMALLER, socket })), ['drop', 'ok', 'timer']);
+});
+
 test('after nok and nothing more the node is unreachable', () => {
   const set = createNodeSet(SELF);
   const dialled = dialling(set, GREATER);

@@ -18,7 +18,7 @@ import { InsideCluster } from './kit/cluster-inside.ts';
 test('a real log that has grown ahead of its batches is read to the last of them, and damage in it is seen', async (t) => {
   const place = await mkdtemp(join(tmpdir(), 'quorate-log-'));
   t.after(() => rm(place, { recursive: true }));
-  const folder = openFolder(place);
+  const folder = openFolder(place, Date.now);
   const log = await folder.create('log-1', true);
   for (let i = 0; i < 100; i++) await log.write(frameOf('log-1', i, Buffer.alloc(1000, i)));
   await log.close();

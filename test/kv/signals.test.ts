@@ -40,3 +40,14 @@ test('the hooks of signal-exit, which leaves the end to others too, run when the
   const hook = `(await import('${import.meta.resolve('signal-exit')}')).onExit(() => console.log('hook'));`;
   assert.deepEqual(await end(t, hook), ['SIGTERM', 'works\nis told\nhook\n']);
 });
+
+test('the same signal once more, as from a parent that passes it on, does not cut the stop short', async (t) => {
+  const echo = `await new Promise((held) => Paxtor.withLock('other', async ({ signal }) => {
+    held();
+    await new Promise((resolve) => signal.addEventListener('abort', resolve));
+    process.kill(process.pid, 'SIGTERM');
+    await Paxtor.query();
+    console.log('goes on');
+  }));`;
+  assert.match((await end(t, echo)).join(), /^SIGTERM,.*goes on/s);
+});

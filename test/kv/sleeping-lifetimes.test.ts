@@ -61,6 +61,41 @@ test('times that are far off are kept to the tenth of a second, also when one wa
     }
   }));
 
+async function restartInTurn(cluster: TestCluster): Promise<number> {
+  for (const node of cluster.nodes) {
+    await cluster.stop(node);
+    await cluster.restart(node);
+  }
+  await cluster.advance(10_000);
+  return (await cluster.node('n1').run(() => PaxosKV.keys())).length;
+}
+
+test('a member that merges does not take a key that has not come yet for gone', () =>
+  simulate({ locks: false }, async (cluster) => {
+    await cluster.node('n1').run(async () => {
+      await Promise.all(
+        KEYS.slice(0, 500).map((key) => PaxosKV.put(key, 0).then(() => PaxosKV.put([key], 0, { key }))),
+      );
+      await Register.set('raises the floor', 0);
+      await Register.delete('raises the floor');
+    });
+    await cluster.advance(20_000);
+    assert.equal(await restartInTurn(cluster), 1000);
+  }));
+
+test('a key that another node has bound to a node goes also when no member has seen that go', () =>
+  simulate({ storage: 'disk', locks: false }, async (cluster) => {
+    const n1 = cluster.node('n1');
+    const other = await cluster.node('n2').run((self) => self.node);
+    await n1.run(() => PaxosKV.put('key', 0, { node: other }));
+    await cluster.advance(5000);
+    assert.deepEqual(await n1.run(() => PaxosKV.keys()), ['key']);
+    for (const node of cluster.nodes) cluster.crash(node);
+    await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
+    await cluster.advance(10_000);
+    assert.deepEqual(await n1.run(() => PaxosKV.keys()), []);
+  }));
+
 test('a pid that slept counts as given by another node', () =>
   simulate({ nodes: 1, clusterSize: 1, locks: false }, async (cluster) => {
     const n1 = cluster.node('n1');

@@ -19,7 +19,8 @@ export function bucketFolder(stateDir: string, bucket: string): string {
 }
 
 export function partitionFolder(env: Env, stateDir: string, bucket: string, partition: number): Folder {
-  return (env.folder ?? openFolder)(join(bucketFolder(stateDir, bucket), String(partition)));
+  const place = join(bucketFolder(stateDir, bucket), String(partition));
+  return env.folder?.(place) ?? openFolder(place, () => env.now());
 }
 
 /** Whose state that is; null when nobody's can be read. */

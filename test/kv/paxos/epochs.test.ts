@@ -196,6 +196,19 @@ describe('adopting a configuration', () => {
     assert.equal(b.keys.get('k')?.acceptedEpoch, 1);
   });
 
+  it('who took a key that it had missed for gone judges anew after a merge', () => {
+    const first = configOf(3);
+    const next = replaced(first, { seats: 2, members: first.members.slice(0, 2), mergeAll: true });
+    const [a, b] = [member(0), member(1)];
+    take(b, 'parent', ballot(1), cellOf(0, ballot(1)));
+    take(a, 'child', ballot(2), cellOf(0, ballot(2), { ...bind, key: { key: 'parent', created: ballot(1) } }));
+    observe(a, 'child', ballot(2), []);
+    for (const acceptor of [a, b]) adopt(acceptor, next);
+    const effects: AcceptorEffect[] = [];
+    merge(a, [stateOf(a, next), stateOf(b, next)], first, effects);
+    assert.deepEqual([a.keys.get('child')?.seen, effects.map(({ kind }) => kind)], [[], ['watch']]);
+  });
+
   it('a fresh configuration starts empty, and refuses what was begun before it: that may have been applied, and lost', () => {
     const acceptor = member(0);
     take(acceptor, 'k', ballot(2), cellOf('x', ballot(2)));

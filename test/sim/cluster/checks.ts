@@ -52,8 +52,10 @@ export class Checks {
     const isSpare = (config: Config, bucket: string): boolean => {
       const others = this.#world.sites.filter((other) => other !== site && this.#holds(other, bucket, config));
       if (!config.members.some(({ name }) => name === site.name)) {
-        // it may be taking a vacant seat, with a vote that is on no disk yet: then a merge needs one more
         const { members, seats, mergeSize } = config;
+        const isMergedFrom = config.prev?.members.some(({ name }) => name === site.name) === true;
+        if (isMergedFrom && others.length < mergeSize) return false;
+        // it may be taking a vacant seat, with a vote that is on no disk yet: then a merge needs one more
         return members.length === seats || others.length >= Math.min(members.length, mergeSize + 1);
       }
       // the bucket may be following the cluster to more seats, likewise; an empty one counts as a member that is lost

@@ -1,0 +1,38 @@
+/**
+ * A key that is bound to a node is bound to a process that lives as long as that run of the node, too. So a member
+ * that has not seen the node go, as it was started later, still finds out that it went.
+ */
+import { GEN_CALL } from '../../runtime/process/message.ts';
+import { runProcess } from '../../runtime/process/run.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Self } from '../../runtime/process/self.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { isPid, type Pid } from '../../runtime/term/pid.ts';
+import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { GenServer, replyTo, type From } from '../../supervisors/index.ts';
+import { isNoAnswer } from '../bucket/routes.ts';
+import { guard } from '../server/gate.ts';
+
+export const ANCHOR: Atom = nameAtom('Quorate.Anchor');
+const WHO: Atom = nameAtom('who');
+const ANSWER_MS = 500;
+
+export async function runAnchor(self: Self): Promise<never> {
+  guard(self, ANCHOR.name, { calls: (request) => request === WHO });
+  for (;;) {
+    const message = await self.receive();
+    if (isTagged(message, GEN_CALL, 3) && message[2] === WHO) replyTo(self, message[1] as From, self.pid);
+  }
+}
+
+/** Each time, as one that was remembered may be of a former run. Undefined: it has none, or does not say so in time. */
+export async function askAnchor(at: Scheduler, node: string, withinMs: number): Promise<Pid | undefined> {
+  const [to, timeoutMs] = [tuple2(ANCHOR, nameAtom(node)), Math.min(ANSWER_MS, Math.floor(withinMs))];
+  try {
+    const answer: unknown = await runProcess(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));
+    return isPid(answer) && answer.node === node ? answer : undefined;
+  } catch (error) {
+    if (isNoAnswer(error)) return undefined;
+    throw error;
+  }
+}
