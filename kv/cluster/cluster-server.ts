@@ -91,8 +91,6 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   protected override async begin(args: ClusterArgs): Promise<InitResult<null>> {
     this.#args = args;
     this.#subscribers = new Subscribers(this.self);
-    // a peer that does not read is lost after its tick time; until then it must not hold up the others
-    this.self.setAsyncDist(true);
     const { env, options, storage } = args;
     const name = this.self.node;
     const record = (await storage.load()) ?? (await this.#firstRecord(name));

@@ -50,7 +50,6 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
     const { self } = this;
     this.#bucket = shared.bucket;
     self.trapExit(true);
-    self.setAsyncDist(true);
     this.#holds = new Holds(shared, self, times);
     this.#attachment = new Attachment(self, shared.bucket);
     this.#holds.heartbeat.onView(await this.#attachment.attach());

@@ -10,6 +10,7 @@ import { isPid } from '../../runtime/term/pid.ts';
 import { assertSendable } from '../../runtime/term/sendable.ts';
 import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
+import { aliasOf } from '../../supervisors/server/call.ts';
 import { castTo, CLUSTER } from './cast.ts';
 import { GEN_CALL } from '../../runtime/process/message.ts';
 
@@ -28,12 +29,12 @@ const NOTHING = (): boolean => false;
 /** From here on the process takes only that from other nodes; nobody there can end it. */
 export function guard(self: Self, what: string, { calls = NOTHING, messages = NOTHING }: Taken = {}): void {
   const refused = new Refusals(self, what);
+  // a peer that does not read, be it what it was refused, must not hold up the others
+  self.setAsyncDist(true);
   innerOf(self).gate = (message, from) => {
     if (isTagged(message, GEN_CALL, 3)) {
       const caller = message[1];
-      // an answer goes back to who asked, or anybody could have this process send what he wants to whom he wants
-      const isCaller =
-        isTuple(caller) && caller.length === 2 && isPid(caller[0]) && caller[0].giver === null && isSendable(caller);
+      const isCaller = isAnswerable(caller);
       if (isCaller && calls(message[2])) return true;
       if (isCaller) replyTo(self, caller as unknown as From, REFUSED);
     } else if (from !== null && messages(message, from.name)) return true;
@@ -42,8 +43,13 @@ export function guard(self: Self, what: string, { calls = NOTHING, messages = NO
   };
 }
 
-/** Or the answer to it would end who gives it. */
-function isSendable(caller: unknown): boolean {
+/**
+ * An answer goes back to who asked, or anybody could have this process send what he wants to whom he wants; and one
+ * that cannot be sent would end who gives it.
+ */
+function isAnswerable(caller: unknown): boolean {
+  if (!isTuple(caller) || caller.length !== 2 || !isPid(caller[0])) return false;
+  if (caller[0].giver !== null || aliasOf(caller[1])?.giver != null) return false;
   try {
     assertSendable(caller, 'caller');
     return true;

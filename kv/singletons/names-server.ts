@@ -68,7 +68,6 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
   #hasAnyEnded = false;
 
   protected override begin(): ReturnType<typeof Next.ok<null>> {
-    this.self.setAsyncDist(true);
     return Next.ok(null);
   }
 

@@ -64,8 +64,7 @@ export function readPort(reader: ByteReader, tag: number): Port {
 export function readExportFun(reader: ByteReader): ExportFun {
   const module = readName(reader);
   const fn = readName(reader);
-  const tag = reader.u8();
-  const arity = tag === Tag.SMALL_INTEGER ? reader.u8() : tag === Tag.INTEGER ? reader.i32() : -1;
+  const arity = readInteger(reader, 'arity');
   if (arity < 0 || arity > 255) return reader.fail('the arity of a fun is not 0 to 255');
   return new ExportFun(module, fn, arity);
 }
@@ -83,11 +82,18 @@ export function readFun(reader: ByteReader, left: number): Fun {
   reader.position += 1 + 16 + 4;
   const variables = reader.u32();
   readName(reader);
-  if (typeof reader.value(0) !== 'number') reader.fail('the index of a fun is not an integer');
-  if (typeof reader.value(0) !== 'number') reader.fail('the identity of a fun is not an integer');
+  readInteger(reader, 'index');
+  readInteger(reader, 'identity');
   if (!(reader.value(0) instanceof Pid)) reader.fail('the process of a fun is not a pid');
   for (let i = 0; i < variables && reader.position < end; i++) reader.value(left);
   if (reader.position !== end) reader.fail('a fun is not as long as it says');
   reader.spend(size); // once more for each fun around it
   return new Fun(copyBytes(reader.bytes, start, end - start));
+}
+
+/** By its tag: a float may look the same here, and does not to who gets the fun next. */
+function readInteger(reader: ByteReader, what: string): number {
+  const tag = reader.u8();
+  if (tag === Tag.SMALL_INTEGER) return reader.u8();
+  return tag === Tag.INTEGER ? reader.i32() : reader.fail(`the ${what} of a fun is not an integer`);
 }

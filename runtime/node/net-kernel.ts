@@ -47,8 +47,9 @@ async function netKernel(self: Self): Promise<void> {
   }
 }
 
-/** A tag `[alias | Ref]` is answered to the alias, so that late answers go nowhere. */
+/** A tag `[alias | Ref]` is answered to the alias, so that late answers go nowhere. No third node is answered. */
 export function replyToCall(self: Self, caller: Pid, tag: unknown, answer: unknown): void {
   const isAlias = tag instanceof ImproperList && tag.elements[0] === ALIAS && tag.tail instanceof Ref;
-  self.send(isAlias ? (tag.tail as Ref) : caller, tuple2(tag, answer));
+  const to = isAlias ? (tag.tail as Ref) : caller;
+  if (to.giver === null) self.send(to, tuple2(tag, answer));
 }

@@ -85,6 +85,7 @@ export function startRex(scheduler: Scheduler, modules: ModuleTable): void {
 }
 
 async function rex(self: Self, modules: ModuleTable): Promise<void> {
+  self.setAsyncDist(true); // as net_kernel
   for (;;) {
     const message = await self.receive();
     if (!isTuple(message)) continue;
@@ -94,7 +95,8 @@ async function rex(self: Self, modules: ModuleTable): Promise<void> {
       serve(self, modules, request, (other, answer) => replyToCall(other, caller, tag, answer));
     } else if (label === GEN_CAST && isTagged(from, CAST, 5)) {
       serve(self, modules, from, () => undefined);
-    } else if (label instanceof Pid && message.length === 2) serveOld(self, modules, label, from);
+    } else if (label instanceof Pid && label.giver === null && message.length === 2)
+      serveOld(self, modules, label, from);
   }
 }
 

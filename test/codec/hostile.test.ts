@@ -137,6 +137,18 @@ test('a term that does exhaust the stack is a bad frame too', () => {
   assert.ok(!decodesOrRefuses(bytes, { depthMax: Infinity }));
 });
 
+test('a fun whose index is a float is refused here, and not by who would get it next', () => {
+  const funOf = (index: string): Buffer => {
+    const bytes = hex(`83 70 ${'00'.repeat(29)} 770161 ${index} 6101 58 7703614062 ${'00'.repeat(12)}`);
+    bytes.writeUInt32BE(bytes.length - 2, 2);
+    return bytes;
+  };
+  assert.deepEqual(
+    ['6101', '463ff0000000000000'].map((index) => decodesOrRefuses(funOf(index))),
+    [true, false],
+  );
+});
+
 test('a list of a million cells, each the tail of the one before, is one list', () => {
   const bytes = Buffer.concat([hex('83'), Buffer.alloc(7_000_000, hex('6c000000016101')), hex('6a')]);
   assert.equal((decodeTerm(bytes) as unknown[]).length, 1_000_000);

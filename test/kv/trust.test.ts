@@ -19,6 +19,7 @@ import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { hasForeign, isForeign, markForeign } from '../../runtime/term/foreign.ts';
+import { ImproperList } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { GenServer, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
@@ -272,6 +273,34 @@ test('a watch is fed by nobody whom it has not asked', (t) =>
       stranger.send(pid, learnedTerm(1, [{ kind: 'gap', reason: 'missed' }]));
     await eventually(() => seen.length > 1 || cluster.log.some((line) => line.includes('a watcher refused')));
     assert.deepEqual(seen, ['value']);
+  }));
+
+test('no peer that does not read holds back a process of the store', () =>
+  withInside(async (cluster) => {
+    const all = [...storeProcesses(await startAlone(cluster))];
+    assert.deepEqual(
+      all.filter(([name, { asyncDist }]) => !asyncDist && !name.startsWith('keep ')).map(([name]) => name),
+      [],
+    );
+  }));
+
+test('neither the store nor the runtime answers a third node in the place of who asked', (t) =>
+  withInside(async (cluster) => {
+    const { node } = await startAlone(cluster);
+    const [stranger, third] = [await cluster.stranger('x@127.0.0.1'), await cluster.stranger('y@127.0.0.1')];
+    t.after(() => Promise.all([stranger.stop(), third.stop()]));
+    await third.run(async (self) => {
+      const tag = new ImproperList([a('alias')], self.alias());
+      const request = tuple(a('is_auth'), 1);
+      for (const name of [CLUSTER, a('net_kernel')]) {
+        await stranger.run((own) => {
+          own.send(tuple(name, node.nodeAtom), tuple(a('$gen_call'), tuple(own.pid, tag), request));
+          return GenServer.call(tuple(name, node.nodeAtom), request, { self: own });
+        });
+      }
+      node.send(self.pid, 'nothing came before');
+      assert.equal(await self.receive(), 'nothing came before');
+    });
   }));
 
 test('a size that no cluster can have is refused where it arrives', (t) =>

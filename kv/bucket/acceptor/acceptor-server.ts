@@ -87,9 +87,6 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     this.#bucket = bucket;
     this.#shared = shared;
     if (table.isInStep) dropTable(shared, self);
-    // A peer that does not read is lost after its tick time; until then it must not hold up the agreement of the
-    // others.
-    self.setAsyncDist(true);
     this.#attachment = new Attachment(self, bucket, (server, caller) => announceTable(shared, self, server, caller));
     const view = await this.#attachment.attach();
     if (table.core === null) throw new Error(`bucket ${bucket} got no boot`);

@@ -67,8 +67,6 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
   protected override begin(shared: Partition): InitResult<Learned> {
     const learned = new Learned(shared.env);
     this.#shared = shared;
-    // a watcher on another node that does not read must not hold up the others
-    this.self.setAsyncDist(true);
     takePart(shared, 'learner', learned, this.self.signal);
     return Next.ok(learned);
   }

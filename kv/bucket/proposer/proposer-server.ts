@@ -78,9 +78,6 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
   protected override async begin(shared: Partition): Promise<InitResult<null>> {
     const { self } = this;
     this.#shared = shared;
-    // A peer that does not read is lost after its tick time; until then it must not hold up the agreement of the
-    // others.
-    self.setAsyncDist(true);
     this.#engine = new ProposerEngine(shared, self);
     let proposer: LocalProposer = this.#engine;
     if (shared.foreign === null) {
