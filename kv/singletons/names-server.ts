@@ -20,7 +20,7 @@ import {
   type RequestOf,
 } from '../../supervisors/index.ts';
 import type { Key } from '../paxos/messages.ts';
-import { castTerm } from '../server/cast.ts';
+import { castTerm, castTo, CLUSTER } from '../server/cast.ts';
 import { guardSupervisor, type Taken } from '../server/gate.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
@@ -40,13 +40,14 @@ import { askRunner } from './runners.ts';
 import { findStart, toStart } from './spec.ts';
 
 const isAnyDown = isDown();
-/** How long a node that stops waits for what it runs to go on elsewhere. */
+/** How long a node that stops waits for the next of what it runs to go on elsewhere. */
 const LEAVE_MS = 20_000;
 /**
  * So many are asked to leave at a time, or their moves would keep the members from hearing anybody's beats. While they
- * take their time without any of them ending, as many more are asked now and then.
+ * take their time more are asked now and then: up to `SLOW_MAX`, and beyond while none of them ends.
  */
 const LEAVING_MAX = 32;
+const SLOW_MAX = 256;
 const MORE_MS = 100;
 const MORE: Atom = nameAtom('$more');
 
@@ -65,7 +66,9 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
   #leaving: From<null> | null = null;
   /** Runners that have not been asked to leave yet. */
   #unasked: Pid[] = [];
-  #hasAnyEnded = false;
+  /** Since more were last asked. */
+  #ended = 0;
+  #waitedMs = 0;
 
   protected override begin(): ReturnType<typeof Next.ok<null>> {
     return Next.ok(null);
@@ -123,7 +126,7 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
     if (looks !== undefined) removeFrom(this.#lookers, looks.key, looks.looker);
     this.#looks.delete(pid);
     if (!this.#runners.delete(pid) || this.#leaving === null) return;
-    this.#hasAnyEnded = true;
+    this.#ended += 1;
     this.#ask(1);
     this.#answerWhenLeft();
   }
@@ -137,9 +140,16 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
   }
 
   #askMore(): void {
-    if (!this.#hasAnyEnded) this.#ask(LEAVING_MAX);
-    this.#hasAnyEnded = false;
-    if (this.#unasked.length > 0) this.self.sendAfter(MORE_MS, this.self.pid, MORE);
+    const { size } = this.#runners;
+    const hasRoom = this.#ended === 0 || size - this.#unasked.length < SLOW_MAX;
+    if (hasRoom && this.#ended < LEAVING_MAX) this.#ask(LEAVING_MAX - this.#ended);
+    this.#waitedMs = this.#ended > 0 ? 0 : this.#waitedMs + MORE_MS;
+    this.#ended = 0;
+    if (size === 0 || this.#leaving === null) return;
+    if (this.#waitedMs <= LEAVE_MS) return void this.self.sendAfter(MORE_MS, this.self.pid, MORE);
+    const text = `${size} of the singletons here did not end within ${LEAVE_MS} ms: what they would hand over is lost`;
+    castTo(this.self, CLUSTER, { kind: 'said', level: 'error', text });
+    replyTo(this.self, this.#leaving, null);
   }
 
   #ask(count: number): void {
@@ -151,9 +161,9 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
   }
 }
 
-/** For a node that stops: all that it runs ends and goes on elsewhere, as far as it can within its time. */
+/** For a node that stops: all that it runs ends and goes on elsewhere, for as long as that gets on. */
 export async function leaveNames(self: Self): Promise<void> {
-  await askRunner(self, NAMES_SERVER, { kind: 'leave' } satisfies LeaveRequest, LEAVE_MS);
+  await askRunner(self, NAMES_SERVER, { kind: 'leave' } satisfies LeaveRequest, Infinity);
 }
 
 /** Called on the thread that started the node; ends with it. */

@@ -102,3 +102,21 @@ test('a node that stops hands its singletons over some at a time, and more while
   };
   assert.deepEqual([await mostAtOnce(10), await mostAtOnce(4000)], [32, 200]);
 });
+
+test('it waits for as long as they go on ending, and says how many never did', () =>
+  simulate({ nodes: 1, clusterSize: 1 }, async (cluster) => {
+    let ended = 0;
+    for (const timeoutMs of [15_000, 30_000, 45_000, Infinity]) {
+      const live = async (own: Self): Promise<void> => {
+        own.trapExit(true);
+        await own.receive();
+        await own.receive({ timeoutMs, otherwise: null });
+        ended += 1;
+      };
+      const spec = { id: 'one', shutdown: 'infinity', start: (self: Self) => self.spawnLink(live) } as const;
+      await cluster.node('n1').run(() => Paxtor.whereis(Paxtor.name(timeoutMs, spec)));
+    }
+    await cluster.stop('n1');
+    assert.equal(ended, 3);
+    assert.match(cluster.story.join('\n'), /1 of the singletons here did not end/);
+  }));
