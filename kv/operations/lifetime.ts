@@ -26,12 +26,13 @@ export function withLifetime<T>(
 ): Promise<T> {
   const { timeoutMs, pid, node, otherKey, until } = read;
   if (otherKey === null && pid === null && node === null && until === null) return run({ lifetime: null, timeoutMs });
-  const at = node === null || pid !== null ? undefined : findScheduler();
-  const own = at?.nodeName.name === node ? at.whereis(ANCHOR) : undefined;
-  const asking = at?.nodeName.name === node ? undefined : at;
-  const lifetime = anchored({ pid, node, key: null, until }, own);
-  if (otherKey === null && asking == null) return run({ lifetime, timeoutMs });
-  return lookUp(lifetime, read, options, asking ?? null).then(run);
+  // members watch one process for a key
+  const at = node === null || pid !== null ? null : (findScheduler() ?? null);
+  const isOwn = at !== null && at.nodeName.name === node;
+  const lifetime = anchored({ pid, node, key: null, until }, isOwn ? at.whereis(ANCHOR) : undefined);
+  const asking = isOwn ? null : at;
+  if (otherKey === null && asking === null) return run({ lifetime, timeoutMs });
+  return lookUp(lifetime, read, options, asking).then(run);
 }
 
 /** The present run of the node, and incarnation of the other key; without that key the lifetime is over already. */
