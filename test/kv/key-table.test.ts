@@ -24,6 +24,16 @@ function entryOf(random: Random, round: number): Entry {
 const sorted = (entries: Iterable<readonly [Key, Entry]>): unknown[] =>
   [...entries].sort(([a], [b]) => (a < b ? -1 : 1));
 
+test('large entries are listed a few at a time', () => {
+  const table = new KeyTable();
+  for (let i = 0; i < 200; i++) table.set('x'.repeat(100_000 + i), entryOf(new Random(1), 1));
+  const { length } = table.from(0, 2000).entries;
+  assert.ok(length > 0 && length < 20, `${length} at once`);
+  for (const key of Array.from(table.keys())) table.get(key);
+  table.rest();
+  assert.equal([...table.awake()].length, 0, 'and sleep, however few they are');
+});
+
 test('it holds what a Map holds, through puts, changes, ends and sleep; what was sealed stays as it was', () => {
   const random = new Random(1);
   const table = new KeyTable();

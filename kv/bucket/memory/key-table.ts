@@ -19,6 +19,8 @@ const RECENT_MAX = 1024;
 const REST_BYTES = 2 * 1024 * 1024;
 /** ... and so many shards are copied that a sealed state has too. */
 const REST_COPIES = 16;
+/** So much is listed at a time, and the rest of that shard. */
+const PART_BYTES = 1024 * 1024;
 
 interface Shard {
   /** Those that cannot sleep. An entry here counts, and not the one that sleeps; it is replaced, never changed. */
@@ -32,6 +34,8 @@ export class KeyTable implements Entries {
    * replaced as a whole: one that grows old keeps what passed through it from being collected early.
    */
   #recent: Map<Key, Entry> = new Map();
+  /** Of the keys that came into it: they are hashed for each part that is listed. */
+  #keptCharacters = 0;
   /** Each is made with its first key. */
   #shards: Shards = createShards();
   /** Shards that a sealed state has too. */
@@ -64,7 +68,7 @@ export class KeyTable implements Entries {
     const found = findIn(this.#shards, key);
     if (found === undefined) return void (this.#absent = key);
     const entry = typeof found === 'string' ? unpackEntry(found) : copyOf(found);
-    this.#recent.set(key, entry);
+    this.#keep(key, entry);
     this.#restingBytes -= bytesOf(key, entry);
     return entry;
   }
@@ -78,7 +82,7 @@ export class KeyTable implements Entries {
   set(key: Key, entry: Entry | string): void {
     if (this.get(key) === undefined) this.#size += 1;
     this.#absent = null;
-    if (typeof entry !== 'string' && !isSettled(entry)) return void this.#recent.set(key, entry);
+    if (typeof entry !== 'string' && !isSettled(entry)) return this.#keep(key, entry);
     this.#recent.delete(key);
     this.#restingBytes += typeof entry === 'string' ? key.length + entry.length : bytesOf(key, entry);
     this.#putToSleep(key, entry);
@@ -109,13 +113,17 @@ export class KeyTable implements Entries {
     this.#restingBytes = 0;
   }
 
-  /** The entries of whole shards from that one on, until there are so many; and which shard comes after them. */
+  /** The entries of whole shards from that one on, until there are so many or much; and which shard comes next. */
   from(start: number, entriesMax: number): { readonly next: number; readonly entries: readonly KeyedEntry[] } {
     const recent = byShard(this.#recent);
     const entries: KeyedEntry[] = [];
     let next = start;
-    for (; next < SHARDS && entries.length < entriesMax; next++)
-      for (const one of entriesOf(recent.get(next), this.#shards[next])) entries.push(unpacked(one));
+    for (let bytes = 0; next < SHARDS && entries.length < entriesMax && bytes < PART_BYTES; next++) {
+      for (const one of allUnpacked(entriesOf(recent.get(next), this.#shards[next]))) {
+        entries.push(one);
+        bytes += bytesOf(...one);
+      }
+    }
     return { next, entries };
   }
 
@@ -135,13 +143,14 @@ export class KeyTable implements Entries {
   /** Between two steps, when nobody holds an entry: when enough have come together, the settled ones go to sleep. */
   rest(): void {
     const recent = this.#recent;
-    if (recent.size <= RECENT_MAX) return;
+    if (recent.size <= RECENT_MAX && this.#keptCharacters <= PART_BYTES) return;
+    this.#keptCharacters = 0;
     this.#recent = new Map();
     let bytes = 0;
     const sharedLeast = this.#shared.size - REST_COPIES;
     for (const [key, entry] of recent) {
       if (bytes >= REST_BYTES || (this.#shared.size <= sharedLeast && this.#shared.has(shardAt(key)))) {
-        this.#recent.set(key, entry);
+        this.#keep(key, entry);
         continue;
       }
       this.#restingBytes += bytesOf(key, entry);
@@ -174,6 +183,11 @@ export class KeyTable implements Entries {
     if (recent.size === this.#size) return;
     for (const shard of this.#shards)
       for (const [key, entry] of entriesOf(undefined, shard)) if (!recent.has(key)) yield [key, look(entry)];
+  }
+
+  #keep(key: Key, entry: Entry): void {
+    this.#recent.set(key, entry);
+    this.#keptCharacters += key.length;
   }
 
   /** How many bytes it takes. */
