@@ -12,12 +12,10 @@
  *   the highest acceptance.
  */
 import { isZero, isLower, maxBallot, sameBallot, ZERO } from './ballot.ts';
-import { setConfig } from './acceptor.ts';
+import { setConfig, type Acceptor, type AcceptorEffect, type SealedState } from './acceptor.ts';
 import { NOTHING_HELD } from './change.ts';
 import { partsOf } from './entries.ts';
-import { choice, placeOf } from './quorum.ts';
-import type { Acceptor, AcceptorEffect, SealedState } from './acceptor.ts';
-import type { Choice } from './quorum.ts';
+import { choice, placeOf, type Choice } from './quorum.ts';
 import type { Ballot, Config, Entry, Holding, Key } from './messages.ts';
 
 export type Adoption =
@@ -173,9 +171,8 @@ function mergeKey(
   const chosen = choice(held) ?? (isForced ? highestFast(held) : null);
   const own = acceptor.keys.get(key);
   if (chosen === null) return;
-  if (own !== undefined && !isZero(own.acceptedAt) && !isForced) {
-    if (chosen.fast || (!own.fast && !isLower(own.acceptedAt, chosen.acceptedAt))) return judgeAnew(key, own, effects);
-  }
+  const isOwnNewest = own !== undefined && (chosen.fast || (!own.fast && !isLower(own.acceptedAt, chosen.acceptedAt)));
+  if (isOwnNewest && !isZero(own.acceptedAt) && !isForced) return judgeAnew(key, own, effects);
   const entry = inherit(own, chosen, held, acceptor.floor);
   acceptor.clock = Math.max(acceptor.clock, entry.promised.round);
   acceptor.keys.set(key, entry);
