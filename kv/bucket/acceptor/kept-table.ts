@@ -1,7 +1,8 @@
 /** The table of a member whose values are on a disk: found again at a start, and kept from then on. */
 import { join } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
-import { BUCKETS_FOLDER } from '../../cluster/record/record-file.ts';
+import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
+import { StateError } from '../../errors.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
@@ -23,18 +24,28 @@ export function partitionFolder(env: Env, stateDir: string, bucket: string, part
   return env.folder?.(place) ?? openFolder(place, () => env.now());
 }
 
-/** Whose state that is; null when nobody's can be read. */
+/**
+ * Only what was read and found wrong is damage. What could not be looked at may be whole, and the same may keep all
+ * members from looking: also after EIO, which a network drive answers while it is away.
+ */
+function unusable(folder: Folder, error: unknown): StateError {
+  const why = `cannot use the values in ${folder.place} (${(error as Error).message})`;
+  const remedy = remedyOf(error, 'read and write') || 'see to that disk; ';
+  return new StateError('state_unusable', `${why}: ${remedy}nothing is given up, start again then`, { cause: error });
+}
+
+/** Whose state that is; null when it is nobody's, or damaged. Rejects with `state_unusable`. */
 export async function findOwner(folder: Folder): Promise<Incarnation | null> {
   try {
     return await ownerOf(folder);
-  } catch {
-    return null; // the partition says so when it is started
+  } catch (error) {
+    throw unusable(folder, error);
   }
 }
 
 /**
- * What is there, or null; `onDamage` is told when there was something, and it cannot be used. When it rejects, so does
- * this.
+ * What is there, or null; `onDamage` is told when there was something, and it is damaged. When it rejects, so does
+ * this; and with `state_unusable`.
  */
 export async function findTable(
   folder: Folder,
@@ -43,14 +54,15 @@ export async function findTable(
   try {
     return await recover(folder);
   } catch (error) {
-    await onDamage(error instanceof DamagedError ? error.message : `${folder.place} cannot be read (${String(error)})`);
+    if (!(error instanceof DamagedError)) throw unusable(folder, error);
+    await onDamage(error.message);
     return null;
   }
 }
 
 /**
  * Makes the table that of `me`: with what was found, if that is of the very same member; otherwise it is empty.
- * Resolves when it can be written to.
+ * Resolves when it can be written to. Rejects with `state_unusable`.
  */
 export async function keepTable(
   table: Table,
@@ -60,13 +72,14 @@ export async function keepTable(
   env: Env,
   onTrouble: (why: string | null) => void,
 ): Promise<void> {
+  const newest = await tidy(folder).catch((error: unknown) => Promise.reject(unusable(folder, error)));
   const isFound = table.core === null && found !== null && sameIncarnation(found.acceptor.me, me);
   if (isFound) {
     for (const [node, lives] of found.doubts) table.doubts.set(node, { lives: [...lives], atMs: env.now() });
   }
   table.core ??= isFound ? found.acceptor : createAcceptor(me, true, new KeyTable());
   const kept = { acceptor: table.core, doubts: table.doubts };
-  const disk = new AcceptorDisk(folder, env, kept, await tidy(folder), onTrouble);
+  const disk = new AcceptorDisk(folder, env, kept, newest, onTrouble);
   table.disk = disk;
   table.isBehind = isFound;
   if (isFound) await disk.resume(found);

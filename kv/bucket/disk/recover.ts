@@ -58,7 +58,7 @@ export async function recover(folder: Folder): Promise<Recovered | null> {
   return { acceptor, doubts: recovery.doubts, checkpointBytes: size, uncountedBytes, logBytes, last };
 }
 
-/** Of which member the folder has the state; null: of none that can be read. */
+/** Of which member the folder has the state; null: of none, or that is damaged. Rejects with what the system says. */
 export async function ownerOf(folder: Folder): Promise<Incarnation | null> {
   const newest = newestOf(await folder.list(), 'checkpoint-');
   if (newest < 0) return null;

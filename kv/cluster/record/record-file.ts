@@ -151,12 +151,11 @@ const REMEDIES: Readonly<Record<string, string>> = {
   EMFILE: 'this process has too many files open, see ulimit -n; ',
   ENFILE: 'the system has too many files open; ',
   EROFS: 'mount it for writing; ',
-  EACCES: 'let this user write there; ',
-  EPERM: 'let this user write there; ',
 };
 
 /** What would help, with a semicolon; empty when that is not known. */
-export function remedyOf(error: unknown): string {
+export function remedyOf(error: unknown, access = 'write'): string {
+  if (hasCode(error, 'EACCES') || hasCode(error, 'EPERM')) return `let this user ${access} there; `;
   return REMEDIES[(error as NodeJS.ErrnoException).code ?? ''] ?? '';
 }
 
@@ -164,11 +163,14 @@ function checksum(body: string): string {
   return createHash('sha256').update(body).digest('hex');
 }
 
+/** Rejects with `state_unusable`: a record that cannot be read is neither missing nor damaged. */
 async function readIfThere(path: string): Promise<string | null> {
   try {
     return await readFile(path, 'utf8');
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return null;
-    throw error;
+    const why = `cannot read the boot record ${path} (${(error as Error).message})`;
+    const remedy = remedyOf(error, 'read and write') || 'see to that file; ';
+    throw new StateError('state_unusable', `${why}: ${remedy}nothing is given up, try again then`, { cause: error });
   }
 }
