@@ -346,11 +346,15 @@ function readPid(reader: TermReader): Pid {
   return pid;
 }
 
+/** Tickets on disks of earlier versions name no server: their programs have ended. */
+const TICKET = { fenced: 1, server: 2 } as const;
+
 export function writeTicket(writer: TermWriter, ticket: Ticket): void {
-  const { life, pid, id, permits, takeoverMs, isFenced, sinceMs, token } = ticket;
+  const { life, pid, server, id, permits, takeoverMs, isFenced, sinceMs, token } = ticket;
   writer.value(pid, 0);
   for (const count of [id, permits, takeoverMs, sinceMs]) writeCount(writer, count);
-  writeFlag(writer, isFenced);
+  writer.u8(TICKET.server | (isFenced ? TICKET.fenced : 0));
+  writer.value(server, 0);
   writeBallot(writer, life);
   writeBallot(writer, token ?? ZERO);
 }
@@ -361,10 +365,13 @@ export function readTicket(reader: FieldReader): Ticket {
   const permits = readCount(reader);
   const takeoverMs = readCount(reader);
   const sinceMs = readCount(reader);
-  const isFenced = readFlag(reader);
+  const flags = reader.u8();
+  if (flags > (TICKET.fenced | TICKET.server)) throw malformed('the flags of a ticket');
+  const isFenced = (flags & TICKET.fenced) !== 0;
+  const server = (flags & TICKET.server) === 0 ? pid : readPid(reader);
   const life = readBallot(reader);
   const token = readBallot(reader);
-  return { life, pid, id, permits, takeoverMs, isFenced, sinceMs, token: isZero(token) ? null : token };
+  return { life, pid, server, id, permits, takeoverMs, isFenced, sinceMs, token: isZero(token) ? null : token };
 }
 
 export function writeObservation(writer: ByteWriter, { life, ticket }: Observation): void {

@@ -1,4 +1,5 @@
 /** What a node knows of one ticket of its processes. */
+import type { Pid } from '../../runtime/term/pid.ts';
 import type { Settled } from '../bucket/requests.ts';
 import { describeBallot, isLower, sameBallot, tokenOf, ZERO } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
@@ -46,10 +47,10 @@ export function createEntry(wish: AcquireCast, nowMs: number, queuedMs: number):
 }
 
 /** What its ticket is to say in the queue. */
-export function ticketWish({ wish, queuedMs }: Entry, times: LockTimes): Wish {
+export function ticketWish({ wish, queuedMs }: Entry, server: Pid, times: LockTimes): Wish {
   const { pid, id, permits, isFenced } = wish;
   const takeoverMs = isFenced ? fencedTakeoverMs(times) : times.takeoverMs;
-  return { pid, id, permits, takeoverMs, isFenced, sinceMs: queuedMs };
+  return { pid, server, id, permits, takeoverMs, isFenced, sinceMs: queuedMs };
 }
 
 /**

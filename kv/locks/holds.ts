@@ -302,7 +302,8 @@ export class Holds implements LockDesk, Beaters {
     const startedMs = this.heartbeat.now();
     const wasStale = entry.isStale;
     entry.isStale = false;
-    this.#run([entry], key, acquireChange(ticketWish(entry, this.#times), manner, wasStale), ({ kind, result }) => {
+    const wish = ticketWish(entry, this.#self.pid, this.#times);
+    this.#run([entry], key, acquireChange(wish, manner, wasStale), ({ kind, result }) => {
       const { ticket, robbed } = result as Acquired;
       this.#notify('robbed', key, robbed);
       if (entry.phase !== 'asking') return this.#go(entry);

@@ -48,11 +48,13 @@ export interface Ticket {
   readonly life: Ballot;
   /** The ticket ends with this process. */
   readonly pid: Pid;
+  /** The lock server that queued it. No other knows of it, so only the beats of this one keep it. */
+  readonly server: Pid;
   /** Which of the process's tickets it is; nobody can guess it. */
   readonly id: number;
   /** Among how many holders it bears to be, itself included: 1 is exclusive. */
   readonly permits: number;
-  /** How long its node must not have been heard before it is taken for lost. */
+  /** How long its server must not have been heard before it is taken for lost. */
   readonly takeoverMs: number;
   /** It is lost as soon as the connection is: who works under it has its token checked. */
   readonly isFenced: boolean;

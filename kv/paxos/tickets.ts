@@ -44,8 +44,8 @@ export function acquireChange(wish: Wish, manner: Manner, isRenewing = false): C
       return { draft, result: { ticket: result as Ticket, robbed: NONE } satisfies Acquired };
     }
     const robbed = manner === 'steal' ? tickets.filter(({ token }) => token !== null) : NONE;
-    const { pid, id, permits, takeoverMs, isFenced, sinceMs } = wish;
-    const fresh: Ticket = { life: b, pid, id, permits, takeoverMs, isFenced, sinceMs, token: null };
+    const { pid, server, id, permits, takeoverMs, isFenced, sinceMs } = wish;
+    const fresh: Ticket = { life: b, pid, server, id, permits, takeoverMs, isFenced, sinceMs, token: null };
     const waiting =
       manner === 'steal' ? [fresh, ...tickets.filter(({ token }) => token === null)] : [...tickets, fresh];
     const next = grant(waiting, b, wish.sinceMs);

@@ -262,6 +262,7 @@ function samplesFor({ node }: Quorate): unknown[] {
     noticeTerm('granted', key.value, {
       life: b,
       pid: peer,
+      server: peer,
       id: 1,
       permits: 1,
       takeoverMs: 1000,

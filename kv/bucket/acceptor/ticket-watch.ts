@@ -1,7 +1,8 @@
 /**
  * What one acceptor observes of those who hold locks and wait for them (PROTOCOL.md, 10.3 and 10.4). The end of a
  * process counts at once. A node that is not heard is another matter: it may work on, so its tickets count as ended
- * only when its own clock must have told it long ago to stop.
+ * only when its own clock must have told it long ago to stop. What is heard is the node's lock server: the next one
+ * knows nothing of its tickets, and does not speak for them.
  */
 import type { TimerHandle } from '../../../runtime/env.ts';
 import { isDown } from '../../../runtime/process/message.ts';
@@ -33,7 +34,7 @@ interface Watched {
   isOver: boolean;
 }
 
-/** A process with tickets. */
+/** A process with tickets of one lock server. */
 interface Owner {
   readonly pid: Pid;
   readonly peer: Peer;
@@ -43,9 +44,11 @@ interface Owner {
   hasEnded: boolean;
 }
 
-/** One run of a node whose processes have tickets. */
+/** A lock server that has queued tickets. */
 interface Peer {
-  readonly isOwn: boolean;
+  readonly server: Pid;
+  /** That of this node sends no beats here: it counts as heard while it is monitored. Null: another, or ended. */
+  ref: Ref | null;
   heardMs: number;
   /** The shortest takeover time that a ticket of it has had: after less silence none of them need be looked at. */
   leastMs: number;
@@ -106,11 +109,11 @@ export class TicketWatch {
       if (isOver) observe(this.#witness.core, key, ticket.life, this.#witness.effects);
   }
 
-  /** True when the message was the end of a process with tickets. */
+  /** True when the message was the end of a process with tickets, or of this node's lock server. */
   onMessage(message: unknown): boolean {
     if (!isAnyDown(message)) return false;
     const owner = this.#byRef.get(message.ref.key);
-    if (owner === undefined) return false;
+    if (owner === undefined) return this.#onServerEnd(message.ref);
     this.#byRef.delete(message.ref.key);
     owner.ref = null;
     const isLost = message.reason === Exit.noconnection;
@@ -123,16 +126,15 @@ export class TicketWatch {
     return true;
   }
 
-  /** A beat of that process's node. What is held against its tickets, in the order in which it was observed. */
+  /** A beat of that lock server. What is held against its node's tickets, in the order in which it was observed. */
   heard(from: Pid): readonly Ballot[] {
-    const at = placeOf(from);
-    const peer = this.#peers.get(at);
+    const peer = this.#peers.get(from.key);
     if (peer !== undefined) {
       this.#tick();
       peer.heardMs = this.#clockMs;
       this.#witness.turns.each(peer.unwatched, (owner) => this.#monitor(owner));
     }
-    return this.#shared.table.doubts.get(at)?.lives ?? [];
+    return this.#shared.table.doubts.get(placeOf(from))?.lives ?? [];
   }
 
   /** Repeats erases that did not go through. */
@@ -147,7 +149,8 @@ export class TicketWatch {
     this.#witness.turns.each(this.#owners.values(), (owner) => owner.tickets.size === 0 && this.#forget(owner));
     const { doubts } = this.#shared.table;
     const nowMs = this.#shared.env.now();
-    for (const [at, { atMs }] of doubts) if (nowMs - atMs > FORGET_NODE_MS && !this.#peers.has(at)) doubts.delete(at);
+    const places = new Set([...this.#peers.values()].map(({ server }) => placeOf(server)));
+    for (const [at, { atMs }] of doubts) if (nowMs - atMs > FORGET_NODE_MS && !places.has(at)) doubts.delete(at);
   }
 
   /** The table was emptied. */
@@ -161,14 +164,29 @@ export class TicketWatch {
   }
 
   #begin(key: Key, ticket: Ticket): Watched {
-    const owner = this.#ownerOf(ticket.pid);
+    const owner = this.#ownerOf(ticket);
     this.#tick();
     const watched: Watched = { key, ticket, owner, sinceMs: this.#clockMs, isOver: owner.hasEnded };
     owner.tickets.add(watched);
     owner.peer.leastMs = Math.min(owner.peer.leastMs, ticket.takeoverMs);
     this.#monitor(owner);
-    if (!owner.peer.isOwn) this.#timer ??= this.#shared.env.setTimer(LOOK_MS, this.#onTime, true);
+    if (owner.peer.ref === null) this.#lookSoon();
     return watched;
+  }
+
+  /** Its holders may not know yet: it is silent from now on, as one of another node would be. */
+  #onServerEnd({ key }: Ref): boolean {
+    const peer = [...this.#peers.values()].find(({ ref }) => ref?.key === key);
+    if (peer === undefined) return false;
+    this.#tick();
+    peer.ref = null;
+    peer.heardMs = this.#clockMs;
+    this.#lookSoon();
+    return true;
+  }
+
+  #lookSoon(): void {
+    this.#timer ??= this.#shared.env.setTimer(LOOK_MS, this.#onTime, true);
   }
 
   /** Whoever gives one back soon has another: he is watched on until the next sweep. */
@@ -177,32 +195,36 @@ export class TicketWatch {
   }
 
   #forget(owner: Owner): void {
-    this.#owners.delete(owner.pid.key);
+    const { peer } = owner;
+    this.#owners.delete(ownerKey(owner.pid, peer.server));
     if (owner.ref !== null && this.#byRef.delete(owner.ref.key)) this.#self.demonitor(owner.ref);
-    owner.peer.owners.delete(owner);
-    owner.peer.unwatched.delete(owner);
-    if (owner.peer.owners.size === 0) this.#peers.delete(placeOf(owner.pid));
+    peer.owners.delete(owner);
+    peer.unwatched.delete(owner);
+    if (peer.owners.size > 0) return;
+    this.#peers.delete(peer.server.key);
+    if (peer.ref !== null) this.#self.demonitor(peer.ref);
   }
 
-  #ownerOf(pid: Pid): Owner {
-    const known = this.#owners.get(pid.key);
+  #ownerOf({ pid, server }: Ticket): Owner {
+    const key = ownerKey(pid, server);
+    const known = this.#owners.get(key);
     if (known !== undefined) return known;
-    const at = placeOf(pid);
-    let peer = this.#peers.get(at);
+    let peer = this.#peers.get(server.key);
     if (peer === undefined) {
       peer = {
-        isOwn: pid.nodeAtom === this.#self.nodeAtom,
+        server,
+        ref: server.nodeAtom === this.#self.nodeAtom ? this.#self.monitor(server) : null,
         heardMs: -Infinity,
         leastMs: Infinity,
         owners: new Set(),
         unwatched: new Set(),
         isJudged: false,
       };
-      this.#peers.set(at, peer);
+      this.#peers.set(server.key, peer);
     }
     const owner: Owner = { pid, peer, tickets: new Set(), ref: null, hasEnded: false };
     peer.owners.add(owner);
-    this.#owners.set(pid.key, owner);
+    this.#owners.set(key, owner);
     return owner;
   }
 
@@ -219,7 +241,7 @@ export class TicketWatch {
     this.#tick();
     let isWatching = false;
     for (const peer of this.#peers.values()) {
-      if (peer.isOwn) continue;
+      if (peer.ref !== null) continue;
       isWatching = true;
       if (peer.isJudged || this.#clockMs - peer.heardMs < Math.max(LOOK_MS_MAX, peer.leastMs)) continue;
       this.#witness.turns.each(judged(peer), (one) => {
@@ -227,7 +249,7 @@ export class TicketWatch {
         if (!one.isOver && silentMs >= one.ticket.takeoverMs) this.#observe(one, true);
       });
     }
-    if (isWatching) this.#timer = this.#shared.env.setTimer(LOOK_MS, this.#onTime, true);
+    if (isWatching) this.#lookSoon();
     this.#witness.carryOut();
   };
 
@@ -258,6 +280,10 @@ function* judged(peer: Peer): Generator<Watched> {
   peer.isJudged = true;
   for (const { tickets } of peer.owners) yield* tickets;
   peer.isJudged = false;
+}
+
+function ownerKey(pid: Pid, server: Pid): string {
+  return `${pid.key} ${server.key}`;
 }
 
 /** One run of a node. */

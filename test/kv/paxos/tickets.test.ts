@@ -12,7 +12,11 @@ import { resultOf, SmallCluster } from './small-cluster.ts';
 
 const pid = new Pid(nameAtom('n0@127.0.0.1'), 7, 0, 9);
 const acquire = (id: number, isRenewing = false): Change =>
-  acquireChange({ pid, id, permits: 1, takeoverMs: 1000, isFenced: false, sinceMs: 0 }, 'wait', isRenewing);
+  acquireChange(
+    { pid, server: pid, id, permits: 1, takeoverMs: 1000, isFenced: false, sinceMs: 0 },
+    'wait',
+    isRenewing,
+  );
 const idsOf = (cell: Cell | null): readonly number[] => ticketsOf(cell).map(({ id }) => id);
 
 /** Applies changes one after the other. */

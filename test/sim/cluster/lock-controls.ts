@@ -42,7 +42,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'doubts-untold',
     '10.7: a member that has given a ticket up says so, and its answers do not count for it any more',
     'kv/bucket/acceptor/ticket-watch',
-    'return this.#shared.table.doubts.get(at)?.lives ?? [];',
+    'return this.#shared.table.doubts.get(placeOf(from))?.lives ?? [];',
     'return [];',
   ),
   control(
