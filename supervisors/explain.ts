@@ -26,6 +26,7 @@ export const explainBehaviour: Explanation = (reason, explain) => {
   const [first, second] = reason;
   if (first === BAD_RETURN_VALUE)
     return `a callback returned ${describeValue(second)}; it has to return what Next makes`;
+  if (first === Exit.shutdown && second instanceof Error) return explain(second);
   if (!isTuple(second)) return undefined;
   if (first === START_SPEC && second[0] === DUPLICATE_CHILD)
     return `there are two children with the id ${nameOf(second[1])}`;

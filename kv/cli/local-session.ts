@@ -42,6 +42,8 @@ const EXITS: Readonly<Record<string, ExitName>> = {
   state_damaged: 'state',
   state_foreign: 'state',
   state_unusable: 'state',
+  kept_on_disk: 'state',
+  partitions_differ: 'refused',
 };
 
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {

@@ -3,7 +3,10 @@
  * casts of another shape than `asks` and `tells` say are refused wherever they come from, before anything is done with
  * them.
  */
+import { hasCode } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
+import { tuple2 } from '../../runtime/term/tuple.ts';
 import {
   GenServer,
   Next,
@@ -15,8 +18,11 @@ import {
   type MaybePromise,
   type RequestOf,
 } from '../../supervisors/index.ts';
+import { StateError } from '../errors.ts';
 import { guard, REFUSED, Refusals, type Taken } from './gate.ts';
 import type { Shape } from './shape.ts';
+
+const REFUSALS: readonly string[] = ['kept_on_disk', 'no_state_dir', 'partitions_differ'];
 
 export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArgs> extends GenServer<
   State,
@@ -45,7 +51,8 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
     const name = nameOf(this.self) ?? this.constructor.name;
     this.#refusals = new Refusals(this.self, name);
     guard(this.self, name, this.taken);
-    return this.begin(args);
+    const begun = this.begin(args);
+    return begun instanceof Promise ? begun.catch(refuseStart) : begun;
   }
 
   override handleCall(
@@ -63,6 +70,12 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
     this.#refusals.add('this node');
     return Next.noreply(state);
   }
+}
+
+/** What is for the operator to mend is no crash: the start fails with its words, and without a report. */
+function refuseStart(error: unknown): InitResult<never> {
+  if (!(error instanceof StateError) && !REFUSALS.some((code) => hasCode(error, code))) throw error;
+  return Next.fail(tuple2(Exit.shutdown, error));
 }
 
 function nameOf(self: Self): string | undefined {

@@ -1,13 +1,14 @@
 /** Each foreseeable failure of the command: one line that names the remedy, and its exit code. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import type { ExitName } from '../../../kv/cli/exit-codes.ts';
+import { nodeFolder } from '../../../kv/cli/local-state.ts';
 import { ourFlags } from '../../../runtime/codec/flags.ts';
 import { withLength16 } from '../../../runtime/dist/byte-fields.ts';
 import { createEpmdDirectory } from '../../../runtime/dist/epmd-directory.ts';
@@ -123,4 +124,16 @@ test('reset forgets stopped nodes, refuses running ones, and has nothing to do i
   const done = await machine.run(['reset', '--state-dir', folder]);
   assert.equal(done.status, 0);
   assert.match(done.stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
+});
+
+test('a node that was on disk and is started without, or cannot read its record, ends with 6', async (context) => {
+  const machine = await Machine.create(context);
+  const folder = join(machine.folder, 'own');
+  const node = ['node', '1', '--cluster-size', '1', '--state-dir', folder, '--eval', '1'];
+  assert.equal((await machine.run([...node, '--disk'])).status, 0);
+  assertFailure(await machine.run(node), 'state', /keeps its values on this node's disk.*--disk/);
+  const record = join(nodeFolder(folder, 'n1@127.0.0.1'), 'record.json');
+  rmSync(record);
+  mkdirSync(record);
+  assertFailure(await machine.run([...node, '--disk']), 'state', /cannot read the boot record \S+record.json \(EISDIR/);
 });
