@@ -10,6 +10,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import type { BucketView } from '../cluster/messages/view.ts';
+import { StateError } from '../errors.ts';
 import { CLUSTER } from '../server/cast.ts';
 
 const ATTACH: Atom = nameAtom('$attach');
@@ -19,6 +20,8 @@ const AGAIN_MS = 50;
  * than a bucket that works.
  */
 const START_PATIENCE_MS = 20_000;
+/** One whose disk hangs does not say why, either. */
+const WHY_MS = 1000;
 
 /** Whose question it is, and how long an answer is waited for. */
 export interface Caller {
@@ -39,12 +42,19 @@ export function clusterProcess(self: Self, bucket: string): Pid {
   );
 }
 
-/** A question to the cluster's process while a bucket starts. Rejects with `timeout`, in words. */
-export async function askAtStart<T>(bucket: string, ask: (timeoutMs: number) => Promise<T>): Promise<T> {
+/** A question to the cluster's process while a bucket starts. Rejects with `state_unusable` or `timeout`, in words. */
+export async function askAtStart<T>(self: Self, bucket: string, ask: (timeoutMs: number) => Promise<T>): Promise<T> {
   try {
     return await ask(START_PATIENCE_MS);
   } catch (error) {
     if (!(error instanceof CallError) || error.code !== 'timeout') throw error;
+    const caller = { self, timeoutMs: WHY_MS };
+    const why = await ClusterServer.call(clusterProcess(self, bucket), { kind: 'unsaved' }, caller).catch(() => null);
+    if (why !== null) {
+      // not for this start any more
+      const words = why.replace(/it is tried again.*/, 'start again then');
+      throw new StateError('state_unusable', `bucket ${bucket} has waited ${START_PATIENCE_MS} ms to start: ${words}`);
+    }
     throw new QuorateError(
       'timeout',
       `bucket ${bucket} cannot start: the cluster service of this node has not answered within ${START_PATIENCE_MS} ms; ` +
@@ -66,9 +76,9 @@ export class Attachment {
     this.#announce = announce;
   }
 
-  /** Rejects with `no_cluster` when no cluster service runs on the node, and with `timeout`. */
+  /** Rejects with `no_cluster` when no cluster service runs on the node, and as `askAtStart` does. */
   attach(): Promise<BucketView> {
-    return askAtStart(this.#bucket, (timeoutMs) => this.#attach({ self: this.#self, timeoutMs }));
+    return askAtStart(this.#self, this.#bucket, (timeoutMs) => this.#attach({ self: this.#self, timeoutMs }));
   }
 
   async #attach(caller: Caller): Promise<BucketView> {

@@ -85,6 +85,7 @@ function readCookie(file: string, flags: number, refusal: (mode: number, uid: nu
     throw new CommandError('state', `cannot read the cookie in ${file} (${found}): give one with --cookie-file`, error);
   }
   if (isCookie(text)) return text;
+  if (text !== '') throw new CommandError('state', `the cookie in ${file} ${COOKIE_RULE}`);
   throw new CommandError('state', `${file} holds no cookie: remove it on all nodes, or give one with --cookie-file`);
 }
 

@@ -28,6 +28,8 @@ export type ClusterCall =
     >
   /** The folder of this node's state, null when there is none. */
   | Call<{ readonly kind: 'place' }, string | null>
+  /** Why the boot record cannot be saved; null: it can. */
+  | Call<{ readonly kind: 'unsaved' }, string | null>
   /** Has nobody but this node's disk the values of the bucket? */
   | Call<{ readonly kind: 'holdsAlone'; readonly bucket: string }, boolean>
   /** Was this node that member, before it lost its seat and took another id? */

@@ -124,6 +124,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return Next.noreply(null);
       case 'place':
         return Next.reply(this.#args.storage.folder, null);
+      case 'unsaved':
+        return Next.reply(this.#state.unsaved, null);
       case 'holdsAlone':
         return Next.reply(holdsAlone(this.#state.record, request.bucket), null);
       case 'wasOwn':

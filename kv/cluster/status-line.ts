@@ -13,7 +13,7 @@ export interface Sight {
 
 /**
  * Null when nothing of it changed since `before` was told. That a store is stuck is no change: while another node stops
- * it may be for a moment.
+ * it may be for a moment, and so it may while connections come up. Why it is, `WaitLog` says when it lasts.
  */
 export function statusLine(before: Sight | null, now: Sight): string | null {
   const { connected, clusterSize } = now.status;
@@ -27,7 +27,7 @@ export function statusLine(before: Sight | null, now: Sight): string | null {
   const who = [came.length > 0 ? ` ${list(came)} came` : '', left.length > 0 ? ` ${list(left)} left` : ''];
   return (
     `${isReached ? 'Quorum reached. ' : ''}[quorum:${works ? 'yes' : 'no'}] [cluster:${connected}/${clusterSize}]` +
-    `${who.filter(Boolean).join(',')}${now.stuck === null || !now.status.hasQuorum ? '' : `; ${now.stuck}`}`
+    who.filter(Boolean).join(',')
   );
 }
 

@@ -85,3 +85,31 @@ test('no file handles', { skip: unlessThorough || process.platform !== 'linux' }
     words: /cannot save the boot record \S+record\.json \(EMFILE.*ulimit -n/,
   });
 });
+
+test('a start on a full disk names it', { skip: unlessThorough || skipWithoutMounts() }, async (t) => {
+  const disk = mountDisk('1m');
+  t.after(() => disk.remove());
+  const cluster = await ClusterProgram.create({ clusterSize: 1 }, {}, disk.folder);
+  t.after(() => cluster.end());
+  await (await cluster.start(1)).stop();
+  assert.throws(() => writeFileSync(join(disk.folder, 'filler'), Buffer.alloc(2 ** 21)), { code: 'ENOSPC' });
+  const message = /cannot save the boot record .*ENOSPC.*free some space there; start again then$/;
+  await assert.rejects(cluster.start(1), { code: 'state_unusable', message });
+});
+
+test('a disk without inodes is not said to lack 0 KB', { skip: skipWithoutMounts() }, async (t) => {
+  const disk = mountDisk('1m,nr_inodes=64');
+  t.after(() => disk.remove());
+  const cluster = await ClusterProgram.create({ clusterSize: 1 }, {}, disk.folder);
+  t.after(() => cluster.end());
+  const node = await cluster.start(1);
+  await node.ask('startBucket', 'kept', { storage: 'disk' });
+  await node.ask('ready', PATIENCE_MS, 'kept');
+  await node.ask('stopBucket', 'kept');
+  assert.throws(() => {
+    for (let i = 0; ; i++) writeFileSync(join(disk.folder, `filler ${i}`), '');
+  }, /ENOSPC/);
+  await node.ask('startBucket', 'kept', { storage: 'disk' });
+  await until(() => node.stderr.includes('ENOSPC'));
+  assert.match(node.stderr, /it needs room for another file there/);
+});

@@ -34,9 +34,9 @@ test('the line says who came and who left', () => {
   assert.equal(statusLine(sight([2]), sight([2])), null);
 });
 
-test('with a store that waits for what may never come there is no quorum:yes, but the reason', () => {
+test('with a store that waits for what may never come there is no quorum:yes; why is told when it lasts', () => {
   const stuck = sight([2], [], 'bucket PaxosKV waits for n3');
-  assert.equal(statusLine(sight([]), stuck), '[quorum:no] [cluster:2/3] n2 came; bucket PaxosKV waits for n3');
+  assert.equal(statusLine(sight([]), stuck), '[quorum:no] [cluster:2/3] n2 came');
   assert.equal(statusLine(sight([2]), stuck), null, 'it may be for a moment, while another stops');
   assert.equal(statusLine(stuck, sight([2])), 'Quorum reached. [quorum:yes] [cluster:2/3]');
   assert.equal(statusLine(stuck, sight([2, 3])), 'Quorum reached. [quorum:yes] [cluster:3/3] n3 came');

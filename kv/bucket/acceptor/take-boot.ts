@@ -26,7 +26,7 @@ export function takeBoot(
   { bucket, partitions, storage, env }: { bucket: string; partitions: number; storage: BucketStorage; env: Env },
 ): Promise<number> {
   const server = clusterProcess(self, bucket);
-  return askAtStart(bucket, async (timeoutMs) => {
+  return askAtStart(self, bucket, async (timeoutMs) => {
     const caller = { self, timeoutMs };
     const isKept = storage === 'disk';
     const boot = isKept ? await bootOnDisk(env, server, bucket, partitions, caller) : null;

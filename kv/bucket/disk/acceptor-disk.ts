@@ -360,7 +360,8 @@ export class AcceptorDisk {
     this.#log = null;
     void former?.close().catch(() => undefined);
     const bytes = this.#wantedBytes + this.#writer.position;
-    const needs = isFull(error) ? `it needs ${Math.ceil(bytes / 1024)} KB there, ` : '';
+    const room = bytes > 0 ? `${Math.ceil(bytes / 1024)} KB` : 'room for another file';
+    const needs = isFull(error) ? `it needs ${room} there, ` : '';
     const why = `cannot write to ${this.#folder.place} (${(error as Error).message})`;
     this.trouble = `${why}: ${needs}${remedyOf(error)}it is tried again`;
     this.#onTrouble(this.trouble);

@@ -32,6 +32,7 @@ const request = { timeoutMs: isWait, token: optional(isText) };
 export const isClusterCall: Shape = union({
   bucketUp: { bucket: isText, partitions: isCount, boot: orNull(isCount), isKept: isFlag, owner: isPid },
   place: {},
+  unsaved: {},
   holdsAlone: { bucket: isText },
   wasOwn: { member: isIncarnation },
   destroyBucket: { bucket: isText },
