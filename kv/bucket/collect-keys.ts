@@ -4,19 +4,20 @@ import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { runProcess } from '../../runtime/process/run.ts';
+import { KeyMap } from '../key-map.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import { acceptorName, proposerName } from '../cluster/messages/view.ts';
 import { decodeKey } from '../key.ts';
-import { NOTHING_HELD } from '../paxos/change.ts';
-import type { Cell, Config, Entry, Holding, Incarnation, Key, NodeName } from '../paxos/messages.ts';
+import { joined } from '../paxos/entries.ts';
+import type { Cell, Config, Entry, Incarnation, Key, NodeName } from '../paxos/messages.ts';
 import { choice, quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import { isNoAnswer, readiness } from './routes.ts';
 import type { Selector } from './selector.ts';
 import type { Names } from './partition.ts';
-import { SHARDS, shardAt } from './memory/key-table.ts';
-import { readPart } from './listing.ts';
+import { SHARDS, shardAt } from './memory/sealed-table.ts';
+import { readPart, type KeysPart } from './listing.ts';
 
 const ANSWER_MS = 2000;
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
@@ -43,7 +44,7 @@ export async function collectCells(
   bucket: string,
   selector: Selector | null,
 ): Promise<Map<Key, Cell> | null> {
-  const all = new Map<Key, Cell>();
+  const all = new KeyMap<Cell>();
   for await (const cells of streamCells(at, bucket, selector)) {
     if (cells === null) return null;
     for (const [key, cell] of cells) all.set(key, cell);
@@ -82,13 +83,13 @@ async function* streamForeign(at: Scheduler, bucket: string, selector: Selector 
     );
   const agreedOn = (keys: readonly Key[]): Promise<Uint8Array | null> =>
     ask(at, (self) => ProposerServer.call(proposer, { kind: 'agreedOn', keys }, { self, timeoutMs: FOREIGN_MS }));
-  const known = new Set<Key>();
+  const known = new KeyMap<true>();
   let after: string | null = '';
   while (after !== null) {
     const names = await namesAfter(after);
     if (names === null) return yield null;
     after = names.next;
-    const keys = names.keys.filter((key) => !known.has(key) && known.add(key));
+    const keys = names.keys.filter((key) => !known.has(key) && known.set(key, true));
     if (keys.length === 0) continue;
     const agreed = await agreedOn(keys);
     if (agreed === null) return yield null;
@@ -97,11 +98,10 @@ async function* streamForeign(at: Scheduler, bucket: string, selector: Selector 
 }
 
 /** Of what the members told: those below the shard from which not all have. */
-function agreedCells(parts: readonly Part[], end: number): Cells {
+function agreedCells(parts: readonly KeysPart[], end: number): Cells {
   const found: Cells = [];
-  for (const key of new Set(parts.flatMap(({ entries }) => [...entries.keys()]))) {
-    if (shardAt(key) >= end) continue;
-    const chosen = choice(parts.map(({ entries }): Holding => entries.get(key) ?? NOTHING_HELD));
+  for (const [key, held] of joined(parts.map(({ entries }) => entries))) {
+    const chosen = held !== null && shardAt(key) < end ? choice(held) : null;
     if (chosen !== null) found.push([key, chosen.cell]);
   }
   return found;
@@ -119,19 +119,13 @@ export async function collectInstance(
   const { partitions } = await readiness(at, bucket);
   const asked = await askMembers(at, bucket, partitionOf(key, partitions), { kind: 'key', key }, 0);
   if (asked === null) return null;
-  return new Map(asked.parts.map(([name, part]) => [name, part === null ? null : part.entries.get(key)]));
-}
-
-/** A part of what a member holds. */
-interface Part {
-  readonly next: number;
-  readonly entries: ReadonlyMap<Key, Entry>;
+  return new Map(asked.parts.map(([name, part]) => [name, part === null ? null : part.entries[0]?.[1]]));
 }
 
 interface Asked {
   readonly config: Config;
   /** Null: it is not connected, or does not answer. */
-  readonly parts: readonly (readonly [NodeName, Part | null])[];
+  readonly parts: readonly (readonly [NodeName, KeysPart | null])[];
 }
 
 async function askMembers(
@@ -145,7 +139,7 @@ async function askMembers(
   const view = await ask(at, (self) => ProposerServer.call(proposer, { kind: 'view' }, { self }));
   const config = view?.configs.at(-1);
   if (!view || config === undefined) return null;
-  const askMember = async (member: Incarnation): Promise<readonly [NodeName, Part | null]> => {
+  const askMember = async (member: Incarnation): Promise<readonly [NodeName, KeysPart | null]> => {
     const { name } = member;
     if (!view.present.some((p) => sameIncarnation(p, member))) return [name, null];
     const acceptor = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(name));
@@ -155,14 +149,9 @@ async function askMembers(
       const request = { kind: 'held', member: name, key: selector.key } as const;
       return ProposerServer.call(proposer, request, { self, timeoutMs: FOREIGN_MS });
     });
-    return [name, answer === null ? null : partOf(answer)];
+    return [name, answer === null ? null : readPart(answer)];
   };
   return { config, parts: await Promise.all(config.members.map(askMember)) };
-}
-
-function partOf(bytes: unknown): Part {
-  const { next, entries } = readPart(bytes);
-  return { next, entries: new Map(entries) };
 }
 
 /** From a process of its own: a process waits for one answer at a time. Null: there is none. */

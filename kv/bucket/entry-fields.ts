@@ -1,22 +1,23 @@
 /**
  * What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps.
  */
-import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { isZero, ZERO } from '../paxos/ballot.ts';
-import type { Ballot, Entry, Holding, Key, KeyedEntry, Observation } from '../paxos/messages.ts';
+import type { Ballot, Entry, Holding, KeyedEntry, Observation } from '../paxos/messages.ts';
 import {
   FieldReader,
   malformed,
   readBallot,
   readCell,
   readCount,
+  readList,
+  readObservation,
   readText,
-  textSince,
   writeBallot,
-  writeBare,
   writeCell,
   writeCount,
+  writeList,
+  writeObservation,
   writeText,
 } from './fields.ts';
 
@@ -50,8 +51,8 @@ export function readHolding(reader: FieldReader): Holding {
   return { acceptedAt, fast: (bits & FAST) !== 0, cell, chosen: (bits & CHOSEN) !== 0, acceptedEpoch, floorBefore };
 }
 
-/** An entry, or as a text one that is packed already. Observations are never kept, nor handed on. */
-type Standing = (Holding & { readonly promised: Ballot }) | string;
+/** Observations are never kept, nor handed on. */
+type Standing = Holding & { readonly promised: Ballot };
 
 /** In snapshots and on disks. */
 export function writeEntry(writer: TermWriter, key: string, entry: Standing): void {
@@ -60,7 +61,6 @@ export function writeEntry(writer: TermWriter, key: string, entry: Standing): vo
 }
 
 function writeStanding(writer: TermWriter, entry: Standing): void {
-  if (typeof entry === 'string') return writeBare(writer, entry);
   writeBallot(writer, entry.promised);
   writeHolding(writer, entry);
 }
@@ -72,44 +72,31 @@ export function readEntry(reader: FieldReader): KeyedEntry {
   return [key, readStanding(reader)];
 }
 
-/** An entry as `packEntry` would give it, and what it is but for its value. */
-export type PackedEntry = readonly [key: Key, packed: string, entry: Entry];
-
-export function readPacked(reader: FieldReader): PackedEntry {
-  reader.skimsValues = true;
-  const key = readText(reader);
-  const start = reader.position;
-  const entry = readStanding(reader);
-  return [key, textSince(reader, start), entry];
-}
-
 /** All that are left. */
-export function readEntries<T = KeyedEntry>(
-  reader: FieldReader,
-  read: (reader: FieldReader) => T = readEntry as (reader: FieldReader) => T,
-): T[] {
-  const entries: T[] = [];
-  while (!reader.isAtEnd) entries.push(read(reader));
+export function readEntries(reader: FieldReader): KeyedEntry[] {
+  const entries: KeyedEntry[] = [];
+  while (!reader.isAtEnd) entries.push(readEntry(reader));
   return entries;
 }
 
 const packing: TermWriter = new TermWriter(4096);
 
 /**
- * An entry in as little room as there is, without its observations; of a text, its bytes. They are there until the next
- * call.
+ * An entry in as little room as there is: as behind its key in a snapshot, and then its observations if it has any.
+ * The bytes are there until the next call.
  */
-export function packEntry(entry: Entry | string): TermWriter {
+export function packEntry(entry: Entry): TermWriter {
   packing.position = 0;
   writeStanding(packing, entry);
+  if (entry.seen.length > 0) writeList(packing, entry.seen, writeObservation);
   return packing;
 }
 
-/** Who gave its pids is not kept: they count as given by another node. */
-export function unpackEntry(packed: string): Entry {
-  const reader = new FieldReader(packEntry(packed).buffer, undefined, true);
-  reader.giver = SOMEBODY;
-  return readStanding(reader);
+export function unpackEntry(bytes: Uint8Array, start: number, end: number): Entry {
+  const reader = FieldReader.again(bytes, start, end);
+  const entry = readStanding(reader);
+  if (!reader.isAtEnd) entry.seen = readList(reader, readObservation);
+  return entry;
 }
 
 function readStanding(reader: FieldReader): Entry {

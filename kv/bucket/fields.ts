@@ -47,6 +47,15 @@ export class FieldReader extends TermReader {
     if (!isOwn) this.giver = SOMEBODY;
   }
 
+  /** For what was read before, or written here. Who gave its pids is not kept: they count as given by another node. */
+  static again(bytes: Uint8Array, start = 0, end: number = bytes.length): FieldReader {
+    const reader = new FieldReader(bytes, undefined, true);
+    reader.giver = SOMEBODY;
+    reader.position = start;
+    reader.end = end;
+    return reader;
+  }
+
   get isAtEnd(): boolean {
     return this.position >= this.end;
   }
@@ -110,13 +119,8 @@ function readRound(reader: FieldReader): number {
 
 /** A text of characters up to U+00FF. */
 export function writeText(writer: ByteWriter, text: string): void {
-  writeCount(writer, text.length);
-  writeBare(writer, text);
-}
-
-/** Without its length: the bytes say themselves where they end. */
-export function writeBare(writer: ByteWriter, text: string): void {
   const { length } = text;
+  writeCount(writer, length);
   writer.reserve(length);
   writeLatin1(writer.buffer, writer.position, text);
   writer.position += length;
@@ -126,12 +130,7 @@ export function readText(reader: TermReader): string {
   const length = readCount(reader);
   reader.need(length);
   reader.position += length;
-  return textSince(reader, reader.position - length);
-}
-
-/** What was read since that position, as it was. */
-export function textSince({ bytes, position }: TermReader, start: number): string {
-  return readLatin1(bytes, start, position);
+  return readLatin1(reader.bytes, reader.position - length, reader.position);
 }
 
 export function writeFlag(writer: ByteWriter, flag: boolean): void {

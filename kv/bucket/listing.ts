@@ -1,5 +1,5 @@
 /** What a member says of its keys to whoever lists them: everything but the values. */
-import type { KeyedEntry } from '../paxos/messages.ts';
+import type { Cell, KeyedEntry } from '../paxos/messages.ts';
 import { readEntries, writeEntry } from './entry-fields.ts';
 import { fieldsOf, readAll, readCount, writeCount } from './fields.ts';
 import { selectsOf, type Selector } from './selector.ts';
@@ -16,13 +16,18 @@ export function writePart({ next, entries }: KeysPart, selector: Selector | null
   return fieldsOf((writer) => {
     writeCount(writer, next);
     for (const [key, entry] of entries) {
-      const { cell } = entry;
+      const { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = entry;
       if (cell === null || selects?.(key) === false) continue;
-      const history = cell.history.slice(0, 1);
-      const bind = cell.bind?.tickets === undefined ? null : cell.bind;
-      writeEntry(writer, key, { ...entry, cell: { ...cell, value: null, bind, history } });
+      writeEntry(writer, key, { promised, acceptedAt, fast, cell: headOf(cell), chosen, acceptedEpoch, floorBefore });
     }
   });
+}
+
+/** Spelt out, as above: on Node 20 the spreads took longer than all the rest. */
+function headOf({ live, once, created, bind, history, historyCut, guard }: Cell): Cell {
+  const queue = bind?.tickets === undefined ? null : bind;
+  const head = { live, once, value: null, created, bind: queue, history: history.slice(0, 1), historyCut };
+  return guard === undefined ? head : { ...head, guard };
 }
 
 /** Throws `bad_frame`. */

@@ -3,6 +3,7 @@
  * here.
  */
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 
 export class ThreadCache<V> {
@@ -35,7 +36,7 @@ export class ThreadCache<V> {
     let buckets = this.#byScheduler.get(at);
     if (buckets === undefined) this.#byScheduler.set(at, (buckets = new Map()));
     let entries = buckets.get(bucket);
-    if (entries === undefined) buckets.set(bucket, (entries = new Map()));
+    if (entries === undefined) buckets.set(bucket, (entries = new KeyMap()));
     return entries;
   }
 }

@@ -3,6 +3,7 @@
  * the next one. Who has only waited goes with all that come in the same turn. So a lock that thousands stop waiting for
  * at once has not to be handed on by one after the other.
  */
+import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 import { addTo } from '../sets.ts';
 
@@ -13,9 +14,9 @@ export class Departures<T> {
   readonly #takeOut: TakeOut<T>;
   readonly #nextTurn: (fn: () => void) => void;
   /** Those that are to go next, by lock. */
-  readonly #next: Map<Key, Set<T>> = new Map();
+  readonly #next: Map<Key, Set<T>> = new KeyMap();
   /** Locks with a change under way. */
-  readonly #changing: Set<Key> = new Set();
+  readonly #changing: Map<Key, true> = new KeyMap();
 
   constructor(takeOut: TakeOut<T>, nextTurn: (fn: () => void) => void) {
     this.#takeOut = takeOut;
@@ -34,7 +35,7 @@ export class Departures<T> {
     const gone = this.#next.get(key);
     if (gone === undefined || this.#changing.has(key)) return;
     this.#next.delete(key);
-    this.#changing.add(key);
+    this.#changing.set(key, true);
     this.#takeOut(key, [...gone], () => {
       this.#changing.delete(key);
       this.#go(key);

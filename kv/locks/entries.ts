@@ -1,5 +1,6 @@
 /** The entries of a node's tickets, by ticket, by lock and by process. */
 import type { Pid } from '../../runtime/term/pid.ts';
+import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 import { addTo, removeFrom } from '../sets.ts';
 import type { Entry } from './entry.ts';
@@ -9,7 +10,7 @@ const NONE: ReadonlySet<Entry> = new Set();
 export class Entries {
   readonly #all: Set<Entry> = new Set();
   readonly #byPid: Map<string, Map<number, Entry>> = new Map();
-  readonly byKey: Map<Key, Set<Entry>> = new Map();
+  readonly byKey: Map<Key, Set<Entry>> = new KeyMap();
 
   get size(): number {
     return this.#all.size;

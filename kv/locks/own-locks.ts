@@ -1,6 +1,7 @@
 /** A process has a lock once, however often it asks for it: each call gets a hold of its own on the one ticket. */
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { KeyMap } from '../key-map.ts';
 import { encodeKey } from '../key.ts';
 import { accepted, type RegisterOptions } from '../operations/kv-options.ts';
 import type { Key } from '../paxos/messages.ts';
@@ -24,7 +25,7 @@ export async function lockOnce(of: string, self: Self, options: WaitForLock, wan
   const at = innerOf(self).scheduler;
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   let locks = locksOf.get(self);
-  if (locks === undefined) locksOf.set(self, (locks = new Map()));
+  if (locks === undefined) locksOf.set(self, (locks = new KeyMap()));
   for (;;) {
     const rest = { ...options, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
     const known = locks.get(key);

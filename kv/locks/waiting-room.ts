@@ -3,6 +3,7 @@
  * one register, and each step of it costs what all its tickets do.
  */
 import type { Pid } from '../../runtime/term/pid.ts';
+import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 import { addTo, removeFrom } from '../sets.ts';
 import type { Entries } from './entries.ts';
@@ -13,9 +14,9 @@ export const QUEUED_MAX = 200;
 
 export class WaitingRoom {
   readonly #entries: Entries;
-  readonly #byKey: Map<Key, Set<AcquireCast>> = new Map();
+  readonly #byKey: Map<Key, Set<AcquireCast>> = new KeyMap();
   readonly #byPid: Map<string, Map<number, AcquireCast>> = new Map();
-  readonly #opening: Set<Key> = new Set();
+  readonly #opening: Map<Key, true> = new KeyMap();
   readonly #nextTurn: (fn: () => void) => void;
 
   constructor(entries: Entries, nextTurn: (fn: () => void) => void) {
@@ -45,7 +46,7 @@ export class WaitingRoom {
    */
   open(key: Key, admit: (wish: AcquireCast) => void): void {
     if (!this.#byKey.has(key) || this.#opening.has(key)) return;
-    this.#opening.add(key);
+    this.#opening.set(key, true);
     this.#nextTurn(() => {
       this.#opening.delete(key);
       for (const wish of this.#byKey.get(key)?.values() ?? []) {

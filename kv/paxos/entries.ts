@@ -1,11 +1,13 @@
 /** How an acceptor keeps what it has for its keys, and what it hands on of it. */
-import type { Entry, Key, KeyedEntry } from './messages.ts';
+import { KeyMap } from '../key-map.ts';
+import { NOTHING_HELD } from './change.ts';
+import type { Entry, Holding, Key, KeyedEntry } from './messages.ts';
 
 /**
- * As a Map. What `get` gives may be changed in place during the step that asked for it; what comes one after the other
- * is to be looked at only.
+ * As a Map. What `get` gives, or `set` is given, may be changed in place until anything is asked about another key;
+ * what comes one after the other is to be looked at only.
  */
-export interface Entries extends Iterable<[Key, Entry]> {
+export interface Entries extends Iterable<KeyedEntry> {
   readonly size: number;
   /** Of all, by `bytesOf`. */
   readonly bytes: number;
@@ -15,11 +17,8 @@ export interface Entries extends Iterable<[Key, Entry]> {
   delete(key: Key): boolean;
   clear(): void;
   keys(): Iterable<Key>;
-  values(): Iterable<Entry>;
-  /** Those about which something may have to be done. The others are settled. */
-  awake(): IterableIterator<[Key, Entry]>;
-  /** Between two steps, when nobody holds an entry: whatever makes the table smaller is done a little. */
-  rest(): void;
+  /** Those about which something may have to be done. */
+  unsettled(): Iterator<KeyedEntry>;
   /** All as they are now: what changes later is not seen there. Its observations do not count. */
   seal(): SealedEntries;
 }
@@ -27,35 +26,17 @@ export interface Entries extends Iterable<[Key, Entry]> {
 /** An array is one. */
 export interface SealedEntries extends Iterable<KeyedEntry> {
   readonly length: number;
-  slice(start: number, end: number): readonly KeyedEntry[];
-}
-
-/**
- * Entries that lie in parts. Whatever several members have lies in the same part of each, or in the first one: when a
- * part of all is done its memory can go.
- */
-export interface Parts {
-  readonly parts: number;
-  part(number: number): Iterable<KeyedEntry>;
-  drop(part: number): void;
-}
-
-export function partsOf(entries: SealedEntries): Parts {
-  if ('parts' in entries) return entries as SealedEntries & Parts;
-  return { parts: 1, part: (number) => (number === 0 ? entries : []), drop: () => undefined };
+  /** The same in parts. Whatever several members have lies in the same part of each. */
+  parts?(): Iterator<Iterable<KeyedEntry>>;
 }
 
 export class PlainEntries extends Map<Key, Entry> implements Entries {
   get bytes(): number {
-    return bytesOfAll(this);
+    return [...this].reduce((bytes, [key, entry]) => bytes + bytesOf(key, entry), 0);
   }
 
-  awake(): IterableIterator<[Key, Entry]> {
-    return this.entries();
-  }
-
-  rest(): void {
-    // it takes the room that it takes
+  unsettled(): Iterator<KeyedEntry> {
+    return [...this].filter(([, entry]) => !isSettled(entry)).values();
   }
 
   seal(): SealedEntries {
@@ -63,23 +44,40 @@ export class PlainEntries extends Map<Key, Entry> implements Entries {
   }
 }
 
-/** Live, known to be chosen, no lock, and nothing was observed against it. */
+/**
+ * Each key once with what each member holds for it; and between these with null, for who wants to pause. Members have
+ * their keys in about the same order, so few wait here for the others.
+ */
+export function* joined(members: readonly Iterable<KeyedEntry>[]): Generator<readonly [Key, Holding[] | null]> {
+  const all = members.map((entries) => entries[Symbol.iterator]());
+  const waiting = new KeyMap<Holding[]>();
+  for (let isOver = false; !isOver;) {
+    isOver = true;
+    for (let i = 0; i < all.length; i++) {
+      const next = (all[i] as Iterator<KeyedEntry>).next();
+      if (next.done === true) continue;
+      isOver = false;
+      const [key, entry] = next.value;
+      const held = waiting.get(key) ?? all.map(() => NOTHING_HELD);
+      held[i] = entry;
+      const isWhole = !held.includes(NOTHING_HELD);
+      if (isWhole) waiting.delete(key);
+      else waiting.set(key, held);
+      yield [key, isWhole ? held : null];
+    }
+  }
+  yield* waiting;
+}
+
+/** Live, known to be chosen, and nothing was observed against it. */
 export function isSettled({ cell, chosen, seen }: Entry): boolean {
-  return chosen && seen.length === 0 && cell !== null && cell.live && cell.bind?.tickets === undefined;
+  return chosen && seen.length === 0 && cell !== null && cell.live;
 }
 
 /** Ballots and flags. */
 const ENTRY_BYTES = 40;
 
 /** What it takes when it is written down, roughly. */
-export function bytesOf(key: Key, entry: Entry | undefined): number {
-  if (entry === undefined) return 0;
-  const value = entry.cell?.value;
-  return ENTRY_BYTES + key.length + (typeof value === 'string' ? value.length : 0);
-}
-
-export function bytesOfAll(entries: ReadonlyMap<Key, Entry>): number {
-  let bytes = 0;
-  entries.forEach((entry, key) => (bytes += bytesOf(key, entry)));
-  return bytes;
+export function bytesOf(key: Key, { cell }: Entry): number {
+  return ENTRY_BYTES + key.length + (typeof cell?.value === 'string' ? cell.value.length : 0);
 }

@@ -15,6 +15,7 @@
  * uniform random point of a `backOff`'s interval into `operation.wakeAtMs`, and calls `stepTime` every
  * millisecond or so while operations run.
  */
+import { KeyMap } from '../key-map.ts';
 import {
   answer,
   attempt,
@@ -45,7 +46,7 @@ export function createProposer(number: number, limits: ProposerLimits = PROPOSER
     idleUntilMs: 0,
     roundTripMs: 1,
     running: new Map(),
-    cache: new Map(),
+    cache: new KeyMap(),
   };
 }
 

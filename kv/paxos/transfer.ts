@@ -13,10 +13,9 @@
  */
 import { isZero, isLower, maxBallot, sameBallot, ZERO } from './ballot.ts';
 import { setConfig, type Acceptor, type AcceptorEffect, type SealedState } from './acceptor.ts';
-import { NOTHING_HELD } from './change.ts';
-import { partsOf } from './entries.ts';
+import { joined } from './entries.ts';
 import { choice, placeOf, type Choice } from './quorum.ts';
-import type { Ballot, Config, Entry, Holding, Key } from './messages.ts';
+import type { Ballot, Config, Entry, Holding, Key, KeyedEntry } from './messages.ts';
 
 export type Adoption =
   /** Nothing to do: it is older than, or the same as, what the acceptor stands at. */
@@ -82,12 +81,6 @@ export function serveSnapshot(acceptor: Acceptor, config: Config): SealedState |
   return acceptor.sealed;
 }
 
-/** A state in which keys can be looked up. */
-interface Lookup {
-  has(key: Key): boolean;
-  get(key: Key): Holding | undefined;
-}
-
 /** How many keys are merged before others may have their turn. */
 const MERGED_AT_ONCE = 200;
 
@@ -125,37 +118,31 @@ export function* merging(
   // that it never was.
   if (isForced) acceptor.floor = maxBallot(acceptor.floor, { epoch: acceptor.epoch, round: 0, proposer: 0 });
   acceptor.clock = Math.max(acceptor.clock, acceptor.floor.round);
-  const tables = states.map(({ entries }): Lookup => (isLookup(entries) ? entries : new Map(entries)));
-  const all = states.map(({ entries }) => partsOf(entries));
-  const partsMax = Math.max(...all.map(({ parts }) => parts));
   let count = 0;
-  for (let part = 0; part < partsMax; part++) {
-    for (const [i, one] of all.entries()) {
-      for (const [key] of one.part(part)) {
-        // else it was merged with the one before
-        if (!isInOneOf(tables, i, key)) mergeKey(acceptor, key, tables, isForced, effects);
-        count += 1;
-        if (count % MERGED_AT_ONCE === 0) yield;
-      }
+  for (const parts of partsOf(states)) {
+    for (const [key, held] of joined(parts)) {
+      if (held !== null) mergeKey(acceptor, key, held, isForced, effects);
+      if (++count % MERGED_AT_ONCE === 0) yield;
     }
-    for (const one of all) one.drop(part);
   }
   acceptor.sealed = null;
   acceptor.active = true;
 }
 
-function isLookup(entries: object): entries is Lookup {
-  return 'has' in entries && 'get' in entries;
+/** The same part of each state, one after the other; the whole of each unless all have parts. */
+function* partsOf(states: readonly SealedState[]): Generator<readonly Iterable<KeyedEntry>[]> {
+  const all = states.flatMap(({ entries }) => entries.parts?.() ?? []);
+  if (all.length === 0 || all.length < states.length) return yield states.map(({ entries }) => entries);
+  for (;;) {
+    const next = all.map((parts) => parts.next());
+    if (next[0]?.done === true) return;
+    yield next.map(({ value }) => value as Iterable<KeyedEntry>);
+  }
 }
 
-function isInOneOf(tables: readonly Lookup[], count: number, key: Key): boolean {
-  for (let i = 0; i < count; i++) if (tables[i]?.has(key) === true) return true;
-  return false;
-}
-
-/** Asks for monitors of everything that cells which are awake are bound to: on a restarted shell. */
+/** Asks for monitors of everything that cells are bound to: on a restarted shell. */
 export function watchAll(acceptor: Acceptor, effects: AcceptorEffect[]): void {
-  for (const [key, { cell }] of acceptor.keys.awake()) {
+  for (const [key, { cell }] of acceptor.keys) {
     if (cell !== null && cell.bind !== null) effects.push({ kind: 'watch', key, cell, before: null });
   }
 }
@@ -163,11 +150,10 @@ export function watchAll(acceptor: Acceptor, effects: AcceptorEffect[]): void {
 function mergeKey(
   acceptor: Acceptor,
   key: Key,
-  tables: readonly Lookup[],
+  held: readonly Holding[],
   isForced: boolean,
   effects: AcceptorEffect[],
 ): void {
-  const held = tables.map((table): Holding => table.get(key) ?? NOTHING_HELD);
   const chosen = choice(held) ?? (isForced ? highestFast(held) : null);
   const own = acceptor.keys.get(key);
   if (chosen === null) return;

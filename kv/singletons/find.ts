@@ -12,6 +12,7 @@ import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged } from '../../runtime/term/tuple.ts';
 import { StartError } from '../../supervisors/index.ts';
+import { KeyMap } from '../key-map.ts';
 import { StoreError } from '../errors.ts';
 import type { Key } from '../paxos/messages.ts';
 import { pause } from '../operations/run-request.ts';
@@ -46,7 +47,7 @@ const knownOf: WeakMap<Scheduler, Map<Key, Known>> = new WeakMap();
 /** The process of that name, which is started when there is none. Rejects as the first use of a name does. */
 export function whereIs(at: Scheduler, named: Named): Pid | Promise<Pid> {
   let all = knownOf.get(at);
-  if (all === undefined) knownOf.set(at, (all = new Map()));
+  if (all === undefined) knownOf.set(at, (all = new KeyMap()));
   let known = all.get(named.lockKey);
   const pid = known?.pid ?? null;
   if (pid !== null && isThere(at, pid)) return pid;

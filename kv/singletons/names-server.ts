@@ -19,6 +19,7 @@ import {
   type From,
   type RequestOf,
 } from '../../supervisors/index.ts';
+import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 import { castTerm, castTo, CLUSTER } from '../server/cast.ts';
 import { guardSupervisor, type Taken } from '../server/gate.ts';
@@ -60,7 +61,7 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
   };
   readonly #runners: Map<string, Pid> = new Map();
   /** Who wants to know of other runners: by the key of the lock, and each one's key by its pid. */
-  readonly #lookers: Map<Key, Set<Pid>> = new Map();
+  readonly #lookers: Map<Key, Set<Pid>> = new KeyMap();
   readonly #looks: Map<string, LooksCast> = new Map();
   /** Who waits until nothing runs here any more: the node stops. */
   #leaving: From<null> | null = null;

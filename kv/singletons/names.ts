@@ -9,6 +9,7 @@ import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { BehaviourClass, ChildSpec, NameOfServer, NameRegistry, ViaName } from '../../supervisors/index.ts';
 import { inProcess } from '../../supervisors/start/caller.ts';
+import { KeyMap } from '../key-map.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import type { Key } from '../paxos/messages.ts';
@@ -23,7 +24,7 @@ import { standBy, standByForEver } from './stand-by.ts';
 /** How a singleton is kept in its supervisor, as any child. */
 export type StandingOptions = Partial<Pick<ChildSpec, 'id' | 'restart' | 'significant'>>;
 
-const standing: WeakMap<Scheduler, Set<Key>> = new WeakMap();
+const standing: WeakMap<Scheduler, Map<Key, true>> = new WeakMap();
 
 /** The registry of one name: whoever is looked up is there. */
 class SingletonName implements NameRegistry {
@@ -169,9 +170,9 @@ export function hold(): Hold | undefined {
 /** A name that is made twice stands by once. */
 function standByOnce(at: Scheduler, named: Named): void {
   let all = standing.get(at);
-  if (all === undefined) standing.set(at, (all = new Set()));
+  if (all === undefined) standing.set(at, (all = new KeyMap()));
   if (all.has(named.lockKey)) return;
-  all.add(named.lockKey);
+  all.set(named.lockKey, true);
   at.spawn((self) => standByForEver(self, named));
 }
 

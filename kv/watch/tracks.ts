@@ -5,6 +5,7 @@
  * The newest change in a cell says how new the cell is, and the change before it whether something is missing between
  * what was told last and now.
  */
+import { KeyMap } from '../key-map.ts';
 import { isLower, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { historyOf, newestChange } from '../paxos/change.ts';
 import type { Ballot, Cell, Key } from '../paxos/messages.ts';
@@ -26,7 +27,7 @@ interface Track {
 const ERASED: Told = { kind: 'erased' };
 
 export class Tracks {
-  readonly #tracks: Map<Key, Track> = new Map();
+  readonly #tracks: Map<Key, Track> = new KeyMap();
 
   /** A first look at a key: what is there is told, and nothing is missing. */
   first(key: Key, cell: Cell | null): Told[] {

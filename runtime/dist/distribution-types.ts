@@ -84,6 +84,8 @@ export interface Distribution {
   send(node: Atom, signal: Signal): boolean;
   /** The same for a signal that is encoded already; control tuple and payload without a version byte. */
   sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean;
+  /** What was sent to a node goes to its socket now, and not at the end of the turn. */
+  hurry(node: Atom): void;
   /** Whether a node is over its high-water mark now. */
   isBusy(node: Atom): boolean;
   /** Resolves when sending may go on, or there is no connection to wait for. */

@@ -146,6 +146,10 @@ class DistributionShell implements Distribution, SocketOwner {
     return this.#kept(route);
   }
 
+  hurry(node: Atom): void {
+    this.#routes.get(node)?.established?.outbox.flush();
+  }
+
   isBusy(node: Atom): boolean {
     const route = this.#routes.get(node);
     return route !== undefined && route.pendingBytes > this.#limits.highWaterBytes;

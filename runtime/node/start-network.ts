@@ -109,6 +109,7 @@ function createNetwork(dist: Distribution, reserved: Reserved): Network {
   return {
     send: (node, signal) => dist.send(node, signal),
     sendEncoded: (node, control, payload) => dist.sendEncoded(node, control, payload),
+    hurry: (node) => dist.hurry(node),
     isBusy: (node) => dist.isBusy(node),
     drained: (node) => dist.drained(node),
     watch: (node) => void dist.connect(node),

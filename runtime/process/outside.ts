@@ -20,6 +20,8 @@ export interface Outside {
    * @throws `not_sendable`
    */
   toNode(node: Atom, signal: Signal): boolean;
+  /** What was sent to a node leaves now and not at the end of the turn, if this thread has its socket. */
+  hurry(node: Atom): void;
   /** Whether a connection is over its high-water mark. */
   isBusy(node: Atom): boolean;
   /** Resolves when a node's connection has room again, or there is none. */
@@ -76,6 +78,7 @@ export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () 
       defer(() => onNodeLost(node));
       return true;
     },
+    hurry: () => undefined,
     isBusy: () => false,
     drained: () => Promise.resolve(),
     isAlive: () => false,

@@ -11,6 +11,7 @@ export interface Network {
   /** False: taken, and the connection is over its high-water mark. */
   send(node: Atom, signal: Signal): boolean;
   sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean;
+  hurry(node: Atom): void;
   isBusy(node: Atom): boolean;
   drained(node: Atom): Promise<void>;
   /** Connects if need be; a failure is reported as a lost node. */

@@ -147,6 +147,10 @@ export class NodeThread implements Outside {
     return true;
   }
 
+  hurry(node: Atom): void {
+    this.network?.hurry(node);
+  }
+
   isBusy(node: Atom): boolean {
     return this.network === null ? this.#window.isBusy(node) : this.network.isBusy(node);
   }

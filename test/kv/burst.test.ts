@@ -1,8 +1,9 @@
 /** More at once than can be answered at once. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { Paxtor, Register, type Quorate } from '../../kv/index.ts';
+import { mock as mocks, test } from 'node:test';
+import { Paxtor, PaxosKV, Register, type Quorate } from '../../kv/index.ts';
 import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
+import { Outbox } from '../../runtime/dist/outbox.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
 const PATIENT = { timeoutMs: 60_000 };
@@ -56,4 +57,17 @@ test('thousands who stop waiting for a lock at once leave in few steps, and the 
     await Promise.all([held, next]);
     const count = (await countOperations()) - before;
     assert.ok(count < 1000, `it took ${count} operations`);
+  }));
+
+test('the first of many puts leave while the last ones of that turn are still being made', () =>
+  withInside(async (cluster) => {
+    const [first] = (await cluster.startSettledWith({ threads: 0 }, 1, 2, 3)) as [Quorate];
+    await first.node.run(async () => {
+      const { mock } = mocks.method(Outbox.prototype, 'flush');
+      const puts = Array.from({ length: 200 }, (_, i) => PaxosKV.put(i, i));
+      const writes = mock.callCount();
+      mock.restore();
+      await Promise.all(puts);
+      assert.ok(writes >= 4 && writes <= 20, `${writes} writes`);
+    });
   }));

@@ -127,9 +127,7 @@ test('puts of new keys are never left in doubt by what is forgotten at the same 
       Array.from({ length: 10 }, (_, w) => [churn(node, `bound ${n} ${w}`), fresh(node, `fresh ${n} ${w}`)]).flat(),
     );
     await Promise.all(workers);
-    await eventually(() =>
-      nodes.every((node) => [...acceptorOf(node).keys.values()].every((e) => e.cell?.live === true)),
-    );
+    await eventually(() => nodes.every((node) => [...acceptorOf(node).keys].every(([, e]) => e.cell?.live === true)));
   });
 });
 

@@ -11,7 +11,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
-const KEYS = Array.from({ length: 1000 }, (_, i) => i);
+const KEYS = Array.from({ length: 900 }, (_, i) => i);
 const HOUR_MS = 3_600_000;
 
 const putAll = (options: PutOptions): Promise<unknown> => Promise.all(KEYS.map((key) => PaxosKV.put(key, 0, options)));

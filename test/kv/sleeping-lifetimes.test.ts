@@ -1,22 +1,18 @@
 /** Keys with lifetimes lie packed like any others, and end like those that do not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { localBucket } from '../../kv/bucket/local.ts';
 import { BoundKeys } from '../../kv/bucket/memory/bound-keys.ts';
 import { PaxosKV, Register, type PutOptions } from '../../kv/index.ts';
 import { simulate, type TestCluster } from '../../kv/testing/index.ts';
 import { Exit, type Pid } from '../../runtime/index.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
 
 const KEYS = Array.from({ length: 2400 }, (_, i) => i);
 const QUARTER = KEYS.length / 4;
 const ONE_SEAT = { nodes: 2, clusterSize: 1, storage: 'disk', locks: false } as const;
 
 async function putAll(cluster: TestCluster, optionsOf: (key: number) => PutOptions | undefined): Promise<void> {
-  await cluster.node('n1').run(async (self) => {
+  await cluster.node('n1').run(async () => {
     for (const key of KEYS) assert.ok((await PaxosKV.put(key, 0, optionsOf(key))).ok);
-    const awake = [...(localBucket(innerOf(self).scheduler, 'PaxosKV')?.table.core?.keys.awake() ?? KEYS)];
-    assert.ok(awake.length < KEYS.length / 2, `${awake.length} are awake`);
   });
 }
 

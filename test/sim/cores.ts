@@ -47,8 +47,10 @@ export async function loadCores(replacements: readonly Replacement[] = []): Prom
     cpSync(join(COMPILED, 'paxos'), join(folder, 'paxos'), { recursive: true });
     mkdirSync(join(folder, 'cluster'));
     // The runtime is not copied: the copy's imports of it lead to the original.
-    const config = readFileSync(join(COMPILED, 'cluster/config.js'), 'utf8');
-    writeFileSync(join(folder, 'cluster/config.js'), config.replaceAll("'../../runtime/", `'${RUNTIME.href}`));
+    for (const name of ['cluster/config.js', 'key-map.js']) {
+      const text = readFileSync(join(COMPILED, name), 'utf8');
+      writeFileSync(join(folder, name), text.replaceAll(/'(?:\.\.\/)+runtime\//g, `'${RUNTIME.href}`));
+    }
     writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
     for (const { module, from, to } of replacements) {
       replaceOnce(join(folder, module === 'config' ? 'cluster' : 'paxos', `${module}.js`), from, to);

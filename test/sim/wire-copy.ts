@@ -3,8 +3,8 @@
  * are lists of numbers, which are encoded on the way as those of callers are.
  */
 import { pageTerm, readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
-import { unpackEntry } from '../../kv/bucket/entry-fields.ts';
-import { fieldsOf } from '../../kv/bucket/fields.ts';
+import { readEntries } from '../../kv/bucket/entry-fields.ts';
+import { fieldsOf, readAll } from '../../kv/bucket/fields.ts';
 import { pushReply, pushRequest, readRequests, readRequestTerm, replyTerm, requestTerm } from '../../kv/bucket/wire.ts';
 import type { SealedState } from '../../kv/paxos/acceptor.ts';
 import type {
@@ -48,8 +48,8 @@ export function* pagesOf(me: Incarnation, state: SealedState, id: number, clock:
   for (let page = 0; ; page++) {
     const read = readSnapshot(pageTerm({ me }, copy, page, PAGE_ENTRIES), clock);
     if (read === null) throw new Error('a page is not one on the wire');
-    const held = read.entries.map(([key, packed]): KeyedEntry => [key, withCell(unpackEntry(packed), decoded)]);
-    yield { ...read, entries: held };
+    const held = read.runs.flatMap(({ bytes }) => readAll(bytes, readEntries));
+    yield { ...read, entries: held.map(([key, entry]) => [key, withCell(entry, decoded)]) };
     if (read.last) return;
   }
 }

@@ -52,7 +52,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'kv/server': [],
   'kv/roles': ['kv/paxos'],
 };
-const FOR_ALL = /^runtime\/(?!index\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors)\.ts$|^kv\/(?:errors|key|sets)\.ts$/;
+const FOR_ALL =
+  /^runtime\/(?!index\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors)\.ts$|^kv\/(?:errors|key|key-map|sets)\.ts$/;
 
 /** `kv/bucket` of whatever lies in it. */
 const folderOf = (path: string): string => path.split('/', 2).join('/');

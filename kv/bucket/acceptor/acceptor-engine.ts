@@ -11,18 +11,19 @@ import type { Self } from '../../../runtime/process/self.ts';
 import { stepAcceptor, type Acceptor, type AcceptorEffect } from '../../paxos/acceptor.ts';
 import { isZero } from '../../paxos/ballot.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
-import { adopt, merging, sourcesOf, watchAll } from '../../paxos/transfer.ts';
-import type { Config, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
+import { adopt, merging, sourcesOf } from '../../paxos/transfer.ts';
+import type { Bind, Cell, Config, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { hasMember, stepRefusal } from '../../cluster/config.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Turns } from '../../server/turns.ts';
 import { beatenTerm, OBSERVATIONS_MAX, type Beat } from '../beats.ts';
+import type { KeyTable } from '../memory/key-table.ts';
 import { Joining } from './joining.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { Missed } from './missed.ts';
 import { Snapshots, type SnapshotAsk, type SnapshotPage } from './snapshots.ts';
-import { assertCell, assertKey, assertStorable } from './storable.ts';
+import { assertStorable } from './storable.ts';
 import type { LocalAcceptor, Needs } from '../partition.ts';
 import { TicketWatch } from './ticket-watch.ts';
 import { Upkeep } from './upkeep.ts';
@@ -68,14 +69,12 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#snapshots = new Snapshots(shared.env);
     this.#turns = new Turns(shared.env, self.signal, this.#rest);
     const witness = { core, effects: this.#effects, turns: this.#turns, carryOut: this.#rest };
-    this.#lifetimes = new LifetimeWatch(shared, self, witness);
-    this.#tickets = new TicketWatch(shared, self, witness);
     this.upkeep = new Upkeep(shared, core);
+    this.#lifetimes = new LifetimeWatch(shared, self, witness, this.upkeep);
+    this.#tickets = new TicketWatch(shared, self, witness);
     shared.table.owner = self.pid;
     if (core.config !== null) this.#seal = sealOf(core.config.cluster, shared, core.me);
-    watchAll(core, this.#effects);
-    this.#carryOut(null); // first: some of these are among the sleepers too
-    this.#lifetimes.watchSleepers();
+    this.#watchAll(core.keys as KeyTable);
     this.#carryOut(null);
     shared.learner?.gap('restarted');
     this.#joinAgain();
@@ -96,7 +95,6 @@ export class AcceptorEngine implements LocalAcceptor {
     } catch (error) {
       if (!this.#self.signal.aborted) this.#self.exit(this.#self.pid, reasonOf(error));
     }
-    this.core.keys.rest();
     const reply = this.#localReply as RegisterReply | null;
     if (disk === null || reply === null) return reply;
     this.#whenSafe(() => this.#shared.proposer?.heard(reply));
@@ -133,7 +131,6 @@ export class AcceptorEngine implements LocalAcceptor {
       this.#carryOut(this.#pushReply);
       this.#shared.proposer?.overheard(message);
     });
-    this.core.keys.rest();
     if (replies.position === 0) return;
     const { place, epoch: e, clock } = this.core;
     const term = replyTerm(batch.ticket, place, e, clock, replies.take());
@@ -198,10 +195,6 @@ export class AcceptorEngine implements LocalAcceptor {
   onSnapshot(page: SnapshotPage): void {
     const joining = this.#joining;
     if (joining === null) return;
-    for (const [key, , { cell }] of page.entries) {
-      assertKey(key);
-      if (cell !== null) assertCell(cell);
-    }
     joining.take(page);
     this.#mergeWhenWhole(joining);
   }
@@ -230,17 +223,14 @@ export class AcceptorEngine implements LocalAcceptor {
   }
 
   /** Between two steps. */
-  readonly #rest = (): void => {
-    this.#carryOut(null);
-    this.core.keys.rest();
-  };
+  readonly #rest = (): void => this.#carryOut(null);
 
   /** Repeats what may have been lost: snapshots asked for, erases proposed. */
   sweep(): void {
     if (this.#view !== null) this.#joining?.ask(this.#view, true);
     if (this.#joining !== null) this.tellActive(); // and how far it is
     this.#tellActive(); // a disk that can be written again, or not any more
-    this.#lifetimes.sweep(this.upkeep);
+    this.#lifetimes.sweep();
     this.#tickets.sweep(this.upkeep);
     this.#carryOut(null);
     this.upkeep.sweep();
@@ -312,6 +302,7 @@ export class AcceptorEngine implements LocalAcceptor {
     const { learner } = this.#shared;
     if (learner?.isWatched === true) learner.offered(message);
     if (this.#joining !== null) this.#missed.add(message);
+    if (message.kind === 'prepare') this.#lifetimes.onPrepare(message.key);
     table.isInStep = true;
     stepAcceptor(this.core, message, this.#effects);
     table.isInStep = false;
@@ -326,8 +317,7 @@ export class AcceptorEngine implements LocalAcceptor {
           reply?.(effect.message);
           break;
         case 'watch':
-          if (this.#tickets.knows(effect.key, effect.cell)) this.#tickets.watch(effect.key, effect.cell);
-          else this.#lifetimes.watch(effect.key, effect.cell.bind, effect.before);
+          this.#watch(effect.key, effect.cell, effect.before);
           break;
         case 'learned':
           this.#shared.table.disk?.hint({ kind: 'chosen', key: effect.key, acceptedAt: effect.acceptedAt });
@@ -352,6 +342,19 @@ export class AcceptorEngine implements LocalAcceptor {
     if (effects.length < EFFECTS_KEPT) return;
     effects.length = 0;
     this.#carried = 0;
+  }
+
+  #watch(key: Key, cell: Cell, before: Bind | null): void {
+    if (this.#tickets.knows(key, cell)) this.#tickets.watch(key, cell);
+    else this.#lifetimes.watch(key, cell.bind, before);
+  }
+
+  /** After a restart. Those that change meanwhile are watched already. */
+  #watchAll(table: KeyTable): void {
+    this.#turns.each(table.keys(), (key) => {
+      const cell = table.peek(key)?.cell;
+      if (cell?.bind != null) this.#watch(key, cell, cell.bind);
+    });
   }
 
   /** The cluster's process says in its Hello whether this bucket boot votes, and else how far it is. */

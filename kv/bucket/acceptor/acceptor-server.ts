@@ -35,7 +35,8 @@ import { takePart, type Partition, type Needs } from '../partition.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import { isRequestTerm, readRequestTerm } from '../wire.ts';
-import { SHARDS, type KeyTable } from '../memory/key-table.ts';
+import type { KeyTable } from '../memory/key-table.ts';
+import { SHARDS } from '../memory/sealed-table.ts';
 import { GEN_CAST } from '../../../runtime/process/message.ts';
 
 const SWEEP: Atom = nameAtom('$sweep');

@@ -14,7 +14,8 @@ import { quorumSize } from '../../paxos/quorum.ts';
 import { guard } from '../../server/gate.ts';
 import { readPart } from '../listing.ts';
 import type { Needs } from '../partition.ts';
-import { SHARDS, type KeyTable } from '../memory/key-table.ts';
+import type { KeyTable } from '../memory/key-table.ts';
+import { SHARDS } from '../memory/sealed-table.ts';
 
 const ANSWER_MS = 5000;
 /** Before a member that does not answer is asked again: it may be starting, too. */

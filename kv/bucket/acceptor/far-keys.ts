@@ -13,6 +13,7 @@ import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { textOf } from '../../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple3 } from '../../../runtime/term/tuple.ts';
+import { KeyMap } from '../../key-map.ts';
 import { partitionOf } from '../../cluster/partitions.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
@@ -43,8 +44,8 @@ export class FarKeys {
   readonly #self: Self;
   readonly #acceptor: Acceptor;
   /** Who wants to know of the keys of this partition. */
-  readonly #askers: Map<Key, Map<string, Asker>> = new Map();
-  readonly #asked: Map<Key, Asked> = new Map();
+  readonly #askers: Map<Key, Map<string, Asker>> = new KeyMap();
+  readonly #asked: Map<Key, Asked> = new KeyMap();
 
   constructor(shared: Shared, self: Self, acceptor: Acceptor) {
     this.#shared = shared;

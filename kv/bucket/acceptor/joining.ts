@@ -10,14 +10,13 @@ import type { Ref } from '../../../runtime/term/ref.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
 import { hasMember } from '../../cluster/config.ts';
 import { acceptorName, isPresent, type BucketView } from '../../cluster/messages/view.ts';
-import { isSettled } from '../../paxos/entries.ts';
 import type { SealedState } from '../../paxos/acceptor.ts';
 import type { Config, NodeName } from '../../paxos/messages.ts';
-import { KeyTable } from '../memory/key-table.ts';
+import { ReceivedTable } from '../memory/sealed-table.ts';
 import { snapshotAskTerm, type SnapshotPage } from './snapshots.ts';
 import type { Needs } from '../partition.ts';
 
-const PAGES_AT_ONCE = 4;
+const PAGES_AT_ONCE = 8;
 /** A connection over which nothing comes is lost by itself long before; this is for what nobody thought of. */
 const STALLED_MS = 30_000;
 const isAnyDown = isDown();
@@ -30,7 +29,7 @@ interface Source {
   /** The copy that the pages are of; null: it has not answered yet, perhaps as it does not know the configuration. */
   copy: number | null;
   size: number;
-  table: KeyTable;
+  table: ReceivedTable;
   nextPage: number;
   /** Pages below this one were asked for. */
   askedPages: number;
@@ -63,7 +62,7 @@ export class Joining {
   get percent(): number {
     const parts = [...this.#sources.values()]
       .filter(({ isWhole }) => !isWhole)
-      .map(({ table, size }) => table.size / Math.max(1, size))
+      .map(({ table, size }) => table.length / Math.max(1, size))
       .sort((a, b) => b - a)
       .slice(0, Math.max(0, this.need - this.states.length));
     const sum = parts.reduce((all, part) => all + part, this.states.length);
@@ -93,17 +92,16 @@ export class Joining {
     if (page.copy !== source.copy && page.page === 0) {
       // the first answer, or the copy before is gone there
       const { copy, size } = page;
-      Object.assign(source, { copy, size, table: new KeyTable(), nextPage: 0, askedPages: 1 });
+      Object.assign(source, { copy, size, table: new ReceivedTable(), nextPage: 0, askedPages: 1 });
     }
     if (page.copy !== source.copy || page.page !== source.nextPage) return;
-    for (const [key, packed, entry] of page.entries) source.table.receive(key, packed, isSettled(entry));
-    source.table.rest();
+    source.table.add(page.runs, page.count);
     source.nextPage += 1;
     source.movedAtMs = this.#shared.env.now();
     if (!page.last) return this.#askMore(source);
     source.isWhole = true;
     this.#unwatch(source);
-    this.states.push({ epoch: page.epoch, floor: page.floor, clock: page.clock, entries: source.table.give() });
+    this.states.push({ epoch: page.epoch, floor: page.floor, clock: page.clock, entries: source.table });
   }
 
   /** True when the message says that a process which was asked is gone, or its node. */
@@ -135,7 +133,7 @@ export class Joining {
       watch: null,
       copy: null,
       size: 0,
-      table: new KeyTable(),
+      table: new ReceivedTable(),
       nextPage: 0,
       askedPages: 0,
       movedAtMs: 0,

@@ -8,6 +8,7 @@ import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { isPid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
+import { KeyMap } from '../../key-map.ts';
 import { describeBallot, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { isIncarnationGone, observe } from '../../paxos/lifetimes.ts';
@@ -17,6 +18,7 @@ import { isName } from '../../key.ts';
 import { BoundKeys } from '../memory/bound-keys.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { FarKeys, readKeyGone } from './far-keys.ts';
+import { MassEnds, type Eraser } from './mass-ends.ts';
 import type { Needs } from '../partition.ts';
 import type { Witness } from './witness.ts';
 
@@ -58,8 +60,8 @@ class Causes<Id, Watch> {
   }
 
   /** It has ended. What is bound to it from now on is watched anew. */
-  take(id: Id): Iterable<[Key, Ballot]> {
-    const keys = this.all.get(id)?.keys ?? [];
+  take(id: Id): BoundKeys {
+    const keys = this.all.get(id)?.keys ?? new BoundKeys();
     this.all.delete(id);
     return keys;
   }
@@ -74,20 +76,29 @@ export class LifetimeWatch {
   readonly #env: Env;
   readonly #self: Self;
   readonly #witness: Witness;
+  readonly #upkeep: Eraser;
   readonly #pids = new Causes<string, Ref>((ref) => this.#self.demonitor(ref));
   readonly #nodes = new Causes<NodeName, Atom>((node) => this.#self.monitorNode(node, false));
   readonly #times = new Causes<number, TimerHandle>((timer) => timer.cancel());
   /** The incarnations of other keys. */
-  readonly #others: Map<Key, Causes<string, Ballot>> = new Map();
+  readonly #others: Map<Key, Causes<string, Ballot>> = new KeyMap();
   /** The end was observed; the erase is repeated until the key is gone. */
-  readonly #over: Map<Key, Ballot> = new Map();
+  readonly #over: Map<Key, Ballot> = new KeyMap();
   readonly #far: FarKeys;
+  readonly #masses: MassEnds;
 
-  constructor(shared: Needs<'bucket' | 'partition' | 'partitions' | 'env'>, self: Self, witness: Witness) {
+  constructor(
+    shared: Needs<'bucket' | 'partition' | 'partitions' | 'env'>,
+    self: Self,
+    witness: Witness,
+    upkeep: Eraser,
+  ) {
     this.#env = shared.env;
     this.#self = self;
     this.#witness = witness;
+    this.#upkeep = upkeep;
     this.#far = new FarKeys(shared, self, witness.core);
+    this.#masses = new MassEnds(shared.env, witness.core, upkeep, (key, life) => this.#over.set(key, life));
   }
 
   /** Watches what the key is bound to instead of what it was bound to before. */
@@ -102,15 +113,6 @@ export class LifetimeWatch {
     if (bind.key !== null) this.#watchOther(key, life, bind.key.key, bind.key.created);
   }
 
-  /** After a restart: those that `watchAll` does not see. */
-  watchSleepers(): void {
-    const table = this.#table;
-    this.#witness.turns.each(table.sleepers(), (key) => {
-      const bind = table.peek(key)?.cell?.bind ?? null;
-      if (bind?.tickets === undefined) this.watch(key, bind, bind);
-    });
-  }
-
   /** True when the message was about a lifetime, whether or not a key still waits for it. */
   onMessage(message: unknown): boolean {
     if (this.#far.onMessage(message)) return true;
@@ -120,10 +122,15 @@ export class LifetimeWatch {
       this.#onOtherGone(gone.key, gone.created);
     } else if (isAnyDown(message)) {
       const id = isPid(message.object) ? message.object.key : '';
-      if (this.#pids.all.get(id)?.watch.equals(message.ref) === true) this.#observeAll(this.#pids.take(id));
-    } else if (isAnyNodeDown(message)) this.#observeAll(this.#nodes.take(message[1].name));
+      if (this.#pids.all.get(id)?.watch.equals(message.ref) === true) this.#onEnd(this.#pids, id);
+    } else if (isAnyNodeDown(message)) this.#onEnd(this.#nodes, message[1].name);
     else return false;
     return true;
+  }
+
+  /** Before a Prepare is answered: what was observed of the key has to be in the promise. */
+  onPrepare(key: Key): void {
+    this.#masses.onPrepare(key);
   }
 
   /** The key is another incarnation, a tombstone or forgotten: keys bound to it may go too. */
@@ -133,10 +140,10 @@ export class LifetimeWatch {
   }
 
   /** Repeats erases that did not go through, and looks again at keys bound to keys (a hint may have been lost). */
-  sweep(upkeep: { willErase(key: Key): boolean }): void {
+  sweep(): void {
     const { turns, effects } = this.#witness;
     turns.each(this.#over, ([key, life]) => {
-      if (upkeep.willErase(key)) return;
+      if (this.#upkeep.willErase(key)) return;
       if (hasLife(this.#table.peek(key)?.cell ?? null, life)) effects.push({ kind: 'eraseSoon', key, life });
       else this.#over.delete(key);
     });
@@ -147,15 +154,21 @@ export class LifetimeWatch {
   /** The table was emptied. */
   clear(): void {
     for (const other of this.#others.keys()) this.#far.drop(other);
-    for (const all of [this.#pids, this.#nodes, this.#times, this.#others, this.#over]) all.clear();
+    for (const all of [this.#pids, this.#nodes, this.#times, this.#others, this.#over, this.#masses]) all.clear();
   }
 
   close(): void {
     this.#times.clear();
+    this.#masses.clear();
   }
 
   get #table(): KeyTable {
     return this.#witness.core.keys as KeyTable;
+  }
+
+  #onEnd<Watch>(causes: Causes<string, Watch>, id: string): void {
+    const keys = causes.take(id);
+    if (!this.#masses.take(id, keys)) this.#observeAll(keys);
   }
 
   #observeAll(keys: Iterable<[Key, Ballot]>): void {
@@ -220,8 +233,10 @@ export class LifetimeWatch {
     this.#witness.carryOut();
   }
 
-  #drop(key: Key, { pid, anchor, node, until, key: other }: Bind): void {
+  #drop(key: Key, bind: Bind): void {
+    const { pid, anchor, node, until, key: other } = bind;
     this.#over.delete(key);
+    this.#masses.drop(key, bind);
     const owner = pid ?? anchor;
     if (owner !== undefined) this.#pids.drop(owner.key, key);
     if (node !== null) this.#nodes.drop(node, key);

@@ -2,6 +2,7 @@
  * What was said to a member that merged, and that it could not take: Accepts, and that they are chosen. It takes them
  * when it votes, as if they had been on their way for so long; whatever came since is newer, and stays.
  */
+import { KeyMap } from '../../key-map.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import type { Accept, Ballot, Chosen, Key, RegisterRequest } from '../../paxos/messages.ts';
 
@@ -18,7 +19,7 @@ interface Said {
 }
 
 export class Missed {
-  #said: Map<Key, Said> = new Map();
+  #said: Map<Key, Said> = new KeyMap();
   #bytes = 0;
 
   add(message: RegisterRequest): void {
@@ -35,7 +36,7 @@ export class Missed {
   /** The newest of each key, and it is forgotten here. What was meant for another epoch can only be asked for. */
   *take(epoch: number): Generator<Said> {
     const said = this.#said;
-    this.#said = new Map();
+    this.#said = new KeyMap();
     this.#bytes = 0;
     for (const one of said.values()) yield one.accept?.epoch === epoch ? one : { ...one, accept: null, chosen: null };
   }

@@ -3,6 +3,7 @@
  * The first page says only what is to come; the others are bounded by entries and by bytes, so that votes do not wait
  * long behind one.
  */
+import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
@@ -13,14 +14,16 @@ import type { Config, Snapshot } from '../../paxos/messages.ts';
 import { serveSnapshot } from '../../paxos/transfer.ts';
 import { assertVersion } from '../wire.ts';
 import { isCount, readConfig, readFields, readIncarnation } from '../config-terms.ts';
-import { readEntries, readPacked, writeEntry, type PackedEntry } from '../entry-fields.ts';
-import { keptAt } from '../memory/key-table.ts';
-import { fieldsOf, malformed, readAll, readBallot, roundMaxOf, writeBallot } from '../fields.ts';
+import { readEntry } from '../entry-fields.ts';
+import { shardAt, writeEntryAt, type Run } from '../memory/sealed-table.ts';
+import { malformed, readAll, readBallot, roundMaxOf, writeBallot, type FieldReader } from '../fields.ts';
+import { assertCell, assertKey } from './storable.ts';
 
 const SNAPSHOT_ASK: Atom = nameAtom('snapshotAsk');
 const SNAPSHOT: Atom = nameAtom('snapshot');
 const PAGE_ENTRIES = 500;
-const PAGE_BYTES = 128 * 1024;
+/** With one more entry it is mostly a single frame, which is not copied on its way. */
+const PAGE_BYTES = 56 * 1024;
 /** A joiner that lost its connection goes on where it was if it is back within this time. */
 const KEPT_MS = 60_000;
 
@@ -32,7 +35,9 @@ export interface SnapshotAsk {
 }
 
 export interface SnapshotPage extends Omit<Snapshot, 'entries'> {
-  readonly entries: readonly PackedEntry[];
+  readonly runs: readonly Run[];
+  /** Entries in these. */
+  readonly count: number;
   /** Names the copy that the page is of: pages of different ones do not fit together. */
   readonly copy: number;
   /** Entries in all pages of the copy. */
@@ -83,6 +88,9 @@ export class Snapshots {
   }
 }
 
+/** One that grew anew for each page would have the garbage collector go through the whole heap ten times a second. */
+const pages: TermWriter = new TermWriter(256);
+
 /** Null when there is no such page, or nobody has asked for the one before. */
 export function pageTerm(
   { me }: Pick<Acceptor, 'me'>,
@@ -95,16 +103,14 @@ export function pageTerm(
   if (start === undefined || (page > 0 && start >= size)) return null;
   const { floor, epoch, clock } = state;
   let end = start;
-  const bytes = fieldsOf((writer) => {
-    writeBallot(writer, floor);
-    const last = page === 0 ? start : Math.min(size, start + entriesMax);
-    // One at a time, and at least one however large: to go back to one that was taken in vain is to walk there from the
-    // first.
-    for (; end < last && writer.position < PAGE_BYTES; end++) writeEntry(writer, ...keptAt(state.entries, end));
-  });
+  pages.position = 0;
+  writeBallot(pages, floor);
+  const last = page === 0 ? start : Math.min(size, start + entriesMax);
+  // at least one, however large
+  for (; end < last && pages.position < PAGE_BYTES; end++) writeEntryAt(pages, state.entries, end);
   starts[page + 1] ??= end;
   const head = { from: me, epoch, clock, page, last: end >= size, copy: id, size, count: end - start };
-  return tuple(PROTOCOL_VERSION, SNAPSHOT, head, bytes);
+  return tuple(PROTOCOL_VERSION, SNAPSHOT, head, pages.copy());
 }
 
 export function snapshotAskTerm({ from, config, page }: SnapshotAsk): unknown {
@@ -142,12 +148,25 @@ export function readSnapshot(term: unknown, clock: number): SnapshotPage | null 
   if (!isCount(epoch) || !isCount(page) || !isCount(copy) || !isCount(size) || typeof last !== 'boolean')
     throw malformed('the head of a snapshot');
   if (!isCount(theirs) || theirs > roundMax) throw malformed('the clock of a snapshot');
-  const { floor, entries } = readAll(
-    term[3],
-    (reader) => ({ floor: readBallot(reader), entries: readEntries(reader, readPacked) }),
-    roundMax,
-  );
-  if (entries.length !== head['count']) throw malformed('the entries of a snapshot');
+  const { floor, runs, count } = readAll(term[3], readPage, roundMax);
+  if (count !== head['count']) throw malformed('the entries of a snapshot');
   const from = readIncarnation(head['from']);
-  return { kind: 'snapshot', from, epoch, floor, clock: theirs, entries, page, last, copy, size };
+  return { kind: 'snapshot', from, epoch, floor, clock: theirs, runs, count, page, last, copy, size };
+}
+
+/** Each entry is judged, and stays as the bytes that it is. */
+function readPage(reader: FieldReader): Pick<SnapshotPage, 'floor' | 'runs' | 'count'> {
+  const floor = readBallot(reader);
+  const starts: (readonly [shard: number, start: number])[] = [];
+  let count = 0;
+  for (reader.skimsValues = true; !reader.isAtEnd; count++) {
+    const start = reader.position;
+    const [key, { cell }] = readEntry(reader);
+    assertKey(key);
+    if (cell !== null) assertCell(cell);
+    const shard = shardAt(key);
+    if (shard !== starts.at(-1)?.[0]) starts.push([shard, start]);
+  }
+  const runs = starts.map(([shard, start], i) => ({ shard, bytes: reader.bytes.subarray(start, starts[i + 1]?.[1]) }));
+  return { floor, runs, count };
 }

@@ -5,10 +5,11 @@
  * erased wait for that to be known.
  */
 import type { TimerHandle } from '../../../runtime/env.ts';
+import { KeyMap } from '../../key-map.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import { isForgettable } from '../../paxos/change.ts';
-import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
+import type { Ballot, Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
 import type { Needs } from '../partition.ts';
 
 const PIECE = 2000;
@@ -31,10 +32,10 @@ export class Sweep {
   readonly #shared: Shared;
   readonly #acceptor: Acceptor;
   readonly #chores: SweepChores;
-  #suspects: Map<Key, Suspect> = new Map();
-  #found: Map<Key, Suspect> = new Map();
+  #suspects: Map<Key, Suspect> = new KeyMap();
+  #found: Map<Key, Suspect> = new KeyMap();
   /** Where the present look is. */
-  #at: IterableIterator<[Key, Entry]> | null = null;
+  #at: Iterator<KeyedEntry> | null = null;
   #timer: TimerHandle | null = null;
   #tombstones = 0;
   /** How many entries held nothing any more when they were last looked at. */
@@ -49,7 +50,7 @@ export class Sweep {
   /** Begins a look unless one is under way. */
   begin(): void {
     if (this.#at !== null || !this.#acceptor.active) return;
-    this.#at = this.#acceptor.keys.awake();
+    this.#at = this.#acceptor.keys.unsettled();
     this.#piece();
   }
 
@@ -94,6 +95,6 @@ export class Sweep {
     this.tombstones = this.#tombstones;
     this.#tombstones = 0;
     this.#suspects = this.#found;
-    this.#found = new Map();
+    this.#found = new KeyMap();
   }
 }

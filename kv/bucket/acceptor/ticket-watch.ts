@@ -10,6 +10,7 @@ import type { Self } from '../../../runtime/process/self.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
+import { KeyMap } from '../../key-map.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { observe } from '../../paxos/lifetimes.ts';
@@ -65,7 +66,7 @@ export class TicketWatch {
   readonly #shared: Shared;
   readonly #self: Self;
   readonly #witness: Witness;
-  readonly #byKey: Map<Key, readonly Watched[]> = new Map();
+  readonly #byKey: Map<Key, readonly Watched[]> = new KeyMap();
   readonly #owners: Map<string, Owner> = new Map();
   readonly #byRef: Map<string, Owner> = new Map();
   readonly #peers: Map<string, Peer> = new Map();

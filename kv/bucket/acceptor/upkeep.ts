@@ -7,6 +7,7 @@
  * Nothing here is needed for safety, and nothing must be kept: the sweep finds again what was lost.
  */
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import { KeyMap } from '../../key-map.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
@@ -46,7 +47,7 @@ export class Upkeep implements LocalUpkeep {
   readonly #acceptor: Acceptor;
   readonly #sweep: Sweep;
   /** The newest chore for each key that waits for one. */
-  readonly #wanted: Map<Key, Chore> = new Map();
+  readonly #wanted: Map<Key, Chore> = new KeyMap();
   /** By the time at which they are due. */
   readonly #slots: Map<number, Chore[]> = new Map();
   #due: Chore[] = [];
@@ -86,6 +87,11 @@ export class Upkeep implements LocalUpkeep {
     const apartMs = config === null ? 0 : rankOf(config, place, key) * this.#wanted.size * ERASE_MS;
     if (isLock) this.#want({ kind: 'erase', key, life }, delayMs * OF_TICKETS + apartMs, 1);
     else this.#want({ kind: 'erase', key, life }, delayMs + apartMs);
+  }
+
+  /** For one that has waited for its turn elsewhere. */
+  eraseNow(key: Key, life: Ballot): void {
+    this.#want({ kind: 'erase', key, life }, 0, 1);
   }
 
   /**

@@ -4,7 +4,6 @@ import type { Env } from '../../../runtime/env.ts';
 import type { Folder } from '../../../runtime/files.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import type { Ballot } from '../../paxos/messages.ts';
-import { keptAt } from '../memory/key-table.ts';
 import { frameOf } from './batches.ts';
 import type { Former } from './log-files.ts';
 import { writeRecord } from './records.ts';
@@ -23,9 +22,8 @@ function* slicesOf({ acceptor, doubts }: Kept): Generator<Uint8Array> {
   writeRecord(writer, { kind: 'head', acceptor });
   for (const [node, { lives }] of doubts) for (const life of lives) writeRecord(writer, { kind: 'doubt', node, life });
   const entries = acceptor.keys.seal();
-  for (let at = 0; at < entries.length; at++) {
-    const [key, entry] = keptAt(entries, at);
-    writeRecord(writer, { kind: 'entry', key, entry });
+  for (let number = 0; number < entries.length; number++) {
+    writeRecord(writer, { kind: 'sealed', entries, number });
     if (writer.position >= SLICE_BYTES) yield writer.take();
   }
   writeRecord(writer, { kind: 'end' });

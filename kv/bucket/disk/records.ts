@@ -4,6 +4,7 @@
  */
 import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import { KeyTable } from '../memory/key-table.ts';
+import { writeEntryAt } from '../memory/sealed-table.ts';
 import { readConfig, readIncarnation } from '../config-terms.ts';
 import { readEntry, writeEntry } from '../entry-fields.ts';
 import {
@@ -20,7 +21,8 @@ import {
 } from '../fields.ts';
 import { createAcceptor, setConfig, type Acceptor, type StoredRecord } from '../../paxos/acceptor.ts';
 import { maxBallot } from '../../paxos/ballot.ts';
-import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
+import type { SealedEntries } from '../../paxos/entries.ts';
+import type { Ballot, Key } from '../../paxos/messages.ts';
 import { sealState } from '../../paxos/transfer.ts';
 
 const HEAD = 1;
@@ -34,8 +36,8 @@ const AFTER = 7;
 /** Each of them says how something stands from then on. */
 export type DiskRecord =
   | StoredRecord
-  /** Also as it lies while it sleeps. */
-  | { readonly kind: 'entry'; readonly key: Key; readonly entry: Entry | string }
+  /** An entry of a checkpoint, by its number. */
+  | { readonly kind: 'sealed'; readonly entries: SealedEntries; readonly number: number }
   /** Who it is and where it stands: its configuration, and whether it votes in it or has a state that others merge. */
   | { readonly kind: 'head'; readonly acceptor: Acceptor }
   /** A hint that saves settling every key after a restart: it may be lost. */
@@ -52,6 +54,9 @@ export function writeRecord(writer: TermWriter, record: DiskRecord): void {
     case 'entry':
       writer.u8(ENTRY);
       return writeEntry(writer, record.key, record.entry);
+    case 'sealed':
+      writer.u8(ENTRY);
+      return writeEntryAt(writer, record.entries, record.number);
     case 'forgotten':
       writer.u8(FORGOTTEN);
       writeText(writer, record.key);
@@ -98,7 +103,6 @@ export class Recovery {
   take(content: Uint8Array): void {
     const reader = new FieldReader(content, undefined, true);
     while (!reader.isAtEnd) this.#record(reader);
-    this.acceptor?.keys.rest();
   }
 
   /** Null: there was none. */

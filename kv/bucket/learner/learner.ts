@@ -8,6 +8,7 @@
  * A watcher that does not keep up costs a bounded number of entries: what is over that is dropped, and it is told so.
  */
 import type { Env } from '../../../runtime/env.ts';
+import { KeyMap } from '../../key-map.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
@@ -88,10 +89,13 @@ export class Feed {
   }
 }
 
+/** Where the feeds of more than one key stand: no key has that character. */
+const SEVERAL: Key = '\u0100';
+
 export class Learned {
   readonly #env: Env;
-  readonly #feeds: Map<Key | null, Set<Feed>> = new Map();
-  readonly #offered: Map<Key, Offered> = new Map();
+  readonly #feeds: Map<Key, Set<Feed>> = new KeyMap();
+  readonly #offered: Map<Key, Offered> = new KeyMap();
   readonly #due: Set<Feed> = new Set();
 
   constructor(env: Env) {
@@ -103,11 +107,11 @@ export class Learned {
   }
 
   add(feed: Feed): void {
-    addTo(this.#feeds, feed.key, feed);
+    addTo(this.#feeds, feed.key ?? SEVERAL, feed);
   }
 
   delete(feed: Feed): void {
-    removeFrom(this.#feeds, feed.key, feed);
+    removeFrom(this.#feeds, feed.key ?? SEVERAL, feed);
     this.#due.delete(feed);
     if (this.#feeds.size === 0) this.#offered.clear();
   }
@@ -151,7 +155,7 @@ export class Learned {
 
   #feedsOf(key: Key): Feed[] {
     const found = [...(this.#feeds.get(key) ?? [])];
-    for (const feed of this.#feeds.get(null) ?? []) if (feed.selects(key)) found.push(feed);
+    for (const feed of this.#feeds.get(SEVERAL) ?? []) if (feed.selects(key)) found.push(feed);
     return found;
   }
 

@@ -1,7 +1,8 @@
 /** The keys that end with the same thing, each with the ballot that set its lifetime. Many lie outside of the heap. */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
-import { readAll, readBallot, writeBallot } from '../fields.ts';
+import { FieldReader, readBallot, writeBallot } from '../fields.ts';
+import { Cursor } from './block.ts';
 import { TextMap } from './text-map.ts';
 
 /** Most processes have few keys, for which a TextMap is too large. */
@@ -15,8 +16,20 @@ export class BoundKeys {
   readonly #plain: Map<Key, Ballot> = new Map();
   readonly #packed: TextMap[] = [];
 
+  get size(): number {
+    return this.#packed.reduce((sum, { size }) => sum + size, this.#plain.size);
+  }
+
   get isEmpty(): boolean {
     return this.#plain.size === 0 && this.#packed.length === 0;
+  }
+
+  get(key: Key): Ballot | undefined {
+    for (const map of this.#packed) {
+      const life = map.get(key, readLife);
+      if (life !== undefined) return life;
+    }
+    return this.#plain.get(key);
   }
 
   /** One that is not there. */
@@ -30,15 +43,25 @@ export class BoundKeys {
   }
 
   delete(key: Key): void {
-    if (this.#plain.delete(key)) return;
     const at = this.#packed.findIndex((map) => map.delete(key));
-    if (this.#packed[at]?.size === 0) this.#packed.splice(at, 1);
+    if (at < 0) this.#plain.delete(key);
+    else if (this.#packed[at]?.size === 0) this.#packed.splice(at, 1);
+  }
+
+  /** Those that are there when the first is asked for; the oldest first, or roughly the newest. */
+  *keys(isBackwards = false): Generator<Key> {
+    const blocks = this.#packed.flatMap((map) => map.freeze());
+    yield* [...this.#plain.keys()];
+    for (const cursor = new Cursor(isBackwards ? blocks.reverse() : blocks); cursor.advance();)
+      yield cursor.block.key(cursor.at);
   }
 
   /** Nothing may change meanwhile. */
   *[Symbol.iterator](): IterableIterator<[Key, Ballot]> {
-    yield* this.#plain;
-    for (const map of this.#packed)
-      for (const [key, life] of map) yield [key, readAll(Buffer.from(life, 'latin1'), readBallot)];
+    for (const key of this.keys()) yield [key, this.get(key) as Ballot];
   }
+}
+
+function readLife(bytes: Uint8Array, start: number, end: number): Ballot {
+  return readBallot(FieldReader.again(bytes, start, end));
 }

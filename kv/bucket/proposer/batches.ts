@@ -1,5 +1,6 @@
 /** What a proposer has ready for the other members. All of them are told the same: it is encoded once. */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
 import type { RemoteName, Self } from '../../../runtime/process/self.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
@@ -7,6 +8,12 @@ import { acceptorName } from '../../cluster/messages/view.ts';
 import type { Config, RegisterRequest } from '../../paxos/messages.ts';
 import type { Needs } from '../partition.ts';
 import { createTicket, pushRequest, requestTerm, sealOf, type Addressee, type ReplyBatch } from '../wire.ts';
+
+/**
+ * With so many a batch leaves at once, and the others work on it while this node makes the next. If all of a turn went
+ * together, each side would wait while the other one works.
+ */
+const REQUESTS_MAX = Number(process.env['CUT'] ?? 64);
 
 interface Member extends Addressee {
   readonly place: number;
@@ -23,6 +30,8 @@ export class Batches {
   readonly #writer: TermWriter = new TermWriter(64 * 1024);
   /** Whom that is for, a bit for each place. */
   #places = 0;
+  /** How many requests it has that are answered. */
+  #count = 0;
 
   constructor(shared: Needs<'bucket' | 'partition' | 'env'>, self: Self, config: Config, proposer: number) {
     this.#self = self;
@@ -41,12 +50,17 @@ export class Batches {
     if (places !== this.#places) this.post();
     this.#places = places;
     pushRequest(this.#writer, message);
+    if (message.kind === 'chosen' || ++this.#count < REQUESTS_MAX) return;
+    this.post();
+    const { outside } = innerOf(this.#self).scheduler;
+    for (const { to } of this.#members) outside.hurry(to[1]);
   }
 
   /** One message to each. */
   post(): void {
     if (this.#writer.position === 0) return;
     const bytes = this.#writer.take();
+    this.#count = 0;
     for (const member of this.#members) {
       if ((this.#places & (1 << member.place)) === 0) continue;
       this.#self.send(member.to, requestTerm(this.#self.pid, member, this.#epoch, this.#proposer, bytes));

@@ -3,12 +3,13 @@
  * the one after can go on with the ballot that was promised to the one before. One by one they are also answered in the
  * order in which they were asked for.
  */
+import { KeyMap } from '../../key-map.ts';
 import type { Key } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
 
 export class ChangeQueue {
   /** Of every key that is being changed: those that wait. */
-  readonly #lines: Map<Key, Operation[]> = new Map();
+  readonly #lines: Map<Key, Operation[]> = new KeyMap();
   /** How many operations wait in all. */
   count = 0;
 

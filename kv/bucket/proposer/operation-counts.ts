@@ -29,8 +29,9 @@ export class OperationCounts {
     known.count += 1;
     known.attempts += attempts;
     known.totalMs += tookMs;
-    const at = DURATIONS_MS.findIndex((boundMs) => tookMs <= boundMs);
-    (known.durations[at < 0 ? DURATIONS_MS.length : at] as number) += 1;
+    let at = 0;
+    while (at < DURATIONS_MS.length && tookMs > (DURATIONS_MS[at] as number)) at += 1;
+    (known.durations[at] as number) += 1;
   }
 
   list(): readonly OperationCount[] {

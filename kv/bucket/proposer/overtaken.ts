@@ -2,6 +2,7 @@
  * Puts that came at the same time as another one's, and wait for what that one gets chosen. They ask again as soon as
  * it surely is, and not when their time is up.
  */
+import { KeyMap } from '../../key-map.ts';
 import { hasQuorum } from '../../paxos/attempt.ts';
 import { isLower } from '../../paxos/ballot.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
@@ -13,7 +14,7 @@ import type { Needs } from '../partition.ts';
 export class Overtaken {
   readonly #shared: Needs<'table'>;
   readonly #core: Proposer;
-  readonly #operations: Map<Key, Operation> = new Map();
+  readonly #operations: Map<Key, Operation> = new KeyMap();
 
   constructor(shared: Needs<'table'>, core: Proposer) {
     this.#shared = shared;

@@ -11,7 +11,7 @@ import { writePart } from '../listing.ts';
 import { commonPart, selectsOf, type Selector } from '../selector.ts';
 import type { Names } from '../partition.ts';
 import type { RedisServer, Reply } from './client.ts';
-import { SHARDS } from '../memory/key-table.ts';
+import { SHARDS } from '../memory/sealed-table.ts';
 import { epochText, readHeadText } from './texts.ts';
 
 const PAGE_KEYS = '1000';

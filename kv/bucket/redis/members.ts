@@ -5,7 +5,7 @@
  */
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
-import { SHARDS } from '../memory/key-table.ts';
+import { SHARDS } from '../memory/sealed-table.ts';
 import { SWEEP_TIMES, type SweepTimes } from '../table.ts';
 import type { BucketView } from '../../cluster/messages/view.ts';
 import { ZERO } from '../../paxos/ballot.ts';

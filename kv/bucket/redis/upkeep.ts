@@ -4,6 +4,7 @@
  * is done.
  */
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import { KeyMap } from '../../key-map.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { createCollect, createErase, type Operation } from '../../paxos/operation.ts';
 import type { Settled } from '../requests.ts';
@@ -27,9 +28,9 @@ export class RedisUpkeep {
   readonly #sweepMs: number;
   /** A server to sweep, if it is this client's turn. */
   readonly #takeTurn: (forMs: number) => Promise<Swept | null>;
-  readonly #gone: Set<Key> = new Set();
+  readonly #gone: Map<Key, true> = new KeyMap();
   /** What the sweep before found only promised: somebody may just have been at work there. */
-  #suspects: Map<Key, string> = new Map();
+  #suspects: Map<Key, string> = new KeyMap();
   #sweepAtMs: number;
   #isSweeping = false;
   #timer: TimerHandle | null = null;
@@ -45,7 +46,7 @@ export class RedisUpkeep {
 
   /** Nothing is left at the key that anybody needs. */
   collectLater(key: Key): void {
-    if (this.#gone.size < GONE_MAX) this.#gone.add(key);
+    if (this.#gone.size < GONE_MAX) this.#gone.set(key, true);
   }
 
   close(): void {
@@ -66,7 +67,7 @@ export class RedisUpkeep {
   /** Forgetting takes all members. */
   #tick(): void {
     if (!this.#proposer.isWhole()) return;
-    for (const key of [...this.#gone].slice(0, AT_ONCE)) {
+    for (const key of [...this.#gone.keys()].slice(0, AT_ONCE)) {
       this.#gone.delete(key);
       this.#run(createCollect(key, this.#settings()));
     }
@@ -82,7 +83,7 @@ export class RedisUpkeep {
     const swept = await this.#takeTurn(this.#sweepMs);
     if (swept === null) return;
     const before = this.#suspects;
-    this.#suspects = new Map();
+    this.#suspects = new KeyMap();
     let cursor = '0';
     do {
       const page = await swept.server.ask('waste', swept.id, epochText(swept.epoch), cursor, PAGE_KEYS);

@@ -88,6 +88,20 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     ],
   },
   {
+    name: 'merges-common-keys',
+    rule: 'a merge takes also the keys that only one of the members holds',
+    scenario: 'cluster/pieces',
+    seedsMax: 300,
+    replacements: [{ module: 'kv/paxos/entries', from: 'yield* waiting;', to: '' }],
+  },
+  {
+    name: 'sleeps-unchanged',
+    rule: 'what has changed in an entry goes to sleep with it',
+    scenario: 'cluster/pieces',
+    seedsMax: 20,
+    replacements: [{ module: 'kv/bucket/memory/key-table', from: ' && isSame(entry, slept)', to: '' }],
+  },
+  {
     name: 'anybody-answers',
     rule: 'only who was asked can answer a proposer',
     scenario: 'cluster/forging',

@@ -1,6 +1,7 @@
 /** The simulations of whole clusters, by what happens to them. */
 import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
+import { IN_SMALL } from './in-small.ts';
 import { drawPlot, SEATS } from './lock-plots.ts';
 import type { Spec } from './parameters.ts';
 import { drawPlan, knobsOf } from './plan.ts';
@@ -9,13 +10,16 @@ import { loadSystem, type System } from './system.ts';
 
 const loaded: Map<string, Promise<System>> = new Map();
 
-/** The compiled library, or a copy with a control's rule switched off. Loaded once. */
-function loadFor(off: string | undefined): Promise<System> {
-  const name = off ?? '';
+/** The compiled library, or a copy with a control's rule switched off, or with small limits. Loaded once. */
+function loadFor(off: string | undefined, isSmall = false): Promise<System> {
+  const name = `${off ?? ''} ${isSmall}`;
   let system = loaded.get(name);
-  if (system === undefined) loaded.set(name, (system = loadSystem(replacementsOf(off))));
+  if (system === undefined)
+    loaded.set(name, (system = loadSystem([...replacementsOf(off), ...(isSmall ? IN_SMALL : [])])));
   return system;
 }
+
+const loadSmall = (off: string | undefined): Promise<System> => loadFor(off, true);
 
 /** `load` gives the program that is simulated. */
 export function createClusterScenario(
@@ -153,6 +157,31 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       partition: [0, 1],
     },
   }),
+  createClusterScenario(
+    'pieces',
+    'whole nodes that treat a few keys as they would a million: all sleep, merges and ends go a piece at a time',
+    {
+      isLong: true,
+      surplus: [0, 1],
+      busyMs: [1000, 4000],
+      keys: [3, 8],
+      bound: [0.3, 0.8],
+      faults: { replace: [0, 2], crash: [1, 4], stop: [0, 2], kill: [0, 2], break: [0, 4], partition: [0, 1] },
+    },
+    loadSmall,
+  ),
+  createClusterScenario(
+    'lock-pieces',
+    'the same with locks',
+    {
+      isLong: true,
+      operations: [0, 0],
+      busyMs: [1000, 4000],
+      locks: { asks: [10, 50] },
+      faults: { crash: [0, 3], kill: [0, 3], break: [0, 3], partition: [0, 1], freeze: [0, 1] },
+    },
+    loadSmall,
+  ),
   createClusterScenario('forging', 'whole nodes; somebody answers proposers in the name of members all the while', {
     isForged: true,
     keys: [1, 2],

@@ -1,0 +1,57 @@
+/**
+ * A Map for keys of the store. The engine hashes a long text by its length alone, so that many of them would cost their
+ * square: these stand under their digests, which begin with a character that no key has.
+ */
+import { createHash } from 'node:crypto';
+import { HASHED_CHARACTERS_MAX } from '../runtime/term/map-keys.ts';
+
+function nameOf(key: string): string {
+  return key.length <= HASHED_CHARACTERS_MAX ? key : `\uffff${createHash('sha256').update(key).digest('binary')}`;
+}
+
+/** Many are asked about every key that passes, and are empty: these do not hash it. */
+export class KeyMap<V> extends Map<string, V> {
+  #long: Map<string, string> | null = null;
+
+  override has(key: string): boolean {
+    return this.size > 0 && super.has(nameOf(key));
+  }
+
+  override get(key: string): V | undefined {
+    return this.size > 0 ? super.get(nameOf(key)) : undefined;
+  }
+
+  override set(key: string, value: V): this {
+    const name = nameOf(key);
+    if (key.length > HASHED_CHARACTERS_MAX) (this.#long ??= new Map()).set(name, key);
+    return super.set(name, value);
+  }
+
+  override delete(key: string): boolean {
+    if (this.size === 0) return false;
+    const name = nameOf(key);
+    this.#long?.delete(name);
+    return super.delete(name);
+  }
+
+  override clear(): void {
+    this.#long = null;
+    super.clear();
+  }
+
+  override *entries(): MapIterator<[string, V]> {
+    for (const one of super.entries()) yield this.#long === null ? one : [this.#long.get(one[0]) ?? one[0], one[1]];
+  }
+
+  override *keys(): MapIterator<string> {
+    for (const [key] of this) yield key;
+  }
+
+  override forEach(each: (value: V, key: string, map: this) => void): void {
+    for (const [key, value] of this) each(value, key, this);
+  }
+
+  override [Symbol.iterator](): MapIterator<[string, V]> {
+    return this.entries();
+  }
+}

@@ -1,0 +1,25 @@
+/**
+ * A run has three keys, and a clock that stands still while code runs: what a member does with a million would never
+ * happen in it. With these limits all of that happens with three.
+ */
+import type { ModuleReplacement } from './system.ts';
+
+const limit = (module: string, name: string, from: string, to: number): ModuleReplacement => ({
+  module,
+  from: `const ${name} = ${from};`,
+  to: `const ${name} = ${to};`,
+});
+
+export const IN_SMALL: readonly ModuleReplacement[] = [
+  limit('kv/bucket/memory/key-table', 'AWAKE_BYTES_MAX', '4 * 1024 * 1024', 0),
+  limit('kv/bucket/memory/text-map', 'FIRST_WORDS', '128', 8),
+  limit('kv/bucket/memory/bound-keys', 'PLAIN_MAX', '16', 0),
+  limit('kv/bucket/acceptor/mass-ends', 'MASS', '1000', 1),
+  limit('kv/bucket/acceptor/mass-ends', 'LOOKS_MAX', '2048', 1),
+  limit('kv/bucket/acceptor/snapshots', 'PAGE_ENTRIES', '500', 1),
+  limit('kv/bucket/proposer/batches', 'REQUESTS_MAX', "Number(process.env['CUT'] ?? 64)", 1),
+  limit('kv/paxos/transfer', 'MERGED_AT_ONCE', '200', 1),
+  // one step a turn, and the next turn when a message could have come
+  { module: 'kv/server/turns', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
+  { module: 'kv/server/turns', from: 'this.#env.yieldTurn(', to: '((work) => this.#env.setTimer(1, work, true))(' },
+];
