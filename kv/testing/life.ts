@@ -12,6 +12,9 @@ import { Random } from './random.ts';
 import type { Clockwork } from './clockwork.ts';
 import type { Journal } from './journal.ts';
 
+/** So many random bytes are a nonce, whose value decides nothing: it is drawn apart, and moves no other draw. */
+const SECRET_BYTES = 32;
+
 /** Shortest wait: a timer for a fraction that the clock cannot show would stand still for ever. */
 const LEAST_MS = 0.001;
 const NO_TIMER: TimerHandle = { cancel: () => undefined };
@@ -124,11 +127,13 @@ export class Life {
   #createEnv(): Env {
     const { clockwork, machine } = this.#options;
     const random = this.#random;
+    const secrets = new Random(~this.#options.seed);
     return {
       now: () => this.#now(),
       systemTime: () => clockwork.epochMs + Math.floor(clockwork.nowMs * machine.rate + machine.skewMs),
       random: () => random.precise(),
-      randomBytes: (size) => Uint8Array.from({ length: size }, () => random.below(256)),
+      randomBytes: (size) =>
+        Uint8Array.from({ length: size }, () => (size < SECRET_BYTES ? random : secrets).below(256)),
       setTimer: (delayMs, fn, unref = false) => this.#setTimer(delayMs, inContext(fn), unref ? 0 : 1),
       yieldTurn: (fn) => this.after(0, 'turn', inContext(fn)),
       defer: (fn) => queueMicrotask(() => this.isOver || fn()),

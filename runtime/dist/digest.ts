@@ -3,8 +3,9 @@
  *
  * The one that OTP knows is the MD5 of the cookie followed by the challenge in decimal. It names neither side: who is
  * dialled under a name that nobody holds may pass on the challenge of a third node as its own, and gets the proof that
- * lets it in there. So nodes of ours prove more to each other: a MAC under the cookie over both names, both challenges
- * and the role, which is of no use to anybody else.
+ * lets it in there. So nodes of ours prove more to each other: a MAC under the cookie over both names, both challenges,
+ * both hellos and the role, which is of no use to anybody else. Nor a second time: a challenge has 32 bits, and comes
+ * again for who asks often enough, so each hello ends in a nonce.
  *
  * Both keep apart what should not meet, and keep out whoever has not got the cookie. Who stands between two nodes and
  * passes everything on can still take over what follows the handshake: against that only TLS helps.
@@ -23,12 +24,15 @@ export interface Exchange {
   readonly acceptor: string;
   readonly diallerChallenge: number;
   readonly acceptorChallenge: number;
+  readonly diallerHello: Uint8Array;
+  readonly acceptorHello: Uint8Array;
 }
 
 /** 16 bytes: what the side with that role proves to the other in this one handshake. */
 export function boundDigest(cookie: string, role: 'dialler' | 'acceptor', exchange: Exchange): Uint8Array {
   const { dialler, acceptor, diallerChallenge, acceptorChallenge } = exchange;
-  const text = ['quorate', role, dialler, acceptor, diallerChallenge, acceptorChallenge].join('\n');
+  const hellos = [exchange.diallerHello, exchange.acceptorHello].map((hello) => Buffer.from(hello).toString('hex'));
+  const text = ['quorate', role, dialler, acceptor, diallerChallenge, acceptorChallenge, ...hellos].join('\n');
   const mac = createHmac('sha256', cookie).update(text, 'utf8').digest();
   return new Uint8Array(mac.subarray(0, DIGEST_BYTES));
 }

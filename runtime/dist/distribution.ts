@@ -25,8 +25,7 @@ import type { EstablishedLimits } from './established.ts';
 import { listenAfterFormer } from './former-life.ts';
 import type { HandshakeLocal, HandshakePeer } from './handshake.ts';
 import { helloOf, isOurKind } from './handshake-messages.ts';
-import { NodeSocket } from './node-socket.ts';
-import type { SocketOwner } from './node-socket.ts';
+import { NodeSocket, type SocketOwner } from './node-socket.ts';
 import { connectingNodes, createNodeSet, nextSocketId, stepNodeSet } from './node-set.ts';
 import type { NodeSet, NodeSetEffect, NodeSetEvent } from './node-set.ts';
 import { assertNodeName } from './node-name.ts';
@@ -34,6 +33,7 @@ import { Rounds } from './rounds.ts';
 import { NO_EVENTS } from '../transport/transport.ts';
 import { ReservedNames } from './reserved-names.ts';
 import { Route } from './route.ts';
+import { Unanswered } from './unanswered.ts';
 import type { Env } from '../env.ts';
 
 const PUBLISHED = flagBit('PUBLISHED');
@@ -89,6 +89,7 @@ class DistributionShell implements Distribution, SocketOwner {
   readonly #open = new Set<NodeSocket>();
   /** Accepted sockets that have not proved themselves, oldest first. */
   readonly #handshakes = new Set<NodeSocket>();
+  readonly #unanswered = new Unanswered();
   readonly #routes = new Map<Atom, Route>();
   readonly #effects: NodeSetEffect[] = [];
   #performing = false;
@@ -264,7 +265,8 @@ class DistributionShell implements Distribution, SocketOwner {
   onEnded(socket: NodeSocket, reason: string, error: QuorateError | null): void {
     this.#sockets.delete(socket.id);
     this.#handshakes.delete(socket);
-    if (error !== null) this.#options.onError?.(error);
+    const told = error ?? this.#unanswered.onEnded(socket, this.env.now());
+    if (told !== null) this.#options.onError?.(told);
     if (socket.node !== null) this.#step({ kind: 'ended', node: socket.node, socket: socket.id, reason });
   }
 

@@ -11,7 +11,8 @@
  * B -> A  'a' Digest:16
  * ```
  *
- * What follows Name is not read by OTP; our own nodes tell each other there what they are.
+ * What follows Name is not read by OTP; our own nodes tell each other there what they are:
+ * `"quorate" Version:8 SilenceMs:32 Nonce:256`.
  */
 import { ByteFields, joinBytes } from './byte-fields.ts';
 import { DIGEST_BYTES } from './digest.ts';
@@ -25,12 +26,14 @@ const TAG_REPLY = 0x72;
 const TAG_ACK = 0x61;
 
 /** What our nodes send behind their name: a word, and the version of what they speak among themselves. */
-export const QUORATE_HELLO: Uint8Array = joinBytes('quorate', [1, 1]);
+export const QUORATE_HELLO: Uint8Array = joinBytes('quorate', [2, 1]);
 const HELLO_WORD_BYTES = 7;
+export const NONCE_BYTES = 32;
+const HELLO_BYTES = QUORATE_HELLO.length + 4 + NONCE_BYTES;
 const SILENCE_MS_MIN = 100;
 const SILENCE_MS_MAX = 24 * 60 * 60 * 1000;
 
-/** With it, for how long the node may be silent, in milliseconds. */
+/** With it, for how long the node may be silent, in milliseconds. Each socket adds its nonce. */
 export function helloOf(silenceMs: number): Uint8Array {
   return joinBytes(QUORATE_HELLO, [Math.ceil(silenceMs), 4]);
 }
@@ -55,6 +58,14 @@ export interface NodeClaim {
 /** Whether it says to be a node of our kind. */
 export function isOurKind({ hello }: Pick<NodeClaim, 'hello'>): boolean {
   return QUORATE_HELLO.every((byte, i) => i >= HELLO_WORD_BYTES || hello[i] === byte);
+}
+
+/** Of our kind, but not with this version and a nonce: nothing is proved to it, and no proof of its counts. */
+export function isOtherVersion(claim: Pick<NodeClaim, 'hello'>): boolean {
+  const { hello } = claim;
+  return (
+    isOurKind(claim) && (hello[HELLO_WORD_BYTES] !== QUORATE_HELLO[HELLO_WORD_BYTES] || hello.length < HELLO_BYTES)
+  );
 }
 
 export interface NodeChallenge extends NodeClaim {

@@ -25,6 +25,7 @@ import {
   encodeName,
   encodeReply,
   encodeStatus,
+  isOtherVersion,
   isOurKind,
   parseAck,
   parseChallenge,
@@ -38,7 +39,7 @@ import type { HandshakeStatus, NodeClaim } from './handshake-messages.ts';
 /** A node started without a name asks for one with this flag. We give none. */
 const NAME_ME = flagBit('NAME_ME');
 
-/** What this node is, and how it knows the cookie. */
+/** What this node is, and how it knows the cookie. The hello is the same in all steps of one handshake. */
 export interface HandshakeLocal extends NodeClaim {
   cookieOf(peer: string): string;
   /** Whether only a node of our kind may use the name, by which it dials us or is dialled. */
@@ -60,6 +61,7 @@ export type HandshakeFailure =
   | 'bad_name'
   | 'not_allowed'
   | 'missing_flags'
+  | 'other_version'
   | 'refused_by_peer'
   | 'reserved_name'
   | 'reflected_challenge';
@@ -205,6 +207,7 @@ function takeChallenge(
   if (claim.name !== dialled) return failed('bad_name', `the node at the address of ${dialled} is ${claim.name}`);
   const missing = local.missingFlags(claim.flags);
   if (missing.length > 0) return failed('missing_flags', `${dialled} lacks ${missing.join(', ')}`);
+  if (isOtherVersion(claim)) return otherVersion(dialled);
   if (local.isReserved(dialled, 'isDialled') && !isOurKind(claim)) return reservedName(dialled);
   if (!isOurKind(claim) && claim.challenge === asOwnChallenge(claim.challenge)) return reflected(dialled);
   const digests = digestsOf(local, claim, {
@@ -212,6 +215,8 @@ function takeChallenge(
     acceptor: dialled,
     diallerChallenge: challengeFor(claim, challenge),
     acceptorChallenge: claim.challenge,
+    diallerHello: local.hello,
+    acceptorHello: claim.hello,
   });
   const reply = encodeReply(challengeFor(claim, challenge), digests.dialler);
   return {
@@ -228,6 +233,7 @@ function takeName(body: Uint8Array, local: HandshakeLocal): HandshakeStep<Accept
   if (!claim.validName) return failed('bad_name', 'what calls itself no proper node name');
   const missing = local.missingFlags(claim.flags);
   if (missing.length > 0) return failed('missing_flags', `${claim.name} lacks ${missing.join(', ')}`, refuse);
+  if (isOtherVersion(claim)) return otherVersion(claim.name, refuse);
   if (local.isReserved(claim.name, 'dials') && !isOurKind(claim)) return reservedName(claim.name, refuse);
   return { state: { phase: 'verdict', claim }, effects: [{ kind: 'claimed', claim }] };
 }
@@ -245,6 +251,8 @@ function takeReply(
     acceptor: local.name,
     diallerChallenge: reply.challenge,
     acceptorChallenge: challengeFor(claim, challenge),
+    diallerHello: claim.hello,
+    acceptorHello: local.hello,
   });
   if (!sameDigest(digests.dialler, reply.digest)) {
     return failed('bad_cookie', `${claim.name} does not know our cookie`);
@@ -313,6 +321,14 @@ function reservedName(
     `${found}; give an Erlang node another name, or take it out of founders and join`,
     before,
   );
+}
+
+function otherVersion(
+  name: string,
+  before: readonly HandshakeEffect[] = [],
+): HandshakeStep<{ readonly phase: 'done' }> {
+  const found = `${name} has the handshake of another version of quorate`;
+  return failed('other_version', `${found}; run the same version on all nodes`, before);
 }
 
 function reflected(name: string): HandshakeStep<{ readonly phase: 'done' }> {

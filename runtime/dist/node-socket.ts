@@ -8,9 +8,10 @@
 import { FrameParser } from '../codec/frame.ts';
 import { QuorateError } from '../errors.ts';
 import { plainText } from '../plain-text.ts';
-import { withLength } from './byte-fields.ts';
+import { joinBytes, withLength } from './byte-fields.ts';
 import { decideAcceptor, startAcceptor, startDialler, stepAcceptor, stepDialler } from './handshake.ts';
 import type { AcceptorState, DiallerState, HandshakeEffect, HandshakeLocal, HandshakePeer } from './handshake.ts';
+import { NONCE_BYTES } from './handshake-messages.ts';
 import type { Verdict } from './node-set.ts';
 import type { Env, TimerHandle } from '../env.ts';
 import { describeValue } from '../term/describe-value.ts';
@@ -62,6 +63,8 @@ export class NodeSocket implements ConnectionEvents {
   user: SocketUser | null = null;
   readonly #owner: SocketOwner;
   readonly #challenge: number;
+  /** The owner's, with the nonce of this handshake. */
+  readonly #local: HandshakeLocal;
   readonly #parser: FrameParser;
   #connection: Connection | null = null;
   #state: SocketState;
@@ -75,6 +78,7 @@ export class NodeSocket implements ConnectionEvents {
     this.dialled = node !== null;
     this.#owner = owner;
     this.#challenge = new DataView(owner.env.randomBytes(4).buffer).getUint32(0);
+    this.#local = { ...owner.local, hello: joinBytes(owner.local.hello, owner.env.randomBytes(NONCE_BYTES)) };
     this.#parser = new FrameParser({
       lengthBytes: owner.handshakeLengthBytes,
       frameBytesMax: HANDSHAKE_FRAME_BYTES_MAX,
@@ -115,7 +119,7 @@ export class NodeSocket implements ConnectionEvents {
 
   onOpen(): void {
     if (this.#ended) return;
-    const started = startDialler(this.#owner.local);
+    const started = startDialler(this.#local);
     this.#state = { side: 'dialler', handshake: started.state };
     this.#perform(started.effects);
     this.#owner.onSpoke(this);
@@ -152,7 +156,7 @@ export class NodeSocket implements ConnectionEvents {
   /** What the set of nodes says about who claims to be `node`. */
   decide(verdict: Verdict): void {
     if (this.#state.side !== 'acceptor') return;
-    const step = decideAcceptor(this.#state.handshake, verdict, this.#owner.local, this.#challenge);
+    const step = decideAcceptor(this.#state.handshake, verdict, this.#local, this.#challenge);
     this.#state = { side: 'acceptor', handshake: step.state };
     this.#perform(step.effects);
   }
@@ -177,13 +181,12 @@ export class NodeSocket implements ConnectionEvents {
   }
 
   #takeMessage(body: Uint8Array): void {
-    const { local } = this.#owner;
     if (this.#state.side === 'dialler') {
-      const step = stepDialler(this.#state.handshake, body, local, this.node ?? '', this.#challenge);
+      const step = stepDialler(this.#state.handshake, body, this.#local, this.node ?? '', this.#challenge);
       this.#state = { side: 'dialler', handshake: step.state };
       this.#perform(step.effects);
     } else if (this.#state.side === 'acceptor') {
-      const step = stepAcceptor(this.#state.handshake, body, local, this.#challenge);
+      const step = stepAcceptor(this.#state.handshake, body, this.#local, this.#challenge);
       this.#state = { side: 'acceptor', handshake: step.state };
       this.#perform(step.effects);
     }

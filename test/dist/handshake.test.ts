@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { joinBytes } from '../../runtime/dist/byte-fields.ts';
 import { asOwnChallenge, boundDigest, challengeDigest } from '../../runtime/dist/digest.ts';
 import {
   decideAcceptor,
@@ -15,16 +16,18 @@ import {
   encodeName,
   encodeReply,
   encodeStatus,
+  helloOf,
+  NONCE_BYTES,
   parseChallenge,
   parseName,
   parseReply,
-  QUORATE_HELLO,
   sameDigest,
 } from '../../runtime/dist/handshake-messages.ts';
 
 const FLAG_A = 1n;
 const FLAG_B = 2n;
 const MANDATORY = 4n;
+const HELLO = joinBytes(helloOf(5000), new Uint8Array(NONCE_BYTES));
 
 function local(name: string, cookie = 'secret', flags = FLAG_A | FLAG_B | MANDATORY): HandshakeLocal {
   return {
@@ -97,9 +100,7 @@ for (const verdict of ['ok', 'ok_simultaneous', 'alive'] as const) {
   test(`two nodes with one cookie prove themselves to each other after the status ${verdict}`, () => {
     const effects = run(ours('a@h'), { ...ours('b@h'), flags: FLAG_B | MANDATORY | 8n }, verdict);
     const proved = (side: readonly HandshakeEffect[]) => side.flatMap((e) => (e.kind === 'proved' ? [e.peer] : []));
-    assert.deepEqual(proved(effects.dialler), [
-      { name: 'b@h', creation: 7, flags: FLAG_B | MANDATORY, hello: QUORATE_HELLO },
-    ]);
+    assert.deepEqual(proved(effects.dialler), [{ name: 'b@h', creation: 7, flags: FLAG_B | MANDATORY, hello: HELLO }]);
     assert.equal(proved(effects.acceptor)[0]?.name, 'a@h');
     assert.equal(proved(effects.acceptor)[0]?.flags, FLAG_B | MANDATORY);
   });
@@ -200,14 +201,15 @@ test('every message out of turn, cut short or of the old kind ends the handshake
 
 /** As a node of our kind. */
 function ours(name: string, cookie = 'secret'): HandshakeLocal {
-  return { ...local(name, cookie), hello: QUORATE_HELLO };
+  return { ...local(name, cookie), hello: HELLO };
 }
 
 test('nodes of our kind prove the cookie for these names, challenges and roles, and for no others', () => {
   const effects = run(ours('a@h'), ours('b@h'), 'ok');
   assert.equal(effects.dialler.at(-1)?.kind, 'proved');
   const [, reply = new Uint8Array(0)] = sent(effects.dialler);
-  const exchange = { dialler: 'a@h', acceptor: 'b@h', diallerChallenge: 11, acceptorChallenge: 22 };
+  const hellos = { diallerHello: HELLO, acceptorHello: HELLO };
+  const exchange = { dialler: 'a@h', acceptor: 'b@h', diallerChallenge: 11, acceptorChallenge: 22, ...hellos };
   const digest = boundDigest('secret', 'dialler', exchange);
   assert.deepEqual(parseReply(reply)?.digest, digest);
   const others = [
@@ -245,5 +247,5 @@ test("a challenge that a node of ours may have given out does not get OTP's proo
     );
   assert.deepEqual(effectsOf(asOwnChallenge(5), new Uint8Array(0)), ['failed']);
   assert.deepEqual(effectsOf(5, new Uint8Array(0)), ['send']);
-  assert.deepEqual(effectsOf(asOwnChallenge(5), QUORATE_HELLO), ['send']);
+  assert.deepEqual(effectsOf(asOwnChallenge(5), HELLO), ['send']);
 });

@@ -6,15 +6,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FrameParser } from '../../runtime/codec/frame.ts';
 import { ourFlags } from '../../runtime/codec/flags.ts';
-import { withLength16 } from '../../runtime/dist/byte-fields.ts';
+import { joinBytes, withLength16 } from '../../runtime/dist/byte-fields.ts';
 import { challengeDigest } from '../../runtime/dist/digest.ts';
 import {
   encodeChallenge,
   encodeReply,
   encodeStatus,
+  helloOf,
+  NONCE_BYTES,
   parseChallenge,
   parseReply,
-  QUORATE_HELLO,
 } from '../../runtime/dist/handshake-messages.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { MemoryWorld, type TestNode } from './node-kit.ts';
@@ -77,7 +78,7 @@ test('the challenge of a node, sent back to it, is not answered', async () => {
 });
 
 test('the challenge of one node is not answered by another that dials a reserved name', async () => {
-  for (const hello of [NO_HELLO, QUORATE_HELLO]) {
+  for (const hello of [NO_HELLO, joinBytes(helloOf(5000), new Uint8Array(NONCE_BYTES))]) {
     const world = new MemoryWorld();
     const [a, b] = [await world.start('a@h'), await world.start('b@h')];
     a.dist.reserve([nameAtom(HELD)]);

@@ -1,0 +1,24 @@
+/**
+ * Handshakes that others began and left without a proof. One is nothing: two nodes dialled each other, or one was
+ * stopped just then. Many are somebody who waits for a challenge that he has the proof for.
+ */
+import { QuorateError } from '../errors.ts';
+import type { NodeSocket } from './node-socket.ts';
+
+const PERIOD_MS = 60_000;
+const USUAL_MAX = 200;
+
+export class Unanswered {
+  #sinceMs = -Infinity;
+  #count = 0;
+
+  /** A socket ended without an error. Gives one when that makes too many, once in a period. */
+  onEnded({ dialled, proved, node, connection }: NodeSocket, nowMs: number): QuorateError | null {
+    if (dialled || proved || node === null) return null;
+    if (nowMs - this.#sinceMs >= PERIOD_MS) [this.#sinceMs, this.#count] = [nowMs, 0];
+    if (++this.#count !== USUAL_MAX) return null;
+    const remote = connection?.remote ?? '?';
+    const found = `${USUAL_MAX} handshakes within a minute were left without a proof of the cookie`;
+    return new QuorateError('no_proof', `${found}, the last by ${node} at ${remote}`, { details: { remote, node } });
+  }
+}
