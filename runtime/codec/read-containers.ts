@@ -67,9 +67,13 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
   elements[1] = kind;
   // The list of a set is the second level itself.
   const isSet = kind === setAtom && size === 3 && (next === Tag.LIST || next === Tag.NIL || next === Tag.STRING);
-  for (let i = 2; i < size; i++) elements[i] = reader.value(isSet ? left : deeper);
+  let lastTag = next;
+  for (let i = 2; i < size; i++) {
+    lastTag = reader.bytes[reader.position];
+    elements[i] = reader.value(isSet ? left : deeper);
+  }
   if (kind === localAtom && size === 3) return reader.isOwnNode ? new NodeLocal(elements[2]) : elements[2];
-  const value = kind instanceof Atom ? buildJsValue(reader, kind.name, elements) : NOT_A_FORM;
+  const value = kind instanceof Atom ? buildJsValue(reader, kind.name, elements, lastTag) : NOT_A_FORM;
   if (isSet && value === NOT_A_FORM) reader.fail('the list of a set is improper');
   if (left < 1 && (value === NOT_A_FORM || value instanceof Set || value instanceof Error)) reader.tooDeep();
   return value === NOT_A_FORM ? elements : value;

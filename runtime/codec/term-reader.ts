@@ -1,6 +1,7 @@
 /**
  * The external term format to JavaScript values. A reader has a cursor and reads as many terms as its caller asks for.
  */
+import { WireError } from '../errors.ts';
 import { ByteReader } from './byte-reader.ts';
 import { readAtom } from './read-atoms.ts';
 import { readList, readStringList, readTuple } from './read-containers.ts';
@@ -21,9 +22,11 @@ export class TermReader extends ByteReader {
     try {
       return this.value(this.depthMax);
     } catch (error) {
-      // whatever is too much for the engine, as for its stack, costs the connection and not the thread
-      if (error instanceof RangeError) this.fail(`a term is more than can be read (${error.message})`);
-      throw error;
+      if (error instanceof WireError) throw error;
+      // whatever is too much for the engine, as for its stack or its strings, costs the connection and not the thread
+      throw new WireError(`cannot decode: a term is more than can be read (${String(error)})`, this.position, {
+        cause: error,
+      });
     }
   }
 

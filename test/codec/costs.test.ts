@@ -11,11 +11,12 @@ import { hashInteger } from '../../runtime/codec/key-spread.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode, WireError } from '../../runtime/errors.ts';
+import { atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import { KEY_DEPTH_MAX } from '../../runtime/term/map-keys.ts';
-import { tuple } from '../../runtime/term/tuple.ts';
+import { isTuple, tuple } from '../../runtime/term/tuple.ts';
 import { unlessThorough } from '../kit/thorough.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
@@ -246,4 +247,31 @@ test('the store takes no value or key that could not be read again', () => {
   const networks = (length: number): Set<bigint> => new Set(Array.from({ length }, (_, i) => BigInt(i + 1) << 64n));
   const [few, many] = [networks(70), networks(9000)];
   for (const encode of [encodeValue, encodeKey]) assert.deepEqual([encode(few).ok, encode(many).ok], [true, false]);
+});
+
+const jsForm = (kind: string, ...elements: Buffer[]): Buffer =>
+  Buffer.concat([Buffer.of(0x68, 2 + elements.length), form(atom('$js')), form(atom(kind)), ...elements]);
+const decoded = (term: Buffer): unknown => decodeTerm(Buffer.concat([hex('83'), term]));
+
+test('what one form has made is not the bytes of another: text would grow by half at each level', () => {
+  const bytes = Buffer.concat([hex('6d'), size32(1024), Buffer.alloc(1024, 0x88)]);
+  const inner = jsForm('utf16', bytes);
+  assert.equal(decoded(inner), '\u8888'.repeat(512));
+  assert.ok(isTuple(decoded(nested(10, bytes, (one) => [jsForm('utf16', one)]))));
+  assert.ok(isTuple(decoded(jsForm('utf16', jsForm('local', inner)))));
+  assert.ok(isTuple(decoded(jsForm('array', form(atom('Int8Array')), inner))));
+});
+
+test('forms that the engine throws at are paid for', () => {
+  const odd = jsForm('array', form(atom('Int16Array')), text(1));
+  assert.ok(isTuple(decoded(odd)));
+  for (const one of [odd, jsForm('regexp', text(0), text(1))]) {
+    const many = Buffer.concat([hex('6c'), size32(200_000), Buffer.alloc(200_000 * one.length, one), hex('6a')]);
+    assert.throws(() => decoded(many), isBad);
+  }
+});
+
+test('whatever is thrown while a term is read costs the connection, and not the thread', () => {
+  const pid = (): never => assert.fail('no RangeError');
+  assert.throws(() => decodeTerm(hex('83 58 7703614068 00000001 00000000 00000001'), { pid }), WireError);
 });
