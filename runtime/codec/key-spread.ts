@@ -5,7 +5,7 @@
  * what a message may cost: some thousands are taken, as networks of IPv6 are such numbers.
  */
 const UNCHECKED_MAX = 64;
-/** Of one comparison, as if it were bytes. */
+/** Of one comparison, as if it were bytes; that of integers which have more goes through all of theirs. */
 const COMPARING_COST = 16;
 /** So many share a bucket by chance. */
 const USUAL_MAX = 2;
@@ -30,7 +30,9 @@ export class KeySpread {
       this.#counts = new Uint32Array(2 ** (Math.ceil(Math.log2(size)) - 1));
       for (const known of this.#keys.keys()) if (isNumber(known)) count(this.#counts, known);
     }
-    return Math.max(0, count(this.#counts, key) - USUAL_MAX) * COMPARING_COST;
+    const unusual = count(this.#counts, key) - USUAL_MAX;
+    if (unusual <= 0) return 0;
+    return unusual * Math.max(COMPARING_COST, typeof key === 'bigint' ? key.toString(16).length >> 1 : 0);
   }
 }
 

@@ -136,6 +136,7 @@ class MapBuilder {
   readonly #reader: ByteReader;
   readonly #entries = new Map<unknown, unknown>();
   #wholeFloats: Set<number> | null = null;
+  #floatSpread: KeySpread | null = null;
   #hasObjects = false;
   readonly #spread = new KeySpread(this.#entries);
 
@@ -159,13 +160,21 @@ class MapBuilder {
     return this.#entries;
   }
 
+  /** Their table is smaller than that of the map: keys meet in it that do not there. */
+  #noteFloat(key: number): void {
+    this.#wholeFloats ??= new Set();
+    this.#floatSpread ??= new KeySpread(this.#wholeFloats);
+    this.#reader.spend(this.#floatSpread.costOf(key));
+    this.#wholeFloats.add(key);
+  }
+
   #addWhole(key: number, isFloat: boolean, value: unknown): void {
     const entries = this.#entries;
     if (Object.is(key, -0)) {
       this.#hasObjects = true;
       entries.set(new Float(-0), value);
     } else if (!entries.has(key)) {
-      if (isFloat) (this.#wholeFloats ??= new Set()).add(key);
+      if (isFloat) this.#noteFloat(key);
       entries.set(key, value);
     } else if (isFloat) {
       this.#hasObjects = true;

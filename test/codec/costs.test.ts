@@ -275,3 +275,33 @@ test('whatever is thrown while a term is read costs the connection, and not the 
   const pid = (): never => assert.fail('no RangeError');
   assert.throws(() => decodeTerm(hex('83 58 7703614068 00000001 00000000 00000001'), { pid }), WireError);
 });
+
+test('large integers that hash alike pay for their length, as keys and in sets', () => {
+  const large = (i: number): Buffer => Buffer.concat([integer(1000).subarray(0, -5), size32(i), hex('01')]);
+  const keys = (length: number): Buffer[] => Array.from({ length }, (_, i) => large(i));
+  const inMap = (all: Buffer[]): Buffer =>
+    Buffer.concat([hex('74'), size32(all.length), ...all.flatMap((key) => [key, hex('6100')])]);
+  const inSet = (all: Buffer[]): Buffer =>
+    jsForm('set', Buffer.concat([hex('6c'), size32(all.length), ...all, hex('6a')]));
+  for (const within of [inMap, inSet]) {
+    assert.equal((decoded(within(keys(300))) as Set<unknown>).size, 300);
+    assert.throws(() => decoded(within(keys(1500))), isBad);
+  }
+});
+
+test('whole floats that hash alike pay for it, however many other keys their map has', () => {
+  const floats: Buffer[] = [];
+  for (let i = 0; floats.length < 2000; i++) {
+    if (hashInteger(i) % 1024 !== 0) continue;
+    floats.push(hex('46 0000000000000000 6100'));
+    floats.at(-1)?.writeDoubleBE(i, 1);
+  }
+  const others = Array.from({ length: 70_000 }, (_, i) => Buffer.concat([text(6, `${i}`), hex('6100')]));
+  const spent = (pairs: Buffer[]): number => {
+    const reader = new TermReader(Buffer.concat([hex('74'), size32(pairs.length), ...pairs]));
+    const before = reader.memoryLeft;
+    reader.term();
+    return before - reader.memoryLeft;
+  };
+  assert.ok(spent([...others, ...floats]) - spent(others) > spent(floats) / 2);
+});
