@@ -102,6 +102,13 @@ export function makePid(node: Atom, creation: number, thread: number, count: num
   return new Pid(node, count >>> 0, Math.floor(count / 2 ** 32) * THREADS_MAX + thread, creation);
 }
 
+/** The same process, as if that node had named it: for who finds it by a name that came from there. @internal */
+export function givenBy(giver: Atom, { nodeAtom, id, serial, creation }: Pid): Pid {
+  const pid = new Pid(nodeAtom, id, serial, creation);
+  pid.giver = giver;
+  return pid;
+}
+
 showAs(Pid.prototype, function (this: Pid) {
   return this.toString();
 });

@@ -14,12 +14,15 @@
  *
  * Source: Elixir 1.14, Registry.
  */
+import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
+import { isForeign } from '../../runtime/term/foreign.ts';
+import { givenBy, isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2, type TupleOf } from '../../runtime/term/tuple.ts';
 import { ERROR } from '../atoms.ts';
 import { callServer } from '../server/call.ts';
@@ -58,21 +61,31 @@ export const registryNames: NameRegistry = {
     const server = RegistryServer.onThisThread(nodeWhereis(registry));
     if (server !== undefined) return server.whereis(key);
     return runProcess(scheduler(), async (own) => {
-      const found = await callServer(own, registry, ['whereis', key]);
+      const found = await callServer(own, registryOf(name), ['whereis', key]);
       if (isTagged(found, ERROR, 2)) throw notUnique();
       return isPid(found) ? found : undefined;
     });
   },
   async register(name, self) {
-    const [registry, key, value] = name as ViaKey;
-    const answer = await callServer(self, registry, ['register', key, value]);
+    const [, key, value] = name as ViaKey;
+    const answer = await callServer(self, registryOf(name), ['register', key, value]);
     return !isTagged(answer, ERROR, 2);
   },
   async unregister(name, self) {
-    const [registry, key] = name as ViaKey;
-    await callServer(self, registry, ['unregister', key]);
+    const [, key] = name as ViaKey;
+    await callServer(self, registryOf(name), ['unregister', key]);
   },
 };
+
+/** Another node may call anything its registry: what is asked of that counts as the doing of another node. */
+function registryOf(name: unknown): RegistryRef | Pid {
+  if (!Array.isArray(name)) throw new BadArgumentError('a name of Registry is what Registry.via gives');
+  const [registry] = name as unknown as ViaKey;
+  if (!isForeign(name)) return registry;
+  const pid = nodeWhereis(registry);
+  if (pid === undefined) throw new BadArgumentError(`no registry is called ${textOf(registry)}`);
+  return givenBy(SOMEBODY, pid);
+}
 
 /**
  * Names of any term for the processes of this node.

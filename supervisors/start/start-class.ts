@@ -13,7 +13,7 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { stateOfHolder } from './holder.ts';
 import { loadFunction, type ModuleStart } from './load.ts';
 import { isKeptName, packName, unpackName, type ServerName } from './names.ts';
-import { alreadyStarted, holderOf, pidOf, startAndWait } from './start.ts';
+import { alreadyStarted, holderOf, isStarter, pidOf, startAndWait } from './start.ts';
 import type { AwaitStartOptions, Starter, StartOptions, StartResult } from './start.ts';
 
 /** What all behaviours have in common: they can be run in a process that was made for them. */
@@ -97,8 +97,11 @@ export const STARTABLE = '$startable';
 export function startable(...classes: readonly RunnableClass[]): ModuleTable {
   const functions: Record<string, PlacedFunction> = {};
   for (const one of classes) {
-    functions[one.exported ?? one.name] = async (self: Self, args: unknown, starter: Starter, name: unknown) =>
-      one.runIn(self, args, starter, await unpackName(self, name));
+    functions[one.exported ?? one.name] = async (self: Self, args: unknown, starter: unknown, name: unknown) => {
+      if (!isStarter(starter))
+        throw new BadArgumentError(`the start of ${one.name} has no {Pid, Ref, Parent} to answer`);
+      return one.runIn(self, args, starter, await unpackName(self, name));
+    };
   }
   return { [STARTABLE]: functions };
 }

@@ -10,7 +10,7 @@ import { describeTerm } from '../../runtime/term/describe.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { Ref, sameRef } from '../../runtime/term/ref.ts';
-import { isTagged, tuple2, tuple3, type TupleOf } from '../../runtime/term/tuple.ts';
+import { isTagged, isTuple, tuple2, tuple3, type TupleOf } from '../../runtime/term/tuple.ts';
 import { ERROR, IGNORE, OK, TIMEOUT } from '../atoms.ts';
 import { StartError } from '../errors.ts';
 import type { CallerOptions } from './caller.ts';
@@ -65,6 +65,12 @@ export type StartResult =
  * a pid that it is to link to. Can be sent.
  */
 export type Starter = TupleOf<readonly [Pid, Ref, boolean | Pid]>;
+
+/** For what another node gave: with a name in the place of a pid, what is sent there would count as this node's own. */
+export function isStarter(value: unknown): value is Starter {
+  if (!isTuple(value) || value.length !== 3) return false;
+  return isPid(value[0]) && value[1] instanceof Ref && (typeof value[2] === 'boolean' || isPid(value[2]));
+}
 
 export interface AwaitStartOptions {
   readonly timeoutMs?: number | undefined;

@@ -12,8 +12,8 @@ import { localBucket } from '../../kv/bucket/local.ts';
 import { pushReply, replyTerm, type RequestBatch } from '../../kv/bucket/wire.ts';
 import { PaxosKV, Paxtor, Register, type Quorate } from '../../kv/index.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
-import { REFUSED } from '../../kv/server/gate.ts';
-import type { LocalNode, Self } from '../../runtime/index.ts';
+import { guard, REFUSED } from '../../kv/server/gate.ts';
+import { isDown, type LocalNode, type Self } from '../../runtime/index.ts';
 import type { ProcessState } from '../../runtime/process/process-state.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -22,9 +22,10 @@ import { hasForeign, isForeign, markForeign } from '../../runtime/term/foreign.t
 import { ImproperList } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
-import { GenServer, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
+import { GenServer, startable, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
 import { packArguments, packSpec, unpack } from '../../supervisors/supervisor/sent-starts.ts';
 import { inProcess } from '../kit/scheduler.ts';
+import { PlacedCounter } from '../supervisors/placed-counter.ts';
 import { eventually, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 
 const a = nameAtom;
@@ -302,6 +303,35 @@ test('neither the store nor the runtime answers a third node in the place of who
       assert.equal(await self.receive(), 'nothing came before');
     });
   }));
+
+/** The arguments of a start in which the name stands for something that is sent to. */
+const STARTS_BY_NAME: Readonly<Record<string, (name: unknown, self: Self) => unknown[]>> = {
+  starter: (name, self) => [1, tuple(name, self.makeRef(), false), undefined],
+  registry: (name, self) => [
+    1,
+    tuple(self.pid, self.makeRef(), false),
+    { via: { exported: 'registryNames' }, name: [name, 1, 1] },
+  ],
+};
+
+for (const [what, argsOf] of Object.entries(STARTS_BY_NAME)) {
+  test(`another node reaches no process of the store by naming it as the ${what} of a start`, (t) =>
+    withInside(async (cluster) => {
+      const { node } = await cluster.start(1, { clusterSize: 1, join: () => [], modules: startable(PlacedCounter) });
+      const stranger = await cluster.stranger('x@127.0.0.1');
+      t.after(() => stranger.stop());
+      const guarded = node.spawn((self) => (guard(self, 'it'), self.receive()), { name: 'guarded' });
+      await stranger.run(async (self) => {
+        for (const name of [a('guarded'), 'guarded', tuple(a('guarded'), node.nodeAtom)]) {
+          const [, ref] = await self.spawnMonitor('$startable', 'PlacedCounter', argsOf(name, self), {
+            node: node.name,
+          });
+          const down = await self.receive(isDown(ref), { timeoutMs: 20_000, otherwise: null });
+          assert.deepEqual([node.scheduler.isAlive(guarded), down !== null], [true, true]);
+        }
+      });
+    }));
+}
 
 test('a size that no cluster can have is refused where it arrives', (t) =>
   withInside(async (cluster) => {
