@@ -5,6 +5,7 @@ import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import type { ServerFace } from './crash.ts';
 import type { Gate } from './process-state.ts';
+import type { MailMark } from './receiver.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Matcher, Predicate, Self } from './self.ts';
 
@@ -16,6 +17,10 @@ export interface InnerSelf extends Self {
   /** Ends the process with that reason, whatever it does, and whether it traps exits or not. */
   end(reason: unknown): void;
   takeNext<T>(match: Matcher<T>): T | null;
+  markMail(): MailMark;
+  receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number): Promise<T | null>;
+  discardFirst(remove: Predicate, after: MailMark): void;
+  takeAll<T>(match: Matcher<T>, after: MailMark): T[];
   skipMail(): void;
   receiveRead<T>(match: Predicate, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T>;
   monitorForCall(target: Pid): Ref;

@@ -27,6 +27,9 @@ interface Mail {
   next: Mail | null;
 }
 
+/** A place in a mailbox: behind the mail that was the last at some time. */
+export type MailMark = Mail | null;
+
 interface AnyReceiveOptions {
   readonly timeoutMs?: number;
   readonly otherwise?: unknown;
@@ -172,8 +175,35 @@ export abstract class Receiver {
   }
 
   /** The first message that `remove` accepts leaves the mailbox. */
-  discardFirst(remove: Predicate): void {
-    this.#take(remove, null);
+  discardFirst(remove: Predicate, after: MailMark = null): void {
+    this.#take(remove, this.#stillThere(after));
+  }
+
+  /** What is set off from now on comes behind this. Unlike `skipMail` it holds through other receives. @internal */
+  markMail(): MailMark {
+    return this.mailLast;
+  }
+
+  /** As `receive(match, { timeoutMs, otherwise: null })`; what came before the mark costs nothing. @internal */
+  receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number): Promise<T | null> {
+    return this.#receive(match, { timeoutMs, otherwise: null }, this.#stillThere(mark));
+  }
+
+  /** All behind the mark that match leave the mailbox, in one pass. @internal */
+  takeAll<T>(match: Matcher<T>, after: MailMark): T[] {
+    const taken: T[] = [];
+    let before = this.#stillThere(after);
+    for (;;) {
+      const mail = before === null ? this.mailFirst : before.next;
+      if (mail === null) return taken;
+      if (match(mail.message)) taken.push(this.#take(null, before) as T);
+      else before = mail;
+    }
+  }
+
+  /** A mail that was taken leads nowhere: then all are looked at. */
+  #stillThere(mark: MailMark): Mail | null {
+    return mark?.next === null && mark !== this.mailLast ? null : mark;
   }
 
   /** Nothing reaches it any more; what it waits for never comes. */

@@ -3,6 +3,7 @@
  * its start is to return. If it ends without, its exit reason is the error; if it takes too long it is killed.
  */
 import { hasCode } from '../../runtime/errors.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown, isExit } from '../../runtime/process/message.ts';
 import type { Placement, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -137,26 +138,28 @@ export async function startAndWait(
 ): Promise<StartResult> {
   const { timeoutMs = Infinity, parent, onMonitor } = options;
   const ackRef = self.makeRef();
+  const inner = innerOf(self);
+  const mark = inner.markMail();
   const spawned = spawn(tuple3(self.pid, ackRef, parent ?? link) as Starter);
   const [pid, monitor] = isPid(spawned) ? [spawned, self.monitor(spawned)] : await spawned;
   const isDownOfIt = isDown(monitor);
   const isAckOrDown = (message: unknown): message is readonly unknown[] =>
     isDownOfIt(message) || (isTagged(message, ACK, 3) && message[1] instanceof Ref && sameRef(message[1], ackRef));
-  const answer = await self.receive(isAckOrDown, { timeoutMs, otherwise: null });
+  const answer = await inner.receiveAfter(mark, isAckOrDown, timeoutMs);
   if (answer === null) {
     if (link) self.unlink(pid);
     self.exit(pid, Exit.kill);
-    await self.receive(isDownOfIt);
+    await inner.receiveAfter(mark, isDownOfIt, Infinity);
     return failedStart(TIMEOUT);
   }
   if (!isDownOfIt(answer)) {
     const result = readStartTerm(answer[2]);
     if (onMonitor !== undefined && result.kind === 'ok') onMonitor(monitor);
-    else self.demonitor(monitor, { flush: true });
+    else if (!self.demonitor(monitor, { info: true })) inner.discardFirst(isDownOfIt, mark);
     return result;
   }
   // It ended before it could say anything: its EXIT is answered by the result, as in proc_lib.
-  if (link) await self.receive(isExit(pid), { timeoutMs: 0, otherwise: null });
+  if (link) await inner.receiveAfter(mark, isExit(pid), 0);
   return failedStart(answer.reason);
 }
 

@@ -3,7 +3,8 @@
  * OTP's reason `{'EXIT', {Error, Stack}}`; one that lets a StartError pass gives that error's own reason.
  */
 import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
-import { isDown, isExit, type ExitMessage } from '../../runtime/process/message.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+import { isDown, isExit, type Down, type ExitMessage } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -11,6 +12,7 @@ import { tuple2 } from '../../runtime/term/tuple.ts';
 import { EXIT } from '../atoms.ts';
 import { placeOf, type ClassStart, type Shutdown, type Start } from '../start/child-spec.ts';
 import { StartError } from '../errors.ts';
+import { gatherer } from '../start/gather.ts';
 import { loadFunction } from '../start/load.ts';
 import { unpackName } from '../start/names.ts';
 import { isRunnable, startClass } from '../start/start-class.ts';
@@ -65,16 +67,19 @@ function resultOfThrow(thrown: unknown): StartResult {
  * come, is taken away.
  */
 export async function endChild(self: Self, pid: Pid, shutdown: Shutdown): Promise<unknown> {
+  const inner = innerOf(self);
+  const mark = inner.markMail();
   const isGone = isDown(self.monitor(pid));
-  const timeoutMs = shutdown === 'infinity' ? Infinity : shutdown === 'brutalKill' ? null : shutdown;
-  self.exit(pid, timeoutMs === null ? Exit.kill : Exit.shutdown);
-  let down = timeoutMs === null ? null : await self.receive(isGone, { timeoutMs, otherwise: null });
+  self.exit(pid, shutdown === 'brutalKill' ? Exit.kill : Exit.shutdown);
+  let down = await inner.receiveAfter(mark, isGone, typeof shutdown === 'number' ? shutdown : Infinity);
   if (down === null) {
-    if (timeoutMs !== null) self.exit(pid, Exit.kill);
-    down = await self.receive(isGone);
+    self.exit(pid, Exit.kill);
+    down = (await inner.receiveAfter(mark, isGone, Infinity)) as Down;
   }
-  // A child that had ended before is seen in its EXIT only.
-  const exit = await forgetExit(self, pid);
+  self.unlink(pid);
+  // A child that had ended before is seen in its EXIT only, which may be older than the mark.
+  const wasGone = down.reason === Exit.noproc || down.reason === Exit.noconnection;
+  const exit = await inner.receiveAfter(wasGone ? null : mark, isExit(pid), 0);
   return exit !== null && down.reason === Exit.noproc ? exit.reason : down.reason;
 }
 
@@ -88,21 +93,23 @@ export async function endChildren(
   const waiting = children.map(({ pid, shutdown }) => {
     self.exit(pid, shutdown === 'brutalKill' ? Exit.kill : Exit.shutdown);
     const endsAt = typeof shutdown === 'number' ? startedAt + shutdown : Infinity;
-    return { pid, isGone: isDown(self.monitor(pid)), endsAt };
+    return { pid, monitor: self.monitor(pid).key, endsAt };
   });
+  const running = new Set(waiting.map(({ monitor }) => monitor));
+  const [isAnyDown, isAnyExit] = [isDown(), isExit()];
+  const nextGone = gatherer(self, (message): message is Down => isAnyDown(message) && running.has(message.ref.key));
   // Who has the least time is waited for first, so that nobody's time passes unseen.
   waiting.sort((a, b) => (a.endsAt === b.endsAt ? 0 : a.endsAt - b.endsAt));
-  for (const { pid, isGone, endsAt } of waiting) {
-    const gone = await self.receive(isGone, { timeoutMs: Math.max(0, endsAt - now()), otherwise: null });
-    if (gone === null) {
-      self.exit(pid, Exit.kill);
-      await self.receive(isGone);
+  for (const child of waiting) {
+    while (running.has(child.monitor)) {
+      const gone = await nextGone(Math.max(0, child.endsAt - now()));
+      for (const { ref } of gone) running.delete(ref.key);
+      if (gone.length > 0) continue;
+      self.exit(child.pid, Exit.kill);
+      child.endsAt = Infinity;
     }
-    await forgetExit(self, pid);
+    self.unlink(child.pid);
   }
-}
-
-async function forgetExit(self: Self, pid: Pid): Promise<ExitMessage | null> {
-  self.unlink(pid);
-  return self.receive(isExit(pid), { timeoutMs: 0, otherwise: null });
+  const ended = new Set(children.map(({ pid }) => pid.key));
+  innerOf(self).takeAll((message): message is ExitMessage => isAnyExit(message) && ended.has(message.pid.key), null);
 }

@@ -64,6 +64,8 @@ export class StaticChildren implements ChildKeeper {
   /** In the order of start. */
   readonly #children: Map<unknown, Child>;
   readonly #byPid: Map<string, Child> = new Map();
+  /** The significant ones that may be active: an end is not followed by a look at all that have ended before. */
+  readonly #significant: Set<Child> = new Set();
 
   constructor(context: KeeperContext, specs: readonly CheckedSpec[]) {
     this.#self = context.self;
@@ -85,7 +87,7 @@ export class StaticChildren implements ChildKeeper {
   async onExit(pid: Pid, reason: unknown): Promise<boolean> {
     const child = this.#byPid.get(pid.key);
     if (child === undefined) return false;
-    const plan = planExit(this.#children.values(), child, reason, this.#context.flags.autoShutdown);
+    const plan = planExit(this.#significant, child, reason, this.#context.flags.autoShutdown);
     if (isEndReported(child.restart, reason)) this.#context.report('child_terminated', reason, child.spec.id, pid);
     this.#setPid(child, null);
     if (plan.child === 'restart') return this.#restart(child);
@@ -110,6 +112,7 @@ export class StaticChildren implements ChildKeeper {
     const failed = await this.#start(plan.start);
     if (failed !== null) {
       failed.child.restarting = true;
+      if (failed.child.significant && this.#children.has(failed.child.key)) this.#significant.add(failed.child);
       this.#context.tryAgainLater(failed.child.spec.id);
     }
     return false;
@@ -166,10 +169,13 @@ export class StaticChildren implements ChildKeeper {
     if (child.pid !== null) this.#byPid.delete(child.pid.key);
     child.pid = pid;
     if (pid !== null) this.#byPid.set(pid.key, child);
+    if (child.significant && child.active) this.#significant.add(child);
+    else this.#significant.delete(child);
   }
 
   #forget(child: Child): void {
     this.#children.delete(child.key);
+    this.#significant.delete(child);
   }
 
   #find(id: unknown): Child | undefined {

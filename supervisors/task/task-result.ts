@@ -22,9 +22,15 @@ export interface TaskHandle {
 
 /** Whether `message` is the result of the task with that reference, or its end. */
 export function isResultOf(ref: Ref, message: unknown): message is readonly unknown[] {
-  if (!isTuple(message)) return false;
-  if (message.length === 2) return isRef(message[0]) && sameRef(message[0], ref);
-  return message.length === 5 && message[0] === DOWN && isRef(message[1]) && sameRef(message[1], ref);
+  const found = refOfResult(message);
+  return found !== null && sameRef(found, ref);
+}
+
+/** The reference of the task whose result or end that would be. */
+export function refOfResult(message: unknown): Ref | null {
+  if (!isTuple(message)) return null;
+  if (message.length === 2) return isRef(message[0]) ? message[0] : null;
+  return message.length === 5 && message[0] === DOWN && isRef(message[1]) ? message[1] : null;
 }
 
 export function readOutcome<Result>(task: TaskHandle, message: readonly unknown[]): TaskOutcome<Result> {

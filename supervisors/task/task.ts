@@ -23,12 +23,20 @@ import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { createExitError, timeoutTerm } from '../server/call.ts';
 import { CALL_OPTIONS, CALLER_OPTIONS, type CallerOptions, requireCaller } from '../start/caller.ts';
+import { gatherer } from '../start/gather.ts';
 import type { ModuleStart } from '../start/load.ts';
 import type { ChildOptions, ChildSpec, StartPlace } from '../start/child-spec.ts';
 import type { CallError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 import { sendGo, startPlacedTask } from './task-process.ts';
-import { isResultOf, readOutcome, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';
+import {
+  isResultOf,
+  readOutcome,
+  refOfResult,
+  type TaskFunction,
+  type TaskHandle,
+  type TaskOutcome,
+} from './task-result.ts';
 import { STREAM, type StreamOptions, streamTasks } from './task-stream.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
@@ -113,7 +121,8 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * The results in the order of the tasks; all must come within `timeoutMs`.
+   * The results in the order of the tasks; all must come within `timeoutMs`. The first that fails ends the wait, and
+   * the results that have come until then are dropped.
    *
    * ```ts
    * const [tea, milk] = await Task.awaitMany([teaTask, milkTask]);
@@ -125,10 +134,17 @@ export class Task<Result = unknown> implements TaskHandle {
     tasks: { readonly [K in keyof Results]: Task<Results[K]> },
     options: TaskOptions = {},
   ): Promise<Results> {
+    const { timeoutMs = TASK_TIMEOUT_MS } = options;
+    const values = new Map<Task, unknown>();
+    const valueOf = (task: Task, outcome: TaskOutcome<unknown> | undefined): unknown => {
+      if (outcome?.kind === 'ok') return outcome.value;
+      throw createTaskError('await', task, outcome?.reason, timeoutMs);
+    };
+    await receiveEach(tasks, options, 'Task.awaitMany', (task, outcome) => values.set(task, valueOf(task, outcome)));
     const results: unknown[] = [];
-    const left = countdown(options.timeoutMs ?? TASK_TIMEOUT_MS);
     for (const task of tasks as readonly Task[]) {
-      results.push(await Task.await(task, { ...options, timeoutMs: left() }));
+      if (values.has(task)) results.push(values.get(task));
+      else results.push(valueOf(task, await giveUp(ownerOf(task, options, 'Task.awaitMany', CALL_OPTIONS), task)));
     }
     return results as unknown as Results;
   }
@@ -157,10 +173,9 @@ export class Task<Result = unknown> implements TaskHandle {
     tasks: readonly Task<Result>[],
     options: TaskOptions = {},
   ): Promise<(TaskOutcome<Result> | undefined)[]> {
-    const outcomes: (TaskOutcome<Result> | undefined)[] = [];
-    const left = countdown(options.timeoutMs ?? TASK_TIMEOUT_MS);
-    for (const task of tasks) outcomes.push(await Task.yield(task, { ...options, timeoutMs: left() }));
-    return outcomes;
+    const outcomes = new Map<Task<Result>, TaskOutcome<Result>>();
+    await receiveEach(tasks, options, 'Task.yieldMany', (task, outcome) => outcomes.set(task, outcome));
+    return tasks.map((task) => outcomes.get(task));
   }
 
   /**
@@ -308,6 +323,29 @@ async function receiveOutcome<Result>(
   const isResult = (message: unknown): message is readonly unknown[] => isResultOf(task.ref, message);
   const message = await self.receive(isResult, { timeoutMs, otherwise: null });
   return message === null ? undefined : readOutcome(task, message);
+}
+
+/** Until all have come or the time is up. In the order in which they come: else each would be searched among all. */
+async function receiveEach<Result>(
+  tasks: readonly Task<Result>[],
+  options: TaskOptions,
+  what: string,
+  take: (task: Task<Result>, outcome: TaskOutcome<Result>) => unknown,
+): Promise<void> {
+  const [self] = tasks.map((task) => ownerOf(task, options, what, CALL_OPTIONS));
+  if (self === undefined) return;
+  const left = countdown(options.timeoutMs ?? TASK_TIMEOUT_MS);
+  const awaited = new Map(tasks.map((task) => [task.ref.key as string | undefined, task]));
+  const isAwaited = (message: unknown): message is readonly unknown[] => awaited.has(refOfResult(message)?.key);
+  const next = gatherer(self, isAwaited);
+  while (awaited.size > 0) {
+    const messages = await next(left());
+    if (messages.length === 0) return;
+    for (const message of messages) {
+      const task = awaited.get(refOfResult(message)?.key);
+      if (task !== undefined && awaited.delete(task.ref.key)) take(task, readOutcome(task, message));
+    }
+  }
 }
 
 /** The time is up. A result that came between the deadline and the end of the alias still counts. */

@@ -1,27 +1,36 @@
 /**
- * What process groups and registries cost grows as what is in them does: twice as many processes take about twice the
- * time, not four times.
+ * What process groups, registries and supervisors cost grows as what is in them does: twice as many processes take
+ * about twice the time, not four times.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+import { isExit } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import {
   Action,
+  DynamicSupervisor,
   GenServer,
   GenStateMachine,
+  Next,
   Pg,
   Registry,
+  resume,
   Supervisor,
+  suspend,
+  Task,
   Transition,
   type Call,
+  type InitResult,
   type MachineEvent,
   type MachineInit,
   type StepResult,
 } from '../../supervisors/index.ts';
+import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
 
 const node = createTestNode();
@@ -39,6 +48,17 @@ async function assertLinear(count: number, work: (count: number) => Promise<void
     if (twice < RATIO_MAX * once) return;
   }
   assert.fail(`${count} take ${once} ms, twice as many ${twice} ms`);
+}
+
+/** For work that costs much besides, where twice as much would not tell: eight times when linear, up to 64 when not. */
+async function assertLinearFar(count: number, work: (count: number) => Promise<void>): Promise<void> {
+  let [few, many] = [Infinity, Infinity];
+  for (let round = 0; round < 3; round++) {
+    for (let i = 0; i < 2; i++) few = Math.min(few, await timeOf(() => work(count)));
+    many = Math.min(many, await timeOf(() => work(8 * count)));
+    if (many < 18 * few) return;
+  }
+  assert.fail(`${count} take ${few} ms, eight times as many ${many} ms`);
 }
 
 async function timeOf(work: () => Promise<void>): Promise<number> {
@@ -97,6 +117,98 @@ test('children of a supervisor are started, ended and deleted by their ids', () 
         await Supervisor.deleteChild(supervisor, i);
       }
       await Supervisor.stop(supervisor);
+    }),
+  ));
+
+class Idle extends GenServer<null, never, never, unknown, boolean> {
+  override init(isIgnored: boolean): InitResult<null> {
+    return isIgnored ? Next.ignore() : Next.ok(null);
+  }
+}
+
+const upTo = (length: number): number[] => Array.from({ length }, (_, i) => i);
+
+const MANY = 200;
+
+/** With a message in its mailbox behind all that `fill` has caused: that one is not looked at for each of them. */
+async function assertNoSearch<T>(self: Self, supervisor: Pid, fill: () => Promise<T>): Promise<T> {
+  const process = innerOf(self).scheduler.find(supervisor);
+  assert.ok(process !== undefined);
+  await suspend(supervisor, { self });
+  const done = fill();
+  await until(() => process.mailCount >= MANY, 'its mailbox does not fill');
+  let looks = 0;
+  process.deliver(new Proxy({}, { getPrototypeOf: () => (looks++, Object.prototype) }));
+  await resume(supervisor, { self });
+  await Supervisor.countChildren(supervisor, { self });
+  assert.ok(looks < MANY / 2, `${looks} looks`);
+  return done;
+}
+
+test('a supervisor that is asked by many at once to start children, or to end them, does not search its mailbox', () =>
+  node.run(async (self) => {
+    const supervisor = await DynamicSupervisor.startLink({}, { self });
+    const ask = <T>(one: (i: number) => Promise<T>): Promise<T[]> =>
+      assertNoSearch(self, supervisor, () => Promise.all(upTo(MANY).map((i) => node.run(() => one(i)))));
+    await ask(() => DynamicSupervisor.startChild(supervisor, Idle.childSpec(true)));
+    const pids = await ask(() => DynamicSupervisor.startChild(supervisor, Idle.childSpec(false)));
+    await ask((i) => DynamicSupervisor.terminateChild(supervisor, pids[i] as Pid));
+    await Supervisor.stop(supervisor);
+  }));
+
+test('nor does one whose children all end at once, and are started again', () =>
+  node.run(async (self) => {
+    const children = upTo(MANY).map((id) => Idle.childSpec(false, { id }));
+    const supervisor = await Supervisor.startLink({ intensity: MANY, children }, { self });
+    const pids = (await Supervisor.whichChildren(supervisor)).map(({ pid }) => pid as Pid);
+    await assertNoSearch(self, supervisor, async () => endAll(self, pids));
+    assert.equal((await Supervisor.countChildren(supervisor)).active, MANY);
+    await Supervisor.stop(supervisor);
+  }));
+
+test('what comes behind a mark is found, also when the mail at the mark has been taken', () =>
+  node.run(async (self) => {
+    const inner = innerOf(self);
+    const isNumber = (message: unknown): message is number => typeof message === 'number';
+    for (const message of [1, 'last']) self.send(self.pid, message);
+    const mark = inner.markMail();
+    for (const message of [2, 'other', 3, 4]) self.send(self.pid, message);
+    assert.equal(await inner.receiveAfter(mark, isNumber, 0), 2);
+    await self.receive((message) => message === 'last');
+    assert.deepEqual(inner.takeAll(isNumber, mark), [1, 3, 4]);
+    assert.deepEqual(self.processInfo().messages, ['other']);
+  }));
+
+test('a dynamic supervisor stops children that have different times for it', () =>
+  assertLinearFar(2500, (count) =>
+    node.run(async (self) => {
+      const supervisor = await DynamicSupervisor.startLink({}, { self });
+      const start = (own: Self): Pid => own.spawnLink((child) => child.receive());
+      for (const id of upTo(count))
+        await DynamicSupervisor.startChild(supervisor, { id, start, shutdown: 5000 - (id % 7) });
+      await Supervisor.stop(supervisor);
+    }),
+  ));
+
+test('significant children end one after the other, and with the last their supervisor', () =>
+  assertLinearFar(4000, (count) =>
+    node.run(async (self) => {
+      const pids: Pid[] = [];
+      const start = (own: Self): Pid => (pids[pids.length] = own.spawnLink((child) => child.receive()));
+      const children = upTo(count).map((id) => ({ id, start, restart: 'transient', significant: true }) as const);
+      const supervisor = await Supervisor.startLink({ autoShutdown: 'allSignificant', children }, { self });
+      for (const pid of pids) self.exit(pid, Exit.shutdown);
+      await self.receive(isExit(supervisor));
+    }),
+  ));
+
+test('tasks are awaited in another order than that in which they end, by one that gets their EXITs too', () =>
+  assertLinearFar(1500, (count) =>
+    node.run(async () => {
+      const tasks = (): Task<number>[] => upTo(count).map((i) => Task.async(() => i));
+      const options = { timeoutMs: Infinity };
+      assert.deepEqual(await Task.awaitMany(tasks().reverse(), options), upTo(count).reverse());
+      assert.equal((await Task.yieldMany(tasks().reverse(), options)).length, count);
     }),
   ));
 
