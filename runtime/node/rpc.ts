@@ -14,7 +14,7 @@ import { findRegistered, type ModuleTable } from '../process/spawn/load-function
 import { Atom, nameAtom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { markForeign } from '../term/foreign.ts';
-import { Pid } from '../term/pid.ts';
+import { givenBy, Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { isTagged, isTuple, tuple, tuple2, tuple3 } from '../term/tuple.ts';
 import { keepRunning, replyToCall } from './net-kernel.ts';
@@ -24,6 +24,8 @@ const REX = nameAtom('rex');
 const CALL = nameAtom('call');
 const BLOCK_CALL = nameAtom('block_call');
 const CAST = nameAtom('cast');
+const SBCAST = nameAtom('sbcast');
+const NONEXISTING_NAME = nameAtom('nonexisting_name');
 const FEATURES_REQUEST = nameAtom('features_request');
 const FEATURES_REPLY = nameAtom('features_reply');
 const ERPC = nameAtom('erpc');
@@ -103,7 +105,15 @@ async function rex(self: Self, modules: ModuleTable): Promise<void> {
 /** `{From, Request}`, answered by `{rex, Result}`. */
 function serveOld(self: Self, modules: ModuleTable, from: Pid, request: unknown): void {
   if (request === FEATURES_REQUEST) self.send(from, tuple3(FEATURES_REPLY, self.nodeAtom, [ERPC]));
+  else if (isTagged(request, SBCAST, 3)) passOn(self, from, request[1], request[2]);
   else serve(self, modules, request, (other, answer) => other.send(from, tuple2(REX, answer)));
+}
+
+/** Of `rpc:sbcast`. The message stays that of who asked: it gets no further than if he had sent it himself. */
+function passOn(self: Self, from: Pid, name: unknown, message: unknown): void {
+  const pid = name instanceof Atom ? self.whereis(name) : undefined;
+  if (pid !== undefined) self.send(givenBy(from.nodeAtom, pid), message);
+  self.send(from, tuple3(REX, self.nodeAtom, pid === undefined ? tuple2(NONEXISTING_NAME, name) : self.nodeAtom));
 }
 
 /** Runs the call in a process of its own, so that it holds up no other. */

@@ -442,6 +442,17 @@ group(spawn) ->
             true = is_reference(Quiet),
             nothing(100)
         end},
+        {"spawn_request is refused for an option that OTP does not have", fun() ->
+            Answer = fun(Option) ->
+                Id = spawn_request(get(node), host, add, [1, 2], [Option]),
+                {spawn_reply, Id, Kind, Result} = next(),
+                {Kind, is_pid(Result) orelse Result}
+            end,
+            Bad = [bogus, 1, {bogus, 1}, {priority, bogus}, {link, false}, {min_heap_size, -1}, {constructor, 1}],
+            [{error, badopt} = Answer(Option) || Option <- Bad],
+            Good = [{priority, high}, {fullsweep_after, 0}, {max_heap_size, #{size => 0}}, {message_queue_data, off_heap}],
+            [{ok, true} = Answer(Option) || Option <- Good]
+        end},
         {"an unknown function does not hang the caller", fun() ->
             Pid = spawn(get(node), no_module, no_function, []),
             Ref = monitor(process, Pid),
@@ -459,6 +470,12 @@ group(rpc) ->
             3 = rpc:block_call(get(node), host, add, [1, 2]),
             3 = erpc:receive_response(erpc:send_request(get(node), host, add, [1, 2])),
             true = rpc:cast(get(node), host, add, [1, 2])
+        end},
+        {"sbcast delivers, and says where nobody has the name", fun() ->
+            Node = get(node),
+            {[], [Node]} = rpc:sbcast([Node], nobody, hello),
+            {[Node], []} = rpc:sbcast([Node], net_kernel, {'$gen_call', {self(), tag}, {is_auth, node()}}),
+            {tag, yes} = next()
         end},
         {"functions that are not registered are undef", fun() ->
             {badrpc, {'EXIT', {undef, [{os, cmd, ["ls"], []}]}}} = rpc:call(get(node), os, cmd, ["ls"]),

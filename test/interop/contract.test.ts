@@ -14,8 +14,8 @@ const GROUPS: Readonly<Record<string, number>> = {
   order: 4,
   big: 4,
   gen_server: 8,
-  spawn: 4,
-  rpc: 4,
+  spawn: 5,
+  rpc: 5,
 };
 
 const shared = await startResponder(WHOLE_FILE);

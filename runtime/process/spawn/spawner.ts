@@ -15,6 +15,7 @@ import type { SpawnReplySignal, SpawnRequestSignal } from '../../term/signal.ts'
 import { isTuple } from '../../term/tuple.ts';
 import { findRegistered, loadExport, loadFunction } from './load-function.ts';
 import type { ModuleLoader, ModuleTable, PlacedFunction } from './load-function.ts';
+import { isOtpOption } from './otp-options.ts';
 import type { Ways, Refs } from '../home.ts';
 import type { ProcessState, Resident } from '../process-state.ts';
 import type { Relations } from '../relations/relations.ts';
@@ -167,7 +168,8 @@ export class Spawner {
   onForeignRequest(signal: SpawnRequestSignal): void {
     const { module, fn, args } = signal;
     const found = this.registered(module.name, fn.name);
-    if (found === undefined) this.#answer(signal, NOTSUP);
+    if (!signal.options.every(isOtpOption)) this.#answer(signal, BADOPT);
+    else if (found === undefined) this.#answer(signal, NOTSUP);
     else if (!Array.isArray(args)) this.#answer(signal, BADARG);
     else {
       markForeign(args);
