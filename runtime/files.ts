@@ -2,6 +2,7 @@
  * Folders whose files must survive a loss of power, as an `Env` gives them. The real ones are here; simulations have
  * some that forget what was not synced, tear what was half written, and fill up.
  */
+import { constants } from 'node:fs';
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { hasCode } from './errors.ts';
@@ -40,6 +41,14 @@ export interface Folder {
   sync(): Promise<void>;
 }
 
+const ANEW = constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC;
+/**
+ * A log is synced with each write: one trip to Node's pool instead of two, a third less. On macOS only a call of its
+ * own empties the cache of the drive.
+ */
+const SYNCS_BY_ITSELF = process.platform === 'linux';
+const LOG_FLAGS = SYNCS_BY_ITSELF ? ANEW | constants.O_DSYNC : ANEW;
+
 /** `now`: a clock, in milliseconds. */
 export function openFolder(place: string, now: () => number): Folder {
   // one that is removed later has taken with it what new files would need
@@ -57,7 +66,7 @@ export function openFolder(place: string, now: () => number): Folder {
     async create(name, isLog = false) {
       if (!isMade) await makeFolder(place);
       isMade = true;
-      return writing(await open(join(place, name), 'w', 0o600), isLog, now);
+      return writing(await open(join(place, name), isLog ? LOG_FLAGS : ANEW, 0o600), isLog, now);
     },
     open: async (name) => reading(await open(join(place, name), 'r')),
     rename: (from, to) => rename(join(place, from), join(place, to)),
@@ -97,7 +106,7 @@ function writing(file: FileHandle, isLog: boolean, now: () => number): WritableF
       });
     },
     async sync() {
-      await file.datasync();
+      if (!isLog || !SYNCS_BY_ITSELF) await file.datasync();
       if (now() < lookAtMs) return;
       if ((await file.stat()).nlink === 0)
         throw Object.assign(new Error('ENOENT: its files were removed'), { code: 'ENOENT' });

@@ -59,6 +59,14 @@ const putFresh: Prepare = () => async (i) => {
   if (!put.ok || put.value !== i) throw new Error(`put of key ${i}: ${JSON.stringify(put)}`);
 };
 
+/** Each has a log of its own. */
+const BUCKETS = ['a', 'b', 'c', 'd'];
+
+const putSpread: Prepare = () => async (i) => {
+  const put = await PaxosKV.put(`key ${i}`, i, { bucket: BUCKETS[i % BUCKETS.length] as string });
+  if (!put.ok || put.value !== i) throw new Error(`put of key ${i}: ${JSON.stringify(put)}`);
+};
+
 /** Another node puts the same key at the same time: either value is right, and both get the same. */
 const putContended: Prepare = (cluster) => async (i) => {
   cluster.contend(`key ${i}`);
@@ -155,11 +163,17 @@ export const storeCases: readonly BenchCase[] = [
         name: 'quorate, one thread',
         run: (size) => driveStore(size, { ...THREE, storage: 'disk', folder: createFolder() }, putFresh),
       },
+      {
+        name: 'quorate, 4 buckets',
+        run: (size) =>
+          driveStore(size, { ...THREE, storage: 'disk', folder: createFolder(), buckets: BUCKETS }, putSpread),
+      },
       redis(setFresh, DURABLE),
       ...otherStores(drivePuts),
     ],
     [
       ...[64, 256].map((level) => ({ figure: `rate@${level}`, of: 'quorate, one thread', to: 'redis', atLeast: 1 })),
+      ...[16, 256].map((level) => ({ figure: `rate@${level}`, of: 'quorate, 4 buckets', to: 'quorate, one thread' })),
       ...ratesTo('etcd', 'gryadka'),
     ],
   ),

@@ -23,6 +23,8 @@ export interface ClusterShape {
   /** Where the nodes keep their state: without one they cannot be started again. */
   readonly folder?: string;
   readonly storage?: 'memory' | 'disk';
+  /** Further ones, beside the default bucket. */
+  readonly buckets?: readonly string[];
   /** So much longer a message and its answer take. Only with `threads: 0`. */
   readonly roundTripMs?: number;
 }
@@ -79,6 +81,7 @@ export async function startMember(number: number, epmdPort: number, shape: Clust
       : { stateDir: join(shape.folder, String(number)) }),
     ...(shape.roundTripMs === undefined ? {} : { transport: slowTransport(shape.roundTripMs / 2) }),
     storage: shape.storage ?? 'memory',
+    buckets: shape.buckets ?? [],
     logger: false,
   });
   quorate.node.register(

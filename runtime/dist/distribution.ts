@@ -12,16 +12,14 @@
 import { AtomBudget, CONNECTION_ATOMS_MAX } from '../codec/atom-budget.ts';
 import { flagBit, missingMandatory, ourFlags } from '../codec/flags.ts';
 import { BadArgumentError, type QuorateError } from '../errors.ts';
-import { nameAtom } from '../term/atom.ts';
-import type { Atom } from '../term/atom.ts';
+import { nameAtom, type Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import type { Connection, ConnectionEvents, Listener, Transport } from '../transport/transport.ts';
 import { ByteFields } from './byte-fields.ts';
 import type { Registration } from './node-directory.ts';
 import type { Distribution, DistributionOptions, PeerInfo } from './distribution-types.ts';
-import { Established } from './established.ts';
-import type { EstablishedLimits } from './established.ts';
+import { Established, type EstablishedLimits } from './established.ts';
 import { listenAfterFormer } from './former-life.ts';
 import type { HandshakeLocal, HandshakePeer } from './handshake.ts';
 import { helloOf, isOurKind } from './handshake-messages.ts';

@@ -1,7 +1,7 @@
 /** What real files do, and simulated ones do not. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { constants, existsSync } from 'node:fs';
+import { mkdir, mkdtemp, open, readFile, rename, rm, writeFile, type FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -31,6 +31,26 @@ test('a real log that has grown ahead of its batches is read to the last of them
   const path = join(place, 'log-1');
   await writeFile(path, (await readFile(path)).fill(0, 51_000, 60_000));
   assert.deepEqual(await read(), ['damaged', 50]);
+});
+
+test('what is written to a log or another file is synced, by the system or by a call', async (t) => {
+  const place = await mkdtemp(join(tmpdir(), 'quorate-sync-'));
+  t.after(() => rm(place, { recursive: true }));
+  const any = await open(place);
+  const prototype = Object.getPrototypeOf(any) as FileHandle;
+  await any.close();
+  const [writes, syncs] = [t.mock.method(prototype, 'write').mock, t.mock.method(prototype, 'datasync').mock];
+  for (const isLog of [true, false]) {
+    syncs.resetCalls();
+    const file = await openFolder(place, Date.now).create('file', isLog);
+    await file.write(Buffer.from('vote'));
+    await file.sync();
+    const { fd } = writes.calls.at(-1)?.this as FileHandle;
+    const told = await readFile(`/proc/self/fdinfo/${fd}`, 'utf8').catch(() => 'flags: 0');
+    const bySystem = (parseInt(/flags:\s*(\d+)/.exec(told)?.[1] ?? '', 8) & constants.O_DSYNC) !== 0;
+    await file.close();
+    assert.equal(syncs.callCount(), bySystem ? 0 : 1);
+  }
 });
 
 async function startOnDisk(t: TestContext): Promise<{ quorate: Quorate; stateDir: string }> {

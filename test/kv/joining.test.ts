@@ -28,9 +28,11 @@ const [one, two]: readonly Incarnation[] = [1, 2].map((n) => ({ name: `n${n}@h`,
 const first = foundConfig({ cluster: 'c', clusterSize: 2, members: [one, two] as Incarnation[], bucket: 'B' });
 const next = nextConfig(first, { kind: 'replace', member: { ...(two as Incarnation), boot: 2 } });
 
+const keyOf = (i: number): string => termToText(i);
+
 /** Tables have no order. */
 function byNumber([a]: readonly unknown[], [b]: readonly unknown[]): number {
-  return Number(String(a).slice(1)) - Number(String(b).slice(1));
+  return Number(decodeValue(a)) - Number(decodeValue(b));
 }
 
 /** A member with a table, a joiner that asks it, and what is under way between them. */
@@ -41,9 +43,15 @@ class Transfer {
   asks: unknown[] = [];
   pages = 0;
   largestBytes = 0;
-  readonly #env: Env = { ...realEnv, now: () => this.nowMs };
+  /** What the member does when its pause is over; null: it makes none. */
+  goOn: (() => void) | null = null;
+  readonly #env: Env = {
+    ...realEnv,
+    now: () => this.nowMs,
+    setTimer: (_ms, fn) => ((this.goOn = fn), { cancel: () => (this.goOn = null) }),
+  };
   readonly #acceptor: Acceptor = createAcceptor(one as Incarnation, false);
-  #snapshots = new Snapshots(this.#env);
+  #snapshots: Snapshots;
   #watched: { readonly ref: Ref; readonly target: RemoteName } | null = null;
   #refs = 0;
 
@@ -53,9 +61,10 @@ class Transfer {
       const b = { epoch: 1, round: i + 1, proposer: 5 };
       const encoded = termToText(value);
       const cell = { live: true, once: true, value: encoded, created: b, bind: null, history: [], historyCut: ZERO };
-      stepAcceptor(this.#acceptor, { kind: 'accept', epoch: 1, key: `k${i}`, ballot: b, cell, next: null }, []);
+      stepAcceptor(this.#acceptor, { kind: 'accept', epoch: 1, key: keyOf(i), ballot: b, cell, next: null }, []);
     }
     adopt(this.#acceptor, next);
+    this.#snapshots = this.#serve();
     const self = {
       node: NODE.name,
       pid: new Pid(NODE, 7, 0, 9),
@@ -87,9 +96,15 @@ class Transfer {
   /** The member answers what it was asked; at most so many pages. */
   answer(pagesMax = Infinity): void {
     for (let left = pagesMax; left > 0 && this.asks.length > 0; left--) {
-      const page = this.#pageFor(this.asks.shift());
-      if (page !== null) this.joining.take(page);
+      const ask = readSnapshotAsk(decodeTerm(encodeTerm(this.asks.shift())));
+      if (ask !== null) this.#snapshots.onAsk(ask);
     }
+  }
+
+  /** Somebody else writes. */
+  vote(): void {
+    const ballot = { epoch: next.epoch, round: this.#acceptor.clock + 1, proposer: 5 };
+    stepAcceptor(this.#acceptor, { kind: 'prepare', epoch: next.epoch, key: keyOf(0), ballot, fast: null }, []);
   }
 
   /** What was under way is lost, and the joiner hears of it. */
@@ -102,25 +117,24 @@ class Transfer {
   /** The member's process was restarted: its table is there, the copies that it served are not. */
   restart(): void {
     this.break();
-    this.#snapshots = new Snapshots(this.#env);
+    this.#snapshots = this.#serve();
   }
 
   assertWhole(values: readonly unknown[]): void {
     const [state] = this.joining.states;
     assert.deepEqual(
       Array.from(state?.entries ?? [], ([key, { cell }]) => [key, decodeValue(cell?.value)]).sort(byNumber),
-      values.map((value, i) => [`k${i}`, value]),
+      values.map((value, i) => [keyOf(i), value]),
     );
   }
 
-  #pageFor(term: unknown): SnapshotPage | null {
-    const ask = readSnapshotAsk(decodeTerm(encodeTerm(term)));
-    const answer = ask === null ? null : this.#snapshots.answer(this.#acceptor, ask);
-    if (answer === null) return null;
-    const bytes = encodeTerm(answer);
-    this.pages += 1;
-    this.largestBytes = Math.max(this.largestBytes, bytes.length);
-    return readSnapshot(decodeTerm(bytes), 0);
+  #serve(): Snapshots {
+    return new Snapshots(this.#env, this.#acceptor, (_to, term) => {
+      const bytes = encodeTerm(term);
+      this.pages += 1;
+      this.largestBytes = Math.max(this.largestBytes, bytes.length);
+      this.joining.take(readSnapshot(decodeTerm(bytes), 0) as SnapshotPage);
+    });
   }
 }
 
@@ -141,7 +155,7 @@ test('several pages are under way at a time', () => {
   const transfer = new Transfer(small);
   transfer.sweep();
   transfer.answer(1);
-  assert.equal(transfer.asks.length, 4);
+  assert.equal(transfer.asks.length, 8);
 });
 
 test('after a broken connection the transfer goes on where it was', () => {
@@ -191,4 +205,21 @@ test('a page with large values has few of them', () => {
   transfer.assertWhole(large);
   assert.ok(transfer.largestBytes < 400_000, `${transfer.largestBytes} bytes`);
   assert.ok(transfer.pages > 10, `${transfer.pages} pages`);
+});
+
+test('a member pauses between its pages while others write, and only then', () => {
+  const transfer = new Transfer(small);
+  transfer.sweep();
+  transfer.answer(1);
+  transfer.vote();
+  transfer.answer();
+  assert.equal(transfer.pages, 2);
+  transfer.nowMs += 1000;
+  transfer.vote();
+  transfer.goOn?.();
+  assert.equal(transfer.pages, 3);
+  transfer.nowMs += 1000;
+  transfer.goOn?.();
+  transfer.answer();
+  transfer.assertWhole(small);
 });

@@ -49,7 +49,7 @@ export async function loadCores(replacements: readonly Replacement[] = []): Prom
     // The runtime is not copied: the copy's imports of it lead to the original.
     for (const name of ['cluster/config.js', 'key-map.js']) {
       const text = readFileSync(join(COMPILED, name), 'utf8');
-      writeFileSync(join(folder, name), text.replaceAll(/'(?:\.\.\/)+runtime\//g, `'${RUNTIME.href}`));
+      writeFileSync(join(folder, name), text.replaceAll(/(?:\.\.\/)+runtime\//g, RUNTIME.href));
     }
     writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
     for (const { module, from, to } of replacements) {

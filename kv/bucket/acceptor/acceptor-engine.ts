@@ -66,7 +66,8 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#shared = shared;
     this.#self = self;
     this.core = core;
-    this.#snapshots = new Snapshots(shared.env);
+    // what is served is sealed: after a restart it must still be
+    this.#snapshots = new Snapshots(shared.env, core, (to, page) => this.#whenSafe(() => self.send(to, page)));
     this.#turns = new Turns(shared.env, self.signal, this.#rest);
     const witness = { core, effects: this.#effects, turns: this.#turns, carryOut: this.#rest };
     this.upkeep = new Upkeep(shared, core);
@@ -181,15 +182,13 @@ export class AcceptorEngine implements LocalAcceptor {
 
   /** A joiner asks for this acceptor's state: adopting its configuration seals it. */
   onSnapshotRequest(ask: SnapshotAsk): void {
-    const { from, config } = ask;
+    const { config } = ask;
     const { config: known } = this.core;
     if (known !== null && stepRefusal(known, config) === null) {
       this.#adopt(config);
       this.#cast({ kind: 'learned', bucket: this.#shared.bucket, config });
     }
-    const term = this.#snapshots.answer(this.core, ask);
-    // what is served is sealed: after a restart it must still be
-    if (term !== null) this.#whenSafe(() => this.#self.send(from, term));
+    this.#snapshots.onAsk(ask);
   }
 
   onSnapshot(page: SnapshotPage): void {
@@ -247,6 +246,7 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#lifetimes.close();
     this.#tickets.close();
     this.upkeep.close();
+    this.#snapshots.close();
     if (this.#shared.table.owner === this.#self.pid) this.#shared.table.owner = null;
   }
 

@@ -31,6 +31,7 @@ import { catchUp } from './catch-up.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { isSnapshotTerm, readSnapshot, readSnapshotAsk } from './snapshots.ts';
+import { assertEntry } from './storable.ts';
 import { takePart, type Partition, type Needs } from '../partition.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
@@ -164,7 +165,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     if (beat !== null) return this.#engine.onBeat(beat);
     const ask = readSnapshotAsk(message);
     if (ask !== null) return this.#engine.onSnapshotRequest(ask);
-    const page = readSnapshot(message, this.#engine.core.clock);
+    const page = readSnapshot(message, this.#engine.core.clock, assertEntry);
     if (page !== null) this.#engine.onSnapshot(page);
     else this.#engine.onSignal(message);
   }

@@ -4,26 +4,29 @@
  * long behind one.
  */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import type { Env } from '../../../runtime/env.ts';
+import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
 import { PROTOCOL_VERSION } from '../../cluster/messages/system-messages.ts';
 import type { Acceptor, SealedState } from '../../paxos/acceptor.ts';
-import type { Config, Snapshot } from '../../paxos/messages.ts';
+import type { Config, KeyedEntry, Snapshot } from '../../paxos/messages.ts';
 import { serveSnapshot } from '../../paxos/transfer.ts';
 import { assertVersion } from '../wire.ts';
 import { isCount, readConfig, readFields, readIncarnation } from '../config-terms.ts';
 import { readEntry } from '../entry-fields.ts';
 import { shardAt, writeEntryAt, type Run } from '../memory/sealed-table.ts';
 import { malformed, readAll, readBallot, roundMaxOf, writeBallot, type FieldReader } from '../fields.ts';
-import { assertCell, assertKey } from './storable.ts';
 
 const SNAPSHOT_ASK: Atom = nameAtom('snapshotAsk');
 const SNAPSHOT: Atom = nameAtom('snapshot');
 const PAGE_ENTRIES = 500;
 /** With one more entry it is mostly a single frame, which is not copied on its way. */
 const PAGE_BYTES = 56 * 1024;
+/** Between two pages, while others write: as fast as it goes, pages left them a fifth of their usual rate. */
+const PAUSE_MS = 2;
+const VOTING_MS = 10;
+const WAITING_MAX = 256;
 /** A joiner that lost its connection goes on where it was if it is back within this time. */
 const KEPT_MS = 60_000;
 
@@ -56,16 +59,54 @@ interface Copy {
 export class Snapshots {
   readonly #copies: Map<string, Copy> = new Map();
   readonly #env: Env;
+  readonly #acceptor: Acceptor;
+  readonly #send: (to: Pid, page: unknown) => void;
+  readonly #waiting: SnapshotAsk[] = [];
+  #pause: TimerHandle | null = null;
+  /** The acceptor's at the page before, and when it was last seen to have moved. */
+  #clock: number;
+  #movedAtMs = -Infinity;
 
-  constructor(env: Env) {
+  constructor(env: Env, acceptor: Acceptor, send: (to: Pid, page: unknown) => void) {
     this.#env = env;
+    this.#acceptor = acceptor;
+    this.#send = send;
+    this.#clock = acceptor.clock;
   }
 
   /**
-   * The page as a message; the first one of a new copy when the one that was asked about is gone; null when this
-   * acceptor must not serve that configuration, or there is no such page.
+   * Sends the page in its turn; the first one of a new copy when the one that was asked about is gone; nothing when
+   * this acceptor must not serve that configuration, or there is no such page.
    */
-  answer(acceptor: Acceptor, { from, config, page }: SnapshotAsk): unknown {
+  onAsk(ask: SnapshotAsk): void {
+    this.#waiting.push(ask);
+    if (this.#pause === null || this.#waiting.length > WAITING_MAX) this.#serve();
+  }
+
+  close(): void {
+    this.#pause?.cancel();
+  }
+
+  readonly #serve = (): void => {
+    this.#pause?.cancel();
+    this.#pause = null;
+    for (let ask = this.#waiting.shift(); ask !== undefined; ask = this.#waiting.shift()) {
+      const term = this.#answer(ask);
+      if (term !== null) this.#send(ask.from, term);
+      if (ask.page === 0 || !this.#isVoting()) continue;
+      this.#pause = this.#env.setTimer(PAUSE_MS, this.#serve, true);
+      return;
+    }
+  };
+
+  #isVoting(): boolean {
+    const nowMs = this.#env.now();
+    if (this.#acceptor.clock !== this.#clock) [this.#clock, this.#movedAtMs] = [this.#acceptor.clock, nowMs];
+    return nowMs - this.#movedAtMs < VOTING_MS;
+  }
+
+  #answer({ from, config, page }: SnapshotAsk): unknown {
+    const acceptor = this.#acceptor;
     if (acceptor.epoch !== config.epoch) return null;
     const at = `${from.key} ${config.epoch}`;
     const known = this.#copies.get(at);
@@ -136,10 +177,12 @@ export function readSnapshotAsk(term: unknown): SnapshotAsk | null {
   return { from, config: readConfig(config), page };
 }
 
+type Judge = (one: KeyedEntry) => void;
+
 const SNAPSHOT_FIELDS = ['from', 'epoch', 'clock', 'page', 'last', 'copy', 'size', 'count'];
 
-/** As above; `clock` is the receiver's. */
-export function readSnapshot(term: unknown, clock: number): SnapshotPage | null {
+/** As above; `clock` is the receiver's. `judge` sees each entry, without its value. */
+export function readSnapshot(term: unknown, clock: number, judge?: Judge): SnapshotPage | null {
   if (!isTuple(term) || term.length !== 4 || term[1] !== SNAPSHOT) return null;
   assertVersion(term[0]);
   const roundMax = roundMaxOf(clock);
@@ -148,23 +191,22 @@ export function readSnapshot(term: unknown, clock: number): SnapshotPage | null 
   if (!isCount(epoch) || !isCount(page) || !isCount(copy) || !isCount(size) || typeof last !== 'boolean')
     throw malformed('the head of a snapshot');
   if (!isCount(theirs) || theirs > roundMax) throw malformed('the clock of a snapshot');
-  const { floor, runs, count } = readAll(term[3], readPage, roundMax);
+  const { floor, runs, count } = readAll(term[3], (reader) => readPage(reader, judge), roundMax);
   if (count !== head['count']) throw malformed('the entries of a snapshot');
   const from = readIncarnation(head['from']);
   return { kind: 'snapshot', from, epoch, floor, clock: theirs, runs, count, page, last, copy, size };
 }
 
-/** Each entry is judged, and stays as the bytes that it is. */
-function readPage(reader: FieldReader): Pick<SnapshotPage, 'floor' | 'runs' | 'count'> {
+/** Its entries stay the bytes that they are. */
+function readPage(reader: FieldReader, judge?: Judge): Pick<SnapshotPage, 'floor' | 'runs' | 'count'> {
   const floor = readBallot(reader);
   const starts: (readonly [shard: number, start: number])[] = [];
   let count = 0;
   for (reader.skimsValues = true; !reader.isAtEnd; count++) {
     const start = reader.position;
-    const [key, { cell }] = readEntry(reader);
-    assertKey(key);
-    if (cell !== null) assertCell(cell);
-    const shard = shardAt(key);
+    const one = readEntry(reader);
+    judge?.(one);
+    const shard = shardAt(one[0]);
     if (shard !== starts.at(-1)?.[0]) starts.push([shard, start]);
   }
   const runs = starts.map(([shard, start], i) => ({ shard, bytes: reader.bytes.subarray(start, starts[i + 1]?.[1]) }));

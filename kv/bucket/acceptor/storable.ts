@@ -5,7 +5,7 @@
 import { decodeCanonicalKey, canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { isName, VALUE_BYTES_MAX } from '../../key.ts';
-import type { Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
+import type { Cell, Key, KeyedEntry, RegisterRequest } from '../../paxos/messages.ts';
 import { assertValueSize, malformed } from '../fields.ts';
 
 const BINARY = 'm';
@@ -17,6 +17,12 @@ export function assertStorable(message: RegisterRequest, keys: { has(key: Key): 
   if (message.kind !== 'prepare' && message.kind !== 'accept') return;
   if (!keys.has(message.key)) assertKey(message.key);
   const cell = message.kind === 'accept' ? message.cell : message.fast;
+  if (cell !== null) assertCell(cell);
+}
+
+/** Of a snapshot. */
+export function assertEntry([key, { cell }]: KeyedEntry): void {
+  assertKey(key);
   if (cell !== null) assertCell(cell);
 }
 

@@ -13,7 +13,7 @@ import { createTicket, pushRequest, requestTerm, sealOf, type Addressee, type Re
  * With so many a batch leaves at once, and the others work on it while this node makes the next. If all of a turn went
  * together, each side would wait while the other one works.
  */
-const REQUESTS_MAX = Number(process.env['CUT'] ?? 64);
+const REQUESTS_MAX = 64;
 
 interface Member extends Addressee {
   readonly place: number;

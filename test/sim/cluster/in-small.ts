@@ -17,7 +17,7 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
   limit('kv/bucket/acceptor/mass-ends', 'MASS', '1000', 1),
   limit('kv/bucket/acceptor/mass-ends', 'LOOKS_MAX', '2048', 1),
   limit('kv/bucket/acceptor/snapshots', 'PAGE_ENTRIES', '500', 1),
-  limit('kv/bucket/proposer/batches', 'REQUESTS_MAX', "Number(process.env['CUT'] ?? 64)", 1),
+  limit('kv/bucket/proposer/batches', 'REQUESTS_MAX', '64', 1),
   limit('kv/paxos/transfer', 'MERGED_AT_ONCE', '200', 1),
   // one step a turn, and the next turn when a message could have come
   { module: 'kv/server/turns', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
