@@ -20,6 +20,11 @@ export function sized(operation: Operation, value: string | null): Operation {
   return operation;
 }
 
+/** A value is copied, a key is also hashed and compared at each step. */
+function weightOf(operation: Operation): number {
+  return (sizes.get(operation) ?? 0) + 4 * operation.key.length;
+}
+
 export class Admission {
   readonly #hasQuorum: () => boolean;
   readonly #waiting: Set<Operation> = new Set();
@@ -47,7 +52,7 @@ export class Admission {
   /** One that had begun has its answer. */
   leave(operation: Operation): void {
     this.#running -= 1;
-    this.#bytes -= sizes.get(operation) ?? 0;
+    this.#bytes -= weightOf(operation);
   }
 
   next(): Operation | null {
@@ -76,6 +81,6 @@ export class Admission {
 
   #admit(operation: Operation): void {
     this.#running += 1;
-    this.#bytes += sizes.get(operation) ?? 0;
+    this.#bytes += weightOf(operation);
   }
 }

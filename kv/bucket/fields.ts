@@ -50,6 +50,8 @@ export class FieldReader extends TermReader {
   /** For what was read before, or written here. Who gave its pids is not kept: they count as given by another node. */
   static again(bytes: Uint8Array, start = 0, end: number = bytes.length): FieldReader {
     const reader = new FieldReader(bytes, undefined, true);
+    // it costs nothing, but must mean what it meant when it was judged
+    reader.isOwnNode = false;
     reader.giver = SOMEBODY;
     reader.position = start;
     reader.end = end;

@@ -78,6 +78,6 @@ export function isSettled({ cell, chosen, seen }: Entry): boolean {
 const ENTRY_BYTES = 40;
 
 /** What it takes when it is written down, roughly. */
-export function bytesOf(key: Key, { cell }: Entry): number {
+export function bytesOf(key: Key, { cell }: Holding): number {
   return ENTRY_BYTES + key.length + (typeof cell?.value === 'string' ? cell.value.length : 0);
 }

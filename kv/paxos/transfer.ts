@@ -13,7 +13,7 @@
  */
 import { isZero, isLower, maxBallot, sameBallot, ZERO } from './ballot.ts';
 import { setConfig, type Acceptor, type AcceptorEffect, type SealedState } from './acceptor.ts';
-import { joined } from './entries.ts';
+import { bytesOf, joined } from './entries.ts';
 import { choice, placeOf, type Choice } from './quorum.ts';
 import type { Ballot, Config, Entry, Holding, Key, KeyedEntry } from './messages.ts';
 
@@ -81,8 +81,8 @@ export function serveSnapshot(acceptor: Acceptor, config: Config): SealedState |
   return acceptor.sealed;
 }
 
-/** How many keys are merged before others may have their turn. */
-const MERGED_AT_ONCE = 200;
+/** So many bytes are merged before others may have their turn. */
+const MERGED_AT_ONCE = 16_384;
 
 /**
  * Takes over what enough sealed members of the former epoch (of a forced configuration: all its members)
@@ -118,11 +118,14 @@ export function* merging(
   // that it never was.
   if (isForced) acceptor.floor = maxBallot(acceptor.floor, { epoch: acceptor.epoch, round: 0, proposer: 0 });
   acceptor.clock = Math.max(acceptor.clock, acceptor.floor.round);
-  let count = 0;
+  let bytes = 0;
   for (const parts of partsOf(states)) {
     for (const [key, held] of joined(parts)) {
       if (held !== null) mergeKey(acceptor, key, held, isForced, effects);
-      if (++count % MERGED_AT_ONCE === 0) yield;
+      bytes += held?.reduce((sum, one) => sum + bytesOf(key, one), 0) ?? key.length;
+      if (bytes < MERGED_AT_ONCE) continue;
+      bytes = 0;
+      yield;
     }
   }
   acceptor.sealed = null;

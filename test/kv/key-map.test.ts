@@ -1,8 +1,10 @@
 /** Keys that the engine does not hash, as they are too long, cost what short ones do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Admission } from '../../kv/bucket/admission.ts';
 import { Paxtor, PaxosKV, Register } from '../../kv/index.ts';
 import { KeyMap } from '../../kv/key-map.ts';
+import { createRead } from '../../kv/paxos/operation.ts';
 import { Random } from '../../kv/testing/random.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { HASHED_CHARACTERS_MAX } from '../../runtime/term/map-keys.ts';
@@ -60,4 +62,12 @@ test('no Map or Set of the store has many of them, whatever is done with them', 
   });
   assert.ok(most <= 16, `${most} in one`);
   assert.equal(new Set(keys).size, most, 'the control: such a one is seen');
+});
+
+test('few operations with long keys are under way at a time', () => {
+  const admitted = (key: string): number => {
+    const admission = new Admission(() => true);
+    return Array.from({ length: 200 }, () => admission.enter(createRead(key))).filter(Boolean).length;
+  };
+  assert.deepEqual([admitted('short'), admitted('x'.repeat(500_000))], [200, 3]);
 });

@@ -8,6 +8,9 @@ import { Cursor } from '../../kv/bucket/memory/block.ts';
 import { KeyTable } from '../../kv/bucket/memory/key-table.ts';
 import { ReceivedTable, shardAt } from '../../kv/bucket/memory/sealed-table.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
+import { nameAtom } from '../../runtime/term/atom.ts';
+import { NodeLocal } from '../../runtime/term/node-local.ts';
+import { Pid } from '../../runtime/term/pid.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
 import { EMPTY } from '../../kv/paxos/change.ts';
 import { isSettled, PlainEntries, type Entries, type SealedEntries } from '../../kv/paxos/entries.ts';
@@ -124,3 +127,11 @@ for (const [what, count, value, chosen] of [
     assert.ok(used < 8_000_000 && table.size === count, `${used} bytes`);
   });
 }
+
+test('what has come in a page is read the second time as it was the first, and not as if this node had written it', () => {
+  const pid = new Pid(nameAtom('n1@h'), 1, 0, 1);
+  const entry = entryOf(new Random(1), 1);
+  const bind = { pid: new NodeLocal(pid) as never, node: null, key: null, until: null, life: entry.promised };
+  const { received } = sent([[canonicalKey('k'), { ...entry, cell: { ...EMPTY, live: true, bind } }]]);
+  assert.ok([...received][0]?.[1].cell?.bind?.pid?.equals(pid));
+});

@@ -6,6 +6,7 @@
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { sameBallot, ZERO } from '../../paxos/ballot.ts';
+import { bytesOf } from '../../paxos/entries.ts';
 import { ERASE_RANK_MS, observe, rankOf } from '../../paxos/lifetimes.ts';
 import type { Ballot, Bind, Key } from '../../paxos/messages.ts';
 import type { BoundKeys } from '../memory/bound-keys.ts';
@@ -14,7 +15,9 @@ import type { BoundKeys } from '../memory/bound-keys.ts';
 const MASS = 1000;
 /** No more than begin at once: of one that waits for its turn the others do not know, and would erase it too. */
 const CHORES_MAX = 192;
-const LOOKS_MAX = 2048;
+/** In one turn: of keys and of what is woken, and so many for each look. */
+const LOOKED_BYTES_MAX = 128 * 1024;
+const LOOK_BYTES = 32;
 const PAUSE_MS = 1;
 
 /** What is asked of the upkeep. */
@@ -34,7 +37,7 @@ export class MassEnds {
   readonly #eraser: Eraser;
   readonly #onOver: OnOver;
   /** By the key of the pid or the name of the node; each with how far this member has got. */
-  readonly #masses: Map<string, { readonly keys: BoundKeys; readonly walk: Iterator<void> }> = new Map();
+  readonly #masses: Map<string, { readonly keys: BoundKeys; readonly walk: Iterator<number, void> }> = new Map();
   #timer: TimerHandle | null = null;
 
   constructor(env: Env, core: Acceptor, eraser: Eraser, onOver: OnOver) {
@@ -88,26 +91,29 @@ export class MassEnds {
 
   /**
    * First the keys of which this member has the first rank, as the others do with theirs. Those of a member that is
-   * gone are left for two of them, which begin at different ends.
+   * gone are left for two of them, which begin at different ends. Gives the bytes that each look has cost.
    */
-  *#walk(keys: BoundKeys): Generator<void> {
+  *#walk(keys: BoundKeys): Generator<number, void> {
     for (let rank = 0; rank <= (this.#core.config?.members.length ?? 0); rank++) {
       for (const key of keys.keys(rank % 2 === 1)) {
         const { config, place } = this.#core;
         const isDue = config === null || rankOf(config, place, key) <= rank;
         const life = isDue ? keys.get(key) : undefined;
+        const entry = life === undefined ? undefined : this.#core.keys.get(key);
         if (life !== undefined && this.#file(key)) this.#eraser.eraseNow(key, life);
-        yield;
+        yield LOOK_BYTES + (entry === undefined ? key.length : bytesOf(key, entry));
       }
     }
   }
 
   readonly #onTime = (): void => {
-    for (let looks = 0; looks < LOOKS_MAX && this.#eraser.size < CHORES_MAX; looks++) {
+    for (let bytes = 0; bytes < LOOKED_BYTES_MAX && this.#eraser.size < CHORES_MAX;) {
       const first = this.#masses.entries().next();
       if (first.done === true) break;
       const [cause, { keys, walk }] = first.value;
-      if (walk.next().done === true || keys.isEmpty) this.#masses.delete(cause);
+      const look = walk.next();
+      bytes += look.value ?? LOOK_BYTES;
+      if (look.done === true || keys.isEmpty) this.#masses.delete(cause);
     }
     this.#timer = this.#masses.size === 0 ? null : this.#env.setTimer(PAUSE_MS, this.#onTime, true);
   };

@@ -9,10 +9,12 @@ import { KeyMap } from '../../key-map.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import { isForgettable } from '../../paxos/change.ts';
+import { bytesOf } from '../../paxos/entries.ts';
 import type { Ballot, Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
 import type { Needs } from '../partition.ts';
 
-const PIECE = 2000;
+/** By `bytesOf`: two thousand small entries. */
+const PIECE_BYTES = 128 * 1024;
 const PAUSE_MS = 20;
 
 /** An entry that had something to be done about it, as it stood when that was first seen. */
@@ -62,14 +64,14 @@ export class Sweep {
     this.#timer = null;
     const nowMs = this.#shared.env.now();
     const canForget = this.#shared.proposer?.isWhole() === true;
-    let left = PIECE;
+    let left = PIECE_BYTES;
     for (let next = this.#at?.next(); next?.done === false; next = this.#at?.next()) {
       const [key, entry] = next.value;
       if (entry.cell?.live !== true) this.#tombstones += 1;
       const isOpen = entry.cell !== null && !entry.chosen;
       const collects = canForget && isForgettable(entry.cell);
       if (collects || isOpen) this.#suspect(key, entry, collects, nowMs);
-      left -= 1;
+      left -= bytesOf(key, entry);
       if (left > 0) continue;
       this.#timer = this.#shared.env.setTimer(PAUSE_MS, this.#piece, true);
       return;

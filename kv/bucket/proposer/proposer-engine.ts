@@ -1,6 +1,6 @@
 /**
  * A proposer at work inside its process: runs any number of operations at a time through the pure steps, with one timer
- * for all of them. What goes to one member in a turn goes as one message; the acceptor on the same thread is called
+ * for all of them. What goes to one member in a turn goes in few messages; the acceptor on the same thread is called
  * directly.
  *
  * An operation is answered exactly once. When the process ends, operations that are still running are `unknown` if

@@ -15,10 +15,10 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
   limit('kv/bucket/memory/text-map', 'FIRST_WORDS', '128', 8),
   limit('kv/bucket/memory/bound-keys', 'PLAIN_MAX', '16', 0),
   limit('kv/bucket/acceptor/mass-ends', 'MASS', '1000', 1),
-  limit('kv/bucket/acceptor/mass-ends', 'LOOKS_MAX', '2048', 1),
+  limit('kv/bucket/acceptor/mass-ends', 'LOOKED_BYTES_MAX', '128 * 1024', 1),
   limit('kv/bucket/acceptor/snapshots', 'PAGE_ENTRIES', '500', 1),
   limit('kv/bucket/proposer/batches', 'REQUESTS_MAX', '64', 1),
-  limit('kv/paxos/transfer', 'MERGED_AT_ONCE', '200', 1),
+  limit('kv/paxos/transfer', 'MERGED_AT_ONCE', '16_384', 1),
   // one step a turn, and the next turn when a message could have come
   { module: 'kv/server/turns', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
   { module: 'kv/server/turns', from: 'this.#env.yieldTurn(', to: '((work) => this.#env.setTimer(1, work, true))(' },
