@@ -3,11 +3,10 @@
  * what has no notation of its own there is shown as `describeTerm` does. Never throws, and cuts what is long or deep.
  */
 import { Atom } from './atom.ts';
-import { describeTerm, showSafely } from './describe.ts';
+import { beginningOf, describeTerm, showItems, showSafely } from './describe.ts';
 import { kindOf } from './kind.ts';
 
 const DEPTH_SHOWN_MAX = 12;
-const ITEMS_SHOWN_MAX = 100;
 
 /** At most about `charactersMax` characters; what is cut ends in `...`. */
 export function describeValue(value: unknown, charactersMax = 2000): string {
@@ -20,7 +19,7 @@ export function textOf(term: unknown): string {
 }
 
 function describe(value: unknown, left: number): string {
-  if (typeof value === 'string') return JSON.stringify(value);
+  if (typeof value === 'string') return JSON.stringify(beginningOf(value));
   if (typeof value === 'number') return Object.is(value, -0) ? '-0' : String(value);
   if (value === null) return 'null';
   if (typeof value !== 'object') return describeTerm(value);
@@ -34,9 +33,9 @@ function describe(value: unknown, left: number): string {
     case 'struct':
       return fields(value as Readonly<Record<string, unknown>>, left - 1);
     case 'map':
-      return `Map { ${cut(value as ReadonlyMap<unknown, unknown>, ([key, item]) => `${describe(key, left - 1)} => ${describe(item, left - 1)}`)} }`;
+      return `Map { ${showItems(value as ReadonlyMap<unknown, unknown>, ([key, item]) => `${describe(key, left - 1)} => ${describe(item, left - 1)}`)} }`;
     case 'set':
-      return `Set { ${cut(value as ReadonlySet<unknown>, (item) => describe(item, left - 1))} }`;
+      return `Set { ${showItems(value as ReadonlySet<unknown>, (item) => describe(item, left - 1))} }`;
     case 'date':
       return `Date ${String((value as Date).getTime())}`;
     default:
@@ -45,25 +44,13 @@ function describe(value: unknown, left: number): string {
 }
 
 function items(list: readonly unknown[], left: number): string {
-  return cut(list, (item) => describe(item, left));
+  return showItems(list, (item) => describe(item, left));
 }
 
 function fields(value: Readonly<Record<string, unknown>>, left: number): string {
   const names = Object.keys(value);
   if (names.length === 0) return '{}';
-  const show = (name: string): string =>
-    `${/^[\w$]+$/.test(name) ? name : JSON.stringify(name)}: ${describe(value[name], left)}`;
-  return `{ ${cut(names, show)} }`;
-}
-
-function cut<T>(values: Iterable<T>, show: (value: T) => string): string {
-  const shown: string[] = [];
-  for (const value of values) {
-    if (shown.length === ITEMS_SHOWN_MAX) {
-      shown.push('...');
-      break;
-    }
-    shown.push(show(value));
-  }
-  return shown.join(', ');
+  const quoted = (name: string): string => (/^[\w$]+$/.test(name) ? name : JSON.stringify(name));
+  const show = (name: string): string => `${quoted(beginningOf(name))}: ${describe(value[name], left)}`;
+  return `{ ${showItems(names, show)} }`;
 }

@@ -22,15 +22,39 @@ export function describeTerm(value: unknown, charactersMax = 2000): string {
   return showSafely(() => describe(value, DEPTH_SHOWN_MAX), charactersMax);
 }
 
+/** How many more characters are shown, at most. What a peer has sent is not looked at any further than that. */
+let room = 0;
+
 /** What `show` makes of a value, which may throw for one that people wrote: cut as `describeTerm` says. */
 export function showSafely(show: () => string, charactersMax: number): string {
+  const before = room;
+  room = charactersMax;
   let text: string;
   try {
     text = show();
   } catch {
     text = '<a value that cannot be shown>';
   }
+  room = before;
   return text.length <= charactersMax ? text : `${text.slice(0, Math.max(0, charactersMax - 3))}...`;
+}
+
+/** Inside `showSafely`: as much of a text as there is room for, and a little more. */
+export function beginningOf(text: string): string {
+  return text.slice(0, Math.max(0, room) + 1);
+}
+
+/** Inside `showSafely`: the first ones, as far as there is room. */
+export function showItems<T>(values: Iterable<T>, show: (value: T) => string): string {
+  const shown: string[] = [];
+  for (const value of values) {
+    if (shown.length === ITEMS_SHOWN_MAX || room < 0) return [...shown, '...'].join(', ');
+    const before = room;
+    const text = show(value);
+    shown.push(text);
+    room = before - text.length - 2;
+  }
+  return shown.join(', ');
 }
 
 function describe(value: unknown, left: number): string {
@@ -53,7 +77,8 @@ function describe(value: unknown, left: number): string {
   }
 }
 
-function describeText(text: string): string {
+function describeText(whole: string): string {
+  const text = beginningOf(whole);
   const quoted = JSON.stringify(text);
   return /^[ -~]*$/.test(text) ? `<<${quoted}>>` : `<<${quoted}/utf8>>`;
 }
@@ -89,24 +114,17 @@ function describeObject(value: object, left: number): string {
     case 'improperList':
       return `[${describeItems((value as ImproperList).elements, left)} | ${describe((value as ImproperList).tail, left)}]`;
     case 'object':
-      return describePairs(
-        Object.entries(value).map(([key, item]) => [describeText(key), item]),
-        left,
-      );
-    case 'struct':
-      return describePairs(
-        Object.entries(value).map(([key, item]) => [describeAtomName(key), item]),
-        left,
-      );
+    case 'struct': {
+      const nameOf = kind === 'object' ? describeText : describeAtomName;
+      const fields = value as Readonly<Record<string, unknown>>;
+      return `#{${showItems(Object.keys(fields), (key) => `${nameOf(key)} => ${describe(fields[key], left)}`)}}`;
+    }
     case 'map':
-      return describePairs(
-        Array.from(value as Map<unknown, unknown>, ([key, item]) => [describe(key, left), item]),
-        left,
-      );
+      return `#{${showItems(value as Map<unknown, unknown>, (pair) => pair.map((one) => describe(one, left)).join(' => '))}}`;
     case 'set':
-      return `{'$js', set, [${describeItems([...(value as Set<unknown>)], left)}]}`;
+      return `{'$js', set, [${describeItems(value as Set<unknown>, left)}]}`;
     case 'bytes':
-      return `<<${describeItems([...(value as Uint8Array).subarray(0, ITEMS_SHOWN_MAX + 1)], left)}>>`;
+      return `<<${describeItems(value as Uint8Array, left)}>>`;
     default:
       return describeRare(value, left);
   }
@@ -117,7 +135,7 @@ function describeRare(value: object, left: number): string {
     case 'date':
       return `{'$js', date, ${describeNumber((value as Date).getTime())}}`;
     case 'error':
-      return `<${(value as Error).name}: ${String((value as Error).message).replace(/\s+/g, ' ')}>`;
+      return describeError(value as Error);
     case 'regexp':
       return `<regexp ${String(value)}>`;
     case 'typedArray':
@@ -141,21 +159,17 @@ function describeRare(value: object, left: number): string {
   }
 }
 
-function describeItems(items: readonly unknown[], left: number): string {
-  const shown = Array.from(items.slice(0, ITEMS_SHOWN_MAX), (item) => describe(item, left));
-  if (items.length > ITEMS_SHOWN_MAX) shown.push('...');
-  return shown.join(', ');
+function describeItems(items: Iterable<unknown>, left: number): string {
+  return showItems(items, (item) => describe(item, left));
 }
 
-function describePairs(pairs: readonly (readonly [string, unknown])[], left: number): string {
-  const shown = pairs.slice(0, ITEMS_SHOWN_MAX).map(([key, item]) => `${key} => ${describe(item, left)}`);
-  if (pairs.length > ITEMS_SHOWN_MAX) shown.push('...');
-  return `#{${shown.join(', ')}}`;
+function describeError({ name, message }: Error): string {
+  return `<${beginningOf(String(name))}: ${beginningOf(String(message)).replace(/\s+/g, ' ')}>`;
 }
 
 /** The last byte with the bits that count, as a number. */
 function describeBits(value: BitString, left: number): string {
-  const whole = [...value.bytes.subarray(0, -1)];
+  const whole = value.bytes.subarray(0, -1);
   const last = (value.bytes.at(-1) ?? 0) >>> (8 - value.bits);
   const before = whole.length === 0 ? '' : `${describeItems(whole, left)}, `;
   return `<<${before}${last}:${value.bits}>>`;

@@ -8,6 +8,7 @@
  */
 import { isAtomName, nameAtom } from './atom.ts';
 import { NotSendableError } from '../errors.ts';
+import { describeTerm } from './describe.ts';
 import { errorFields } from './error-fields.ts';
 import { kindOf } from './kind.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX, needsMark } from './map-keys.ts';
@@ -167,7 +168,11 @@ function fieldStep(key: string): string {
 }
 
 function mapKeyText(key: unknown): string {
-  return typeof key === 'string' ? JSON.stringify(key) : typeof key === 'bigint' ? `${key}n` : String(key);
+  return typeof key === 'string'
+    ? JSON.stringify(key)
+    : typeof key === 'bigint'
+      ? `${describeTerm(key, 100)}n`
+      : String(key);
 }
 
 function describeRefused(value: object): string {

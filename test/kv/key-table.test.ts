@@ -4,12 +4,14 @@ import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { pageTerm, readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
+import { readEntries, writeEntry } from '../../kv/bucket/entry-fields.ts';
+import { fieldsOf, readAll } from '../../kv/bucket/fields.ts';
 import { Cursor } from '../../kv/bucket/memory/block.ts';
 import { KeyTable } from '../../kv/bucket/memory/key-table.ts';
 import { ReceivedTable, shardAt } from '../../kv/bucket/memory/sealed-table.ts';
+import { termToText } from '../../runtime/codec/terms.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
-import { NodeLocal } from '../../runtime/term/node-local.ts';
 import { Pid } from '../../runtime/term/pid.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
 import { EMPTY } from '../../kv/paxos/change.ts';
@@ -128,10 +130,16 @@ for (const [what, count, value, chosen] of [
   });
 }
 
-test('what has come in a page is read the second time as it was the first, and not as if this node had written it', () => {
+test('a page is read the second time as it was the first, and not as if this node had written it', () => {
   const pid = new Pid(nameAtom('n1@h'), 1, 0, 1);
   const entry = entryOf(new Random(1), 1);
-  const bind = { pid: new NodeLocal(pid) as never, node: null, key: null, until: null, life: entry.promised };
-  const { received } = sent([[canonicalKey('k'), { ...entry, cell: { ...EMPTY, live: true, bind } }]]);
-  assert.ok([...received][0]?.[1].cell?.bind?.pid?.equals(pid));
+  const bind = { pid, node: null, key: null, until: null, life: entry.promised };
+  const cell = { ...EMPTY, live: true, bind };
+  const plain = Buffer.from(fieldsOf((writer) => writeEntry(writer, 'k', { ...entry, cell }))).toString('latin1');
+  const wrapped = plain.replace(termToText(pid), () => `h\x03w\x03$jsw\x05local${termToText(pid)}`);
+  const bytes = Buffer.from(wrapped, 'latin1');
+  const received = new ReceivedTable();
+  received.add([{ shard: 0, bytes }], 1);
+  assert.notEqual(wrapped, plain);
+  assert.deepEqual([...received], readAll(bytes, readEntries));
 });

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { hasCode } from '../../runtime/errors.ts';
-import { atom, Exit, isDown, isExit, isTuple, ProcessError, tuple, type Pid, type Self } from '../../runtime/index.ts';
+import { atom, Exit, isDown, isExit, isTuple, ProcessError, tuple, type Self } from '../../runtime/index.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+import { Pid } from '../../runtime/term/pid.ts';
+import { Ref } from '../../runtime/term/ref.ts';
 import { inProcess } from '../kit/scheduler.ts';
 
 const boom = atom('boom');
@@ -240,5 +243,22 @@ test(
     self.sendAfter(1, self.pid, 'first');
     assert.equal(await self.receive(), 'first');
     assert.equal(await self.receive(), 'second');
+  }),
+);
+
+test(
+  'a demonitor by a name that has moved finds its monitor, without a look at all that the same node watches',
+  inProcess(async (self) => {
+    const { scheduler } = innerOf(self);
+    const node = atom('far@host');
+    const far = new Pid(node, 1, 0, 1);
+    const refOf = (i: number): Ref => new Ref(node, 1, i, 0, 0);
+    const [named, other] = [self.spawn(waits, { name: 'moves' }), self.spawn(waits)];
+    scheduler.relations.onMonitor(far, atom('moves'), refOf(1));
+    scheduler.relations.onMonitor(far, other, refOf(2));
+    const looks = mock.method(scheduler.find(other)?.watchers as Map<unknown, unknown>, 'delete');
+    self.unregister('moves');
+    scheduler.relations.onDemonitor(atom('moves'), refOf(1));
+    assert.deepEqual([scheduler.find(named)?.watchers?.size, looks.mock.callCount()], [0, 0]);
   }),
 );

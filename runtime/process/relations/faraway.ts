@@ -11,6 +11,9 @@ import type { ProcessState } from '../process-state.ts';
 /** A thread's number, or a node. */
 export type Place = number | Atom;
 
+/** No place: those that have been monitored by their names, from wherever. */
+export const BY_NAME: Place = -Infinity;
+
 export class Faraway {
   readonly #places: Places;
   readonly #related = new Map<Place, Set<ProcessState>>();

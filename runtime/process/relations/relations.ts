@@ -12,7 +12,7 @@ import { Pid } from '../../term/pid.ts';
 import { Ref, sameRef } from '../../term/ref.ts';
 import { Aliases } from './aliases.ts';
 import { assertDemonitorOptions } from '../assert-options.ts';
-import { Faraway } from './faraway.ts';
+import { BY_NAME, Faraway } from './faraway.ts';
 import { LocalCalls } from './local-calls.ts';
 import { createDown, createExitMessage, DOWN, isDownOf } from '../message.ts';
 import { NodeWatchers } from './node-watchers.ts';
@@ -262,6 +262,7 @@ export class Relations {
     }
     self.addWatcher(scheduler.refKey(ref), { ref, from, name: to instanceof Pid ? null : to });
     this.#faraway.add(self, from);
+    if (!(to instanceof Pid)) this.#faraway.addPlace(self, BY_NAME);
   }
 
   onDemonitor(to: Pid | Atom, ref: Ref): void {
@@ -271,7 +272,7 @@ export class Relations {
     const self = pid === undefined ? undefined : scheduler.find(pid);
     if (self?.watchers?.delete(key) === true || to instanceof Pid) return;
     // The name may have moved since: the monitor follows the process, not the name.
-    for (const process of this.#faraway.at(ref.nodeAtom)) process.watchers?.delete(key);
+    for (const process of this.#faraway.at(BY_NAME)) process.watchers?.delete(key);
   }
 
   onDown(ref: Ref, to: Pid, reason: unknown): void {

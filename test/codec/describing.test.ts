@@ -1,0 +1,48 @@
+/** To show a term, or to say where it cannot be sent, costs what is shown, however large the term is. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { describeTerm } from '../../runtime/term/describe.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
+import { BitString } from '../../runtime/term/opaque.ts';
+import { assertSendable } from '../../runtime/term/sendable.ts';
+
+const SIZE = 20_000_000;
+const text = (): string => Buffer.alloc(SIZE, 'a\t').toString();
+
+function assertCheap(run: () => void): void {
+  const before = process.cpuUsage();
+  run();
+  const { user } = process.cpuUsage(before);
+  assert.ok(user < 100_000, `${user / 1000} ms`);
+}
+
+const LARGE: Readonly<Record<string, () => unknown>> = {
+  'a bitstring': () => new BitString(new Uint8Array(SIZE), 1),
+  'an error': () => Object.assign(new Error(), { message: text() }),
+  'a text': text,
+  'the name of a field': () => ({ [text()]: 1 }),
+  'the keys of a map': () => new Map(Array.from({ length: 1_000_000 }, (_, i) => [[i], i])),
+  'lists in lists': () => [1, 2, 3].reduce<unknown[]>((inner) => new Array(100).fill(inner), new Array(20).fill(0)),
+};
+
+for (const [what, make] of Object.entries(LARGE)) {
+  test(`${what} that is very large is looked at only as far as it is shown`, () => {
+    const value = make();
+    for (const show of [describeTerm, describeValue]) assertCheap(() => assert.ok(show(value).length <= 2000));
+  });
+}
+
+test('what is shown is the beginning of the whole', () => {
+  const value = [{ a: 'x'.repeat(30), b: new Set([1, [2, 'y'.repeat(20)]]) }, new Map([[[1], new Error('no\nmore')]])];
+  for (const show of [describeTerm, describeValue]) {
+    const whole = show(value);
+    for (let most = 3; most < whole.length; most++) assert.equal(show(value, most), `${whole.slice(0, most - 3)}...`);
+    assert.equal(show(value, whole.length), whole);
+  }
+});
+
+test('a large integer as a key is not written in decimal for the path that leads past it', () => {
+  const key = 1n << 8_000_000n;
+  assertCheap(() => assertSendable(new Map([[key, 1]]), 'message'));
+  assert.throws(() => assertSendable(new Map([[7n, Symbol()]]), 'message'), { path: 'message.get(7n)' });
+});
