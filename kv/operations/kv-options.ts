@@ -192,8 +192,9 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
   const { pid, node, key, until, holding } = options;
   if (pid !== undefined && !isPid(pid)) return invalid('options.pid', 'pid must be a pid');
   const nodeName = isAtom(node) ? node.name : node;
-  if (nodeName !== undefined && !isName(nodeName))
-    return invalid('options.node', 'node must be a node name of at most 255 characters');
+  // a node that cannot be there has ended at once, and the key with it
+  if (nodeName !== undefined && !(isName(nodeName) && nodeName.includes('@')))
+    return invalid('options.node', 'node must be the whole name of a node, as n1@127.0.0.1, of at most 255 characters');
   if (until !== undefined && (typeof until !== 'number' || !Number.isFinite(until))) {
     return invalid('options.until', UNTIL_RULE);
   }

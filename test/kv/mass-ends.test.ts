@@ -82,3 +82,22 @@ test('what a single member has seen ends none of them', () =>
     await cluster.until(() => erasesOf(bucket) >= KEYS.length);
     assert.equal((await n1.run(() => PaxosKV.keys())).length, KEYS.length);
   }));
+
+test('nor does it try for ever, until the members that it reaches are others', () =>
+  simulate({ locks: false }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    await n3.run((self) => PaxosKV.put('key', 0, { pid: self.spawn((own) => own.receive()) }));
+    const bucket = await bucketOf(n2);
+    const triesIn = async (ms: number): Promise<number> => {
+      const before = erasesOf(bucket);
+      await cluster.advance(ms);
+      return erasesOf(bucket) - before;
+    };
+    cluster.cut(n2, n3);
+    await cluster.until(() => erasesOf(bucket) > 0);
+    cluster.heal();
+    await cluster.advance(70_000);
+    assert.ok((await triesIn(120_000)) <= 2);
+    cluster.crash(n1);
+    assert.ok((await triesIn(10_000)) >= 3);
+  }));

@@ -101,6 +101,7 @@ test('what cannot be stored is an invalid_value that names the place, and nothin
   await refused('options.untill', PaxosKV.put(key, 1, { untill: 1 } as PutOptions));
   await refused('options.noQuorum', PaxosKV.get(key, { noQuorum: 'maybe' as 'fail' }));
   await refused('options.node', PaxosKV.put(key, 1, { node: 'n'.repeat(256) }));
+  await refused('options.node', PaxosKV.put(key, 1, { node: 'n3' }));
   await refused('options.key.at', PaxosKV.put(key, 1, { key: { at: () => 1 } }));
   await refused('options.bucket', PaxosKV.get(key, { bucket: 'b'.repeat(250) }));
   await refused('options.signal', PaxosKV.put(key, 1, { signal: 'now' as unknown as AbortSignal }));

@@ -19,6 +19,7 @@ import { BoundKeys } from '../memory/bound-keys.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { FarKeys, readKeyGone } from './far-keys.ts';
 import { MassEnds, type Eraser } from './mass-ends.ts';
+import { Overdue } from './overdue.ts';
 import type { Needs } from '../partition.ts';
 import type { Witness } from './witness.ts';
 
@@ -82,8 +83,7 @@ export class LifetimeWatch {
   readonly #times = new Causes<number, TimerHandle>((timer) => timer.cancel());
   /** The incarnations of other keys. */
   readonly #others: Map<Key, Causes<string, Ballot>> = new KeyMap();
-  /** The end was observed; the erase is repeated until the key is gone. */
-  readonly #over: Map<Key, Ballot> = new KeyMap();
+  readonly #over: Overdue = new Overdue();
   readonly #far: FarKeys;
   readonly #masses: MassEnds;
 
@@ -98,7 +98,7 @@ export class LifetimeWatch {
     this.#witness = witness;
     this.#upkeep = upkeep;
     this.#far = new FarKeys(shared, self, witness.core);
-    this.#masses = new MassEnds(shared.env, witness.core, upkeep, (key, life) => this.#over.set(key, life));
+    this.#masses = new MassEnds(shared.env, witness.core, upkeep, (key, life) => this.#over.add(key, life));
   }
 
   /** Watches what the key is bound to instead of what it was bound to before. */
@@ -140,10 +140,10 @@ export class LifetimeWatch {
   }
 
   /** Repeats erases that did not go through, and looks again at keys bound to keys (a hint may have been lost). */
-  sweep(): void {
-    const { turns, effects } = this.#witness;
-    turns.each(this.#over, ([key, life]) => {
-      if (this.#upkeep.willErase(key)) return;
+  sweep(connected: number): void {
+    const { turns, effects, core } = this.#witness;
+    turns.each(this.#over.sweep(`${core.epoch} ${core.active} ${connected}`), ([key, life]) => {
+      if (life === null || this.#upkeep.willErase(key)) return;
       if (hasLife(this.#table.peek(key)?.cell ?? null, life)) effects.push({ kind: 'eraseSoon', key, life });
       else this.#over.delete(key);
     });
@@ -179,7 +179,7 @@ export class LifetimeWatch {
   #observe(key: Key, life: Ballot): void {
     const { core, effects } = this.#witness;
     if (!hasLife(core.keys.get(key)?.cell ?? null, life)) return;
-    this.#over.set(key, life);
+    this.#over.add(key, life);
     observe(core, key, life, effects);
   }
 
