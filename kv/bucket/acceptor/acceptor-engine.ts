@@ -302,7 +302,10 @@ export class AcceptorEngine implements LocalAcceptor {
     const { learner } = this.#shared;
     if (learner?.isWatched === true) learner.offered(message);
     if (this.#joining !== null) this.#missed.add(message);
-    if (message.kind === 'prepare') this.#lifetimes.onPrepare(message.key);
+    if (message.kind === 'prepare') {
+      this.#lifetimes.onPrepare(message.key);
+      this.#tickets.onPrepare(message.key);
+    }
     table.isInStep = true;
     stepAcceptor(this.core, message, this.#effects);
     table.isInStep = false;
@@ -330,7 +333,7 @@ export class AcceptorEngine implements LocalAcceptor {
           this.#lifetimes.onKeyChanged(effect.key);
           break;
         case 'eraseSoon':
-          this.upkeep.eraseSoon(effect.key, effect.life);
+          this.upkeep.eraseSoon(effect.key, effect.life, this.#tickets.knows(effect.key));
           break;
         case 'persist':
           this.#shared.table.disk?.record(effect.record);

@@ -82,9 +82,16 @@ export class TicketWatch {
     this.#lookedMs = shared.env.now();
   }
 
-  /** Is the key a lock, or was it one? */
-  knows(key: Key, cell: Cell): boolean {
+  /** Is the key a lock, or was it one before this cell? */
+  knows(key: Key, cell: Cell | null = null): boolean {
     return ticketsOf(cell).length > 0 || this.#byKey.has(key);
+  }
+
+  /** What was observed is filed with the key only now, before a promise has to tell it: that wakes the entry. */
+  onPrepare(key: Key): void {
+    const watched = this.#byKey.get(key);
+    if (watched === undefined) return;
+    for (const { isOver, ticket } of watched) if (isOver) observe(this.#witness.core, key, ticket.life, []);
   }
 
   /** Watches the tickets of this cell instead of those of the key's cell before. */
@@ -273,7 +280,7 @@ export class TicketWatch {
       doubts.set(at, known);
       disk?.record({ kind: 'doubt', node: at, life: ticket.life });
     }
-    observe(this.#witness.core, key, ticket.life, this.#witness.effects);
+    this.#witness.effects.push({ kind: 'eraseSoon', key, life: ticket.life });
   }
 }
 

@@ -12,7 +12,6 @@ import type { Acceptor } from '../../paxos/acceptor.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { eraseDelayMs, rankOf } from '../../paxos/lifetimes.ts';
-import { ticketsOf } from '../../paxos/tickets.ts';
 import { createCollect, createErase, createSettle, type Operation } from '../../paxos/operation.ts';
 import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
 import type { Settle, Settled } from '../requests.ts';
@@ -79,9 +78,8 @@ export class Upkeep implements LocalUpkeep {
     return this.#wanted.get(key)?.kind === 'erase';
   }
 
-  eraseSoon(key: Key, life: Ballot): void {
+  eraseSoon(key: Key, life: Ballot, isLock: boolean): void {
     if (this.willErase(key)) return;
-    const isLock = ticketsOf(this.#acceptor.keys.get(key)?.cell ?? null).length > 0;
     const delayMs = this.#rankDelayMs(key);
     const { config, place } = this.#acceptor;
     const apartMs = config === null ? 0 : rankOf(config, place, key) * this.#wanted.size * ERASE_MS;
