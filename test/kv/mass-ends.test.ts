@@ -1,11 +1,14 @@
 /** Thousands of keys that end with the same process or node go without waiting on the heap, and each is erased once. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Upkeep } from '../../kv/bucket/acceptor/upkeep.ts';
 import { localBucket } from '../../kv/bucket/local.ts';
 import type { Partition } from '../../kv/bucket/partition.ts';
 import type { ProposerEngine } from '../../kv/bucket/proposer/proposer-engine.ts';
 import { PaxosKV, Register, type PutOptions } from '../../kv/index.ts';
+import { ZERO } from '../../kv/paxos/ballot.ts';
 import { simulate, type TestCluster, type TestNode } from '../../kv/testing/index.ts';
+import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { Exit, type Pid } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 
@@ -100,4 +103,21 @@ test('nor does it try for ever, until the members that it reaches are others', (
     assert.ok((await triesIn(120_000)) <= 2);
     cluster.crash(n1);
     assert.ok((await triesIn(10_000)) >= 3);
+  }));
+
+test('chores that are not due yet hold none of them up', () =>
+  simulate({ nodes: 1, clusterSize: 1, locks: false }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const pid = await n1.run((self) => self.spawn((own) => own.receive()));
+    await setAll(n1, { pid });
+    const bucket = await bucketOf(n1);
+    const upkeep = bucket.acceptor?.upkeep as Upkeep;
+    let others = 0;
+    const isDone = (): boolean => {
+      while (upkeep.size < 300) upkeep.fetchLater(canonicalKey(`other ${others++}`), ZERO);
+      return erasesOf(bucket) >= KEYS.length;
+    };
+    isDone();
+    await n1.run((self) => self.exit(pid, Exit.kill));
+    await cluster.until(isDone, { withinMs: 300 });
   }));

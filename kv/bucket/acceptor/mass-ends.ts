@@ -13,8 +13,6 @@ import type { BoundKeys } from '../memory/bound-keys.ts';
 
 /** So many keys that end together are too many to be filed at once. */
 const MASS = 1000;
-/** No more than begin at once: of one that waits for its turn the others do not know, and would erase it too. */
-const CHORES_MAX = 192;
 /** In one turn: of keys and of what is woken, and so many for each look. */
 const LOOKED_BYTES_MAX = 128 * 1024;
 const LOOK_BYTES = 32;
@@ -22,8 +20,8 @@ const PAUSE_MS = 1;
 
 /** What is asked of the upkeep. */
 export interface Eraser {
-  /** How many chores it has. */
-  readonly size: number;
+  /** Of an erase that has to wait for its turn the others do not know, and would begin it too. */
+  readonly hasRoom: boolean;
   willErase(key: Key): boolean;
   eraseNow(key: Key, life: Ballot): void;
 }
@@ -107,7 +105,7 @@ export class MassEnds {
   }
 
   readonly #onTime = (): void => {
-    for (let bytes = 0; bytes < LOOKED_BYTES_MAX && this.#eraser.size < CHORES_MAX;) {
+    for (let bytes = 0; bytes < LOOKED_BYTES_MAX && this.#eraser.hasRoom;) {
       const first = this.#masses.entries().next();
       if (first.done === true) break;
       const [cause, { keys, walk }] = first.value;

@@ -70,6 +70,11 @@ export class Upkeep implements LocalUpkeep {
     return this.#wanted.size + this.#running;
   }
 
+  /** One more would begin at once. */
+  get hasRoom(): boolean {
+    return this.#running + this.#due.length - this.#next < AT_ONCE;
+  }
+
   get tombstones(): number {
     return this.#sweep.tombstones;
   }
@@ -89,7 +94,10 @@ export class Upkeep implements LocalUpkeep {
 
   /** For one that has waited for its turn elsewhere. */
   eraseNow(key: Key, life: Ballot): void {
-    this.#want({ kind: 'erase', key, life }, 0, 1);
+    const chore: Chore = { kind: 'erase', key, life };
+    this.#wanted.set(key, chore);
+    this.#due.push(chore);
+    this.#work();
   }
 
   /**
