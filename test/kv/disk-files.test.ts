@@ -45,7 +45,7 @@ test('what is written to a log or another file is synced, by the system or by a 
     const file = await openFolder(place, Date.now).create('file', isLog);
     await file.write(Buffer.from('vote'));
     await file.sync();
-    const { fd } = writes.calls.at(-1)?.this as FileHandle;
+    const fd = (writes.calls.at(-1)?.this as FileHandle | undefined)?.fd;
     const told = await readFile(`/proc/self/fdinfo/${fd}`, 'utf8').catch(() => 'flags: 0');
     const bySystem = (parseInt(/flags:\s*(\d+)/.exec(told)?.[1] ?? '', 8) & constants.O_DSYNC) !== 0;
     await file.close();
