@@ -25,6 +25,11 @@ export interface ReadableFile {
   close(): Promise<void>;
 }
 
+export interface Patch {
+  readonly position: number;
+  readonly bytes: Uint8Array;
+}
+
 export interface Folder {
   /** For messages: where it is. */
   readonly place: string;
@@ -33,6 +38,8 @@ export interface Folder {
   /** The first makes the folder too. A file of that name is replaced. A log is synced often, and may end in zeros. */
   create(name: string, isLog?: boolean): Promise<WritableFile>;
   open(name: string): Promise<ReadableFile>;
+  /** Writes into a file that is there, and syncs it. */
+  patch(name: string, patches: readonly Patch[]): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   remove(name: string): Promise<void>;
   /** How much can be written there; Infinity when that is not known. */
@@ -69,6 +76,15 @@ export function openFolder(place: string, now: () => number): Folder {
       return writing(await open(join(place, name), isLog ? LOG_FLAGS : ANEW, 0o600), isLog, now);
     },
     open: async (name) => reading(await open(join(place, name), 'r')),
+    async patch(name, patches) {
+      const file = await open(join(place, name), 'r+');
+      try {
+        for (const patch of patches) await writeAt(file, patch);
+        await file.datasync();
+      } finally {
+        await file.close();
+      }
+    },
     rename: (from, to) => rename(join(place, from), join(place, to)),
     remove: (name) => rm(join(place, name), { force: true }),
     freeBytes: () =>
@@ -95,9 +111,13 @@ function writing(file: FileHandle, isLog: boolean, now: () => number): WritableF
   let lookAtMs = 0;
   return {
     async write(bytes) {
-      for (let at = 0; at < bytes.length;)
-        at += (await file.write(bytes, at, bytes.length - at, end + at)).bytesWritten;
+      await writeAt(file, { position: end, bytes });
       end += bytes.length;
+      if (now() >= lookAtMs) {
+        if ((await file.stat()).nlink === 0)
+          throw Object.assign(new Error('ENOENT: its files were removed'), { code: 'ENOENT' });
+        lookAtMs = now() + LOOK_MS;
+      }
       if (!isLog || end <= size || end < SMALL_BYTES || bytes.length > SMALL_BYTES) return;
       const zeros = Buffer.alloc(Math.min(end, AHEAD_BYTES));
       size = end + zeros.length;
@@ -105,15 +125,14 @@ function writing(file: FileHandle, isLog: boolean, now: () => number): WritableF
         if (!isFull(error)) throw error;
       });
     },
-    async sync() {
-      if (!isLog || !SYNCS_BY_ITSELF) await file.datasync();
-      if (now() < lookAtMs) return;
-      if ((await file.stat()).nlink === 0)
-        throw Object.assign(new Error('ENOENT: its files were removed'), { code: 'ENOENT' });
-      lookAtMs = now() + LOOK_MS;
-    },
+    sync: () => (isLog && SYNCS_BY_ITSELF ? Promise.resolve() : file.datasync()),
     close: () => file.close(),
   };
+}
+
+async function writeAt(file: FileHandle, { position, bytes }: Patch): Promise<void> {
+  for (let at = 0; at < bytes.length;)
+    at += (await file.write(bytes, at, bytes.length - at, position + at)).bytesWritten;
 }
 
 async function reading(file: FileHandle): Promise<ReadableFile> {

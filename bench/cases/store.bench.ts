@@ -59,7 +59,6 @@ const putFresh: Prepare = () => async (i) => {
   if (!put.ok || put.value !== i) throw new Error(`put of key ${i}: ${JSON.stringify(put)}`);
 };
 
-/** Each has a log of its own. */
 const BUCKETS = ['a', 'b', 'c', 'd'];
 
 const putSpread: Prepare = () => async (i) => {

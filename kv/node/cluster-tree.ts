@@ -14,6 +14,7 @@ import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
+import { waitForLog } from '../bucket/disk/log-server.ts';
 import type { BucketStorage } from '../bucket/partition.ts';
 import { LEAVE_MS } from '../bucket/seat-server.ts';
 import type { ClusterArgs } from '../cluster/cluster-args.ts';
@@ -35,6 +36,8 @@ const STOPPED: Atom = nameAtom('$clusterStopped');
 /** Trees stand, and are gone, in far less; these keep a program from waiting for ever for what went wrong. */
 const START_MS = 60_000;
 const STOP_MS = 30_000;
+/** What is not settled by then is at the next start. */
+const LOG_MS = 5000;
 /** How much longer the root is waited for. */
 const ROOT_MS = 15_000;
 const ROOT_START_MS: number = START_MS + ROOT_MS;
@@ -93,6 +96,7 @@ export async function runClusterRoot(
     storage = parts.storage ?? (await openStorage(self, tree.options));
     supervisor = await startTree(self, tree, storage, parts.env ?? realEnv);
   } catch (error) {
+    await waitForLog(self, LOG_MS);
     await storage?.release();
     const { code, message } = whyFailed(error);
     self.send(starter, tuple(CLUSTER_FAILED, code, message));
@@ -103,6 +107,7 @@ export async function runClusterRoot(
   const isStop = (message: unknown): message is readonly unknown[] => isTagged(message, STOP, 2) || isEnd(message);
   const message = await self.receive(isStop);
   if (!isEnd(message)) await endTree(self, supervisor);
+  await waitForLog(self, LOG_MS);
   await storage.release();
   if (isEnd(message)) self.exit(message.reason);
   const asker = message[1];

@@ -3,14 +3,25 @@
  * folder was not synced for, fills up, fails to sync and has lost what was written then, and rots.
  */
 import type { Random } from './random.ts';
-import type { Folder, ReadableFile, WritableFile } from '../../runtime/files.ts';
+import type { Folder, Patch, ReadableFile, WritableFile } from '../../runtime/files.ts';
 
 /** `cache` is what programs see, `disk` what is there after a loss of power, as far as it was synced. */
 interface Content {
   cache: Buffer;
   disk: Buffer;
-  /** Where in the cache that begins which the next sync writes: before it, what a failed sync has lost is zeros. */
-  syncedTo: number;
+  /** What the next sync writes. What a failed one has lost stays in the cache only. */
+  dirty: Patch[];
+  /** Syncs that failed: each who has the file open is told once. */
+  failures: number;
+}
+
+function patched(before: Buffer, patches: readonly Patch[]): Buffer {
+  const after = Buffer.alloc(
+    patches.reduce((end, { position, bytes }) => Math.max(end, position + bytes.length), before.length),
+  );
+  after.set(before);
+  for (const { position, bytes } of patches) after.set(bytes, position);
+  return after;
 }
 
 export class FaultyDisk {
@@ -52,11 +63,17 @@ export class FaultyDisk {
       list: () => turn().then(() => [...this.#names.keys()]),
       create: (name) =>
         turn().then(() => {
-          const content: Content = { cache: Buffer.alloc(0), disk: Buffer.alloc(0), syncedTo: 0 };
+          const content: Content = { cache: Buffer.alloc(0), disk: Buffer.alloc(0), dirty: [], failures: 0 };
           this.#names.set(name, content);
           return this.#opened(this.#writing(content, turn));
         }),
       open: (name) => turn().then(() => this.#opened(reading(this.#contentOf(name), turn))),
+      patch: async (name, patches) => {
+        await turn();
+        const content = this.#contentOf(name);
+        for (const patch of patches) this.#write(content, patch);
+        await this.#writing(content, turn).sync();
+      },
       rename: (from, to) =>
         turn().then(() => {
           this.#names.set(to, this.#contentOf(from));
@@ -85,14 +102,21 @@ export class FaultyDisk {
       else names.set(name, content);
     }
     for (const content of new Set(names.values())) {
-      const unsynced = content.cache.subarray(content.syncedTo);
-      const torn = Buffer.from(unsynced.subarray(0, this.#random.below(unsynced.length + 1)));
-      if (torn.length > 0 && this.#random.chance(0.3)) torn.fill(0, this.#random.below(torn.length));
-      content.cache = content.disk = Buffer.concat([content.disk, torn]);
-      content.syncedTo = content.cache.length;
+      const torn = content.dirty.map((patch) => this.#torn(patch));
+      content.cache = content.disk = patched(
+        content.disk,
+        torn.filter(({ bytes }) => bytes.length > 0),
+      );
+      content.dirty = [];
     }
     this.#names = names;
     this.#syncedNames = new Map(names);
+  }
+
+  /** Each write by itself is there, or not, or in part: also behind one that is not. */
+  #torn({ position, bytes }: Patch): Patch {
+    const kept = this.#random.pick([0, bytes.length, this.#random.below(bytes.length + 1)]);
+    return { position, bytes: bytes.subarray(0, kept) };
   }
 
   /** Damages so many bytes of a file from there on. */
@@ -113,7 +137,7 @@ export class FaultyDisk {
   cut(name: string, at: number): void {
     const content = this.#contentOf(name);
     content.cache = content.disk = content.cache.subarray(0, at);
-    content.syncedTo = at;
+    content.dirty = [];
   }
 
   #contentOf(name: string): Content {
@@ -122,34 +146,46 @@ export class FaultyDisk {
     return content;
   }
 
+  #write(content: Content, { position, bytes }: Patch): void {
+    const room = Math.max(0, content.cache.length - position + Math.max(0, this.freeBytes - this.bytes));
+    const patch = { position, bytes: bytes.subarray(0, Math.min(bytes.length, room)) };
+    if (room > 0) {
+      content.cache = patched(content.cache, [patch]);
+      content.dirty.push(patch);
+    }
+    if (room < bytes.length) throw Object.assign(new Error('no space left'), { code: 'ENOSPC' });
+  }
+
   #writing(content: Content, turn: () => Promise<void>): WritableFile {
+    let [position, toldFailures] = [0, content.failures];
     return {
-      write: async (bytes) => {
-        const copy = Buffer.from(bytes);
+      write: async (given) => {
+        const bytes = Buffer.from(given);
         await turn();
-        const room = Math.min(copy.length, Math.max(0, this.freeBytes - this.bytes));
-        content.cache = Buffer.concat([content.cache, copy.subarray(0, room)]);
-        if (room < copy.length) throw Object.assign(new Error('no space left'), { code: 'ENOSPC' });
+        this.#write(content, { position, bytes });
+        position += bytes.length;
       },
       sync: async () => {
         await turn();
         this.syncs += 1;
-        const written = content.cache.subarray(content.syncedTo);
-        const isLost = this.#random.chance(this.failure);
-        content.disk = Buffer.concat([content.disk, isLost ? Buffer.alloc(written.length) : written]);
-        content.syncedTo = content.cache.length;
-        if (isLost) throw Object.assign(new Error('input/output error'), { code: 'EIO' });
+        if (this.#random.chance(this.failure)) content.failures += 1;
+        else content.disk = patched(content.disk, content.dirty);
+        content.dirty = [];
+        const hasFailed = content.failures > toldFailures;
+        toldFailures = content.failures;
+        if (hasFailed) throw Object.assign(new Error('input/output error'), { code: 'EIO' });
       },
       close: () => turn(),
     };
   }
 }
 
-function reading({ cache }: Content, turn: () => Promise<void>): ReadableFile {
+function reading(content: Content, turn: () => Promise<void>): ReadableFile {
+  const { cache } = content;
   return {
     size: cache.length,
     read: (position, length) => turn().then(() => cache.subarray(position, position + length)),
-    sync: turn,
+    sync: () => turn().then(() => void (content.disk = patched(content.disk, content.dirty.splice(0)))),
     close: turn,
   };
 }

@@ -3,7 +3,7 @@
  * the test is skipped, except in CI.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -15,6 +15,11 @@ export function skipWithoutMounts(): string | false {
 /** For the `skip` option of a test. */
 export function skipWithoutPidNamespaces(): string | false {
   return skipWhenRefused([...OWN_PIDS, 'true'], 'a PID namespace');
+}
+
+/** For the `skip` option of a test. */
+export function skipWithoutDrives(): string | false {
+  return skipWithoutMounts() || skipWhenRefused(['sh', '-c', 'losetup --find && mkfs.ext4 -V'], 'a drive in a file');
 }
 
 /** Before a command: it counts process ids from 1, as in a container. */
@@ -47,7 +52,42 @@ export function mountDisk(size: string): SmallDisk {
   };
 }
 
+export interface Drive {
+  readonly folder: string;
+  /** What the system had only in its cache is lost. Nothing may be open there. */
+  losePower(): void;
+  remove(): void;
+}
+
+/** An ext4 in a file, whose content is what the system has given to the drive. */
+export function mountDrive(size: string): Drive {
+  const place = mkdtempSync(join(tmpdir(), 'quorate-drive-'));
+  const [folder, image, copy] = [join(place, 'mounted'), join(place, 'image'), join(place, 'copy')];
+  mkdirSync(folder);
+  run('mkfs.ext4', '-q', '-b', '4096', '-E', 'lazy_itable_init=0', image, size);
+  // a commit of its own would change the file while it is copied
+  const plugIn = (): void => mount('-o', 'loop,commit=600', image, folder);
+  plugIn();
+  return {
+    folder,
+    losePower() {
+      run('cp', '--sparse=always', image, copy);
+      run('umount', folder);
+      renameSync(copy, image);
+      plugIn();
+    },
+    remove() {
+      spawnSync('umount', ['--lazy', folder]);
+      rmSync(place, { recursive: true });
+    },
+  };
+}
+
 function mount(...args: string[]): void {
-  const { status, stderr } = spawnSync('mount', args, { encoding: 'utf8' });
-  if (status !== 0) throw new Error(`mount ${args.join(' ')}: ${stderr}`);
+  run('mount', ...args);
+}
+
+function run(command: string, ...args: string[]): void {
+  const { status, stderr, error } = spawnSync(command, args, { encoding: 'utf8' });
+  if (status !== 0) throw new Error(`${command} ${args.join(' ')}: ${error?.message ?? stderr}`);
 }

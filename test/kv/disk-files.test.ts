@@ -1,17 +1,16 @@
 /** What real files do, and simulated ones do not. */
 import assert from 'node:assert/strict';
 import { constants, existsSync } from 'node:fs';
-import { mkdir, mkdtemp, open, readFile, rename, rm, writeFile, type FileHandle } from 'node:fs/promises';
+import { mkdir, mkdtemp, open, readdir, readFile, rename, rm, writeFile, type FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { partitionFolder } from '../../kv/bucket/acceptor/kept-table.ts';
 import { frameOf, readBatches } from '../../kv/bucket/disk/batches.ts';
 import { recover } from '../../kv/bucket/disk/recover.ts';
 import { lockFolder } from '../../kv/cluster/record/folder-lock.ts';
 import type { Quorate } from '../../kv/index.ts';
-import { realEnv } from '../../runtime/env.ts';
 import { openFolder } from '../../runtime/files.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import { until } from '../kit/wait.ts';
 import { InsideCluster } from './kit/cluster-inside.ts';
 
@@ -53,7 +52,7 @@ test('what is written to a log or another file is synced, by the system or by a 
   }
 });
 
-async function startOnDisk(t: TestContext): Promise<{ quorate: Quorate; stateDir: string }> {
+async function startOnDisk(t: TestContext, more: object = {}): Promise<{ quorate: Quorate; stateDir: string }> {
   const stateDir = await mkdtemp(join(tmpdir(), 'quorate-removed-'));
   const cluster = new InsideCluster();
   t.after(() => cluster.end().then(() => rm(stateDir, { recursive: true, force: true })));
@@ -62,11 +61,32 @@ async function startOnDisk(t: TestContext): Promise<{ quorate: Quorate; stateDir
     stateDir,
     storage: 'disk',
     recordStorage: undefined as never,
+    ...more,
   });
   await quorate.ready();
   await quorate.kv.put('before', 1);
   return { quorate, stateDir };
 }
+
+test('the buckets of a node write to its one log, of which a stop leaves nothing', async (t) => {
+  const buckets = [{ bucket: 'PaxosKV' }, { bucket: 'spread', partitions: 4 }];
+  const { quorate, stateDir } = await startOnDisk(t, { buckets });
+  const log = join(stateDir, 'buckets', '$log');
+  const put = async (): Promise<string> => {
+    for (const { bucket } of buckets) for (let i = 0; i < 40; i++) await quorate.kv.put(keys++, i, { bucket });
+    const files = await Promise.all((await readdir(log)).map((name) => readFile(join(log, name), 'latin1')));
+    return [...new Set(files.join().match(/(PaxosKV|spread)\/\d/g))].sort().join();
+  };
+  let keys = 0;
+  const all = 'PaxosKV/0,spread/0,spread/1,spread/2,spread/3';
+  assert.equal(await put(), all);
+  // without its process no vote is lost, and the next one goes on
+  await quorate.node.run((self) => self.exit(self.whereis('$log') ?? assert.fail(), Exit.kill));
+  assert.equal(await put(), all);
+  assert.equal((await readdir(log)).length, 2);
+  await quorate.stop();
+  assert.deepEqual(await readdir(log), []);
+});
 
 test('a member whose folder is removed stops to vote, and says why', async (t) => {
   const { quorate, stateDir } = await startOnDisk(t);
@@ -79,7 +99,7 @@ test('a member whose folder is removed stops to vote, and says why', async (t) =
 
 test('one whose files are removed writes all that it holds anew', async (t) => {
   const { quorate, stateDir } = await startOnDisk(t);
-  const folder = partitionFolder(realEnv, stateDir, 'PaxosKV', 0);
+  const folder = openFolder(join(stateDir, 'buckets', 'PaxosKV', '0'), Date.now);
   for (const name of await folder.list()) if (!name.startsWith('synced')) await folder.remove(name);
   let keys = 1;
   await until(async () => {

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { mountDisk, skipWithoutMounts } from '../kit/machine.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { mountDisk, mountDrive, skipWithoutDrives, skipWithoutMounts } from '../kit/machine.ts';
 import { isThorough, unlessThorough } from '../kit/thorough.ts';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
@@ -54,16 +55,38 @@ test('all members are killed at once, again and again: what was acknowledged is 
   for (let round = 0; round < rounds; round++) {
     all.push(...(await putUntilKilled(await startAll(cluster), `${round}`, 150 + 40 * round)));
   }
-  const nodes = await startAll(cluster);
-  for (const [n, node] of nodes.entries()) {
-    const some = all.filter((_, i) => i % nodes.length === n);
-    const found = await Promise.all(some.map((key) => node.ask('get', key)));
-    assert.deepEqual(
-      found,
-      some.map((key) => ({ ok: true, value: key })),
-    );
-  }
+  assert.deepEqual(await lostOf(all, await startAll(cluster)), []);
 });
+
+async function lostOf(keys: readonly string[], nodes: readonly NodeProgram[]): Promise<string[]> {
+  const found = await Promise.all(keys.map(async (key, i) => nodes[i % nodes.length]?.ask('get', key)));
+  return keys.filter((key, i) => !isDeepStrictEqual(found[i], { ok: true, value: key }));
+}
+
+test(
+  'a real drive loses power under all members: what was acknowledged is there',
+  { skip: skipWithoutDrives() },
+  async (t) => {
+    const drive = mountDrive('128m');
+    const options = { storage: 'disk', threads: 2, buckets: [{ bucket: 'PaxosKV', partitions: 3 }] };
+    const cluster = await ClusterProgram.create(options, {}, drive.folder);
+    t.after(() => cluster.end().finally(() => drive.remove()));
+    const logs = NAMES.map((number) => join(cluster.folder, `${number}`, 'buckets', '$log'));
+    const all: string[] = [];
+    let nodes = await startAll(cluster);
+    for (let round = 0; round < 2; round++) {
+      all.push(...(await putUntilKilled(nodes, `${round}`, 200)));
+      drive.losePower();
+      const shared = readFileSync(longest(logs[0] as string, 'shared-'), 'latin1');
+      assert.equal(new Set(shared.match(/PaxosKV\/\d/g)).size, 3, 'partitions on all threads share one log');
+      // the control: these values are nowhere else
+      if (round === 1) for (const log of logs) rmSync(log, { recursive: true });
+      nodes = await startAll(cluster);
+      const lost = await lostOf(all, nodes);
+      assert.equal(lost.length > 0, round === 1, `round ${round}: lost are ${lost.join()}`);
+    }
+  },
+);
 
 test('all members are stopped in order: what is on disks is there, what was in memory is not', async (t) => {
   const cluster = await clusterOf(t, { buckets: [{ bucket: 'memory', storage: 'memory' }] });
@@ -125,7 +148,7 @@ test('a node that is alone gives nothing up: it does not start with damaged valu
   copy(stateDir, backup);
   const damages: readonly (readonly [() => void, RegExp])[] = [
     [
-      () => flipBit(longest(join(folder, '0'), 'log-'), 100),
+      () => flipBit(longest(join(folder, '0'), 'log-'), 10),
       /0\/log-\d+ is damaged.*put a backup of .*PaxosKV back, or remove/,
     ],
     [() => flipBit(longest(join(folder, '0'), 'checkpoint-'), 20), /0\/checkpoint-\d+ is damaged/],
@@ -141,22 +164,32 @@ test('a node that is alone gives nothing up: it does not start with damaged valu
     await node.kill();
     copy(backup, stateDir);
   }
-  flipBit(longest(join(folder, '0'), 'log-'), 100);
+  flipBit(longest(join(folder, '0'), 'log-'), 10);
   rmSync(folder, { recursive: true });
   node = await ready();
   assert.equal(await isOk(node, 'get', 'k1'), false);
 });
 
-test('a member whose log is damaged says so, and takes over what the others have', async (t) => {
-  const cluster = await clusterOf(t);
-  let nodes = await startAll(cluster);
-  for (let i = 0; i < 50; i++) await nodes[0]?.ask('put', `k${i}`, i);
-  await Promise.all(nodes.map((node) => node.kill()));
-  flipBit(longest(join(cluster.folder, '1', 'buckets', 'PaxosKV', '0'), 'log-'), 100);
-  nodes = await startAll(cluster);
-  assert.match(nodes[0]?.stderr ?? '', /log-\d+ is damaged: what this node kept is given up/);
-  assert.deepEqual(await nodes[0]?.ask('missing', 'k', 50), { missing: 0, example: null });
-});
+const damages: readonly (readonly [what: string, folder: string, file: string, at: number, said: RegExp | null])[] = [
+  ['own log', 'PaxosKV/0', 'log-', 10, /log-\d+ is damaged: what this node kept is given up/],
+  ['shared log', '$log', 'shared-', 100, /the log of this node was damaged.*what this node kept is given up/],
+  ['own log, where the shared one has the same,', 'PaxosKV/0', 'log-', 1000, null],
+];
+for (const [what, folder, file, at, said] of damages) {
+  test(`a member whose ${what} is damaged ${said ? 'says so, and takes over what the others have' : 'mends it'}`, async (t) => {
+    const cluster = await clusterOf(t);
+    let nodes = await startAll(cluster);
+    for (let i = 0; i < 50; i++) await nodes[0]?.ask('put', `k${i}`, i);
+    const place = join(cluster.folder, '1', 'buckets', folder);
+    await until(() => statSync(longest(place, file)).size > 2000);
+    await Promise.all(nodes.map((node) => node.kill()));
+    flipBit(longest(place, file), at);
+    nodes = await startAll(cluster);
+    if (said === null) assert.doesNotMatch(nodes[0]?.stderr ?? '', /damaged/);
+    else assert.match(nodes[0]?.stderr ?? '', said);
+    assert.deepEqual(await nodes[0]?.ask('missing', 'k', 50), { missing: 0, example: null });
+  });
+}
 
 test(
   'a member whose disk is full does not vote until there is room, and the others go on',

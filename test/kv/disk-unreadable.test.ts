@@ -84,8 +84,11 @@ test('a bucket that is started without a free file handle says so, and has its v
   await start();
   await node.ask('put', 'k', 1, { bucket });
   await node.ask('stopBucket', bucket);
+  // the log of the node closes its file when a bucket starts
+  await start();
+  await node.ask('stopBucket', bucket);
   // a file that is closed late would leave a handle free
-  await until(() => !spawnSync('ls', ['-l', `/proc/${node.pid}/fd`]).stdout.includes(`buckets/${bucket}`));
+  await until(() => !spawnSync('ls', ['-l', `/proc/${node.pid}/fd`]).stdout.includes('/buckets/'));
   await node.ask('openAll');
   await assert.rejects(node.ask('startBucket', bucket, { storage: 'disk' }), {
     message: /EMFILE.*see ulimit -n; nothing is given up/,

@@ -1,6 +1,7 @@
 /** The table of a member whose values are on a disk: found again at a start, and kept from then on. */
 import { join } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
+import type { Self } from '../../../runtime/process/self.ts';
 import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
 import { StateError } from '../../errors.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
@@ -10,18 +11,50 @@ import { KeyTable } from '../memory/key-table.ts';
 import type { Table } from '../table.ts';
 import { AcceptorDisk } from '../disk/acceptor-disk.ts';
 import { tidy } from '../disk/log-files.ts';
+import type { Share } from '../disk/own-log.ts';
+import { LogClient } from '../disk/log-server.ts';
 import { openFolder, type Folder } from '../../../runtime/files.ts';
 import { DamagedError, ownerOf, recover, type Recovered } from '../disk/recover.ts';
 
-/** Where a node keeps what it has of a bucket, below the folder of its boot record. */
-export function bucketFolder(stateDir: string, bucket: string): string {
-  // '.' and '..' are names of buckets too
-  return join(stateDir, BUCKETS_FOLDER, encodeURIComponent(bucket).replace(/^\./, '%2E'));
+/** '.' and '..' are names of buckets too. */
+function folderName(bucket: string): string {
+  return encodeURIComponent(bucket).replace(/^\./, '%2E');
 }
 
-export function partitionFolder(env: Env, stateDir: string, bucket: string, partition: number): Folder {
-  const place = join(bucketFolder(stateDir, bucket), String(partition));
-  return env.folder?.(place) ?? openFolder(place, () => env.now());
+/** Where a node keeps what it has of a bucket, below the folder of its boot record. */
+export function bucketFolder(stateDir: string, bucket: string): string {
+  return join(stateDir, BUCKETS_FOLDER, folderName(bucket));
+}
+
+/** The files of a partition, and its way to the log of the node. */
+export interface Place {
+  readonly folder: Folder;
+  readonly share: Share;
+}
+
+/**
+ * Resolves with the places of a bucket's partitions, for the process `self`, when they hold all that the log of the
+ * node had of them. Rejects with `state_unusable`.
+ */
+export async function openPlaces(
+  self: Self,
+  env: Env,
+  stateDir: string,
+  bucket: string,
+): Promise<(partition: number) => Place> {
+  const folders = (path: string): Folder => {
+    const place = join(stateDir, BUCKETS_FOLDER, path);
+    return env.folder?.(place) ?? openFolder(place, () => env.now());
+  };
+  const log = new LogClient(self, folders, env);
+  await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
+  return (partition) => {
+    const folder = `${folderName(bucket)}/${partition}`;
+    return {
+      folder: folders(folder),
+      share: (file, { position, bytes }) => log.append({ folder, file, position, bytes }),
+    };
+  };
 }
 
 /**
@@ -66,20 +99,20 @@ export async function findTable(
  */
 export async function keepTable(
   table: Table,
-  folder: Folder,
+  { folder, share }: Place,
   found: Recovered | null,
   me: Incarnation,
   env: Env,
   onTrouble: (why: string | null) => void,
 ): Promise<void> {
-  const newest = await tidy(folder).catch((error: unknown) => Promise.reject(unusable(folder, error)));
+  const number = await tidy(folder).catch((error: unknown) => Promise.reject(unusable(folder, error)));
   const isFound = table.core === null && found !== null && sameIncarnation(found.acceptor.me, me);
   if (isFound) {
     for (const [node, lives] of found.doubts) table.doubts.set(node, { lives: [...lives], atMs: env.now() });
   }
   table.core ??= isFound ? found.acceptor : createAcceptor(me, true, new KeyTable());
   const kept = { acceptor: table.core, doubts: table.doubts };
-  const disk = new AcceptorDisk(folder, env, kept, newest, onTrouble);
+  const disk = new AcceptorDisk({ folder, share, env, kept, number, onTrouble });
   table.disk = disk;
   table.isBehind = isFound;
   if (isFound) await disk.resume(found);

@@ -6,6 +6,7 @@ import { rm } from 'node:fs/promises';
 import type { Env } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
 import { StateError } from '../../errors.ts';
+import { presentEnv } from '../../../runtime/node/default.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
@@ -15,7 +16,7 @@ import { sameIncarnation } from '../../paxos/quorum.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
-import { bucketFolder, findOwner, findTable, keepTable, partitionFolder } from './kept-table.ts';
+import { bucketFolder, findOwner, findTable, keepTable, openPlaces } from './kept-table.ts';
 import type { Partition, BucketStorage } from '../partition.ts';
 
 /**
@@ -44,9 +45,10 @@ async function bootOnDisk(
   caller: Caller,
 ): Promise<number | null> {
   const stateDir = await stateDirOf(server, bucket, caller);
+  const placeOf = await openPlaces(caller.self, env, stateDir, bucket);
   const boots = new Set<number | null>();
   for (let partition = 0; partition < partitions; partition++) {
-    const folder = partitionFolder(env, stateDir, bucket, partition);
+    const { folder } = placeOf(partition);
     const owner = await findOwner(folder);
     // a new number gives up what is there: not before it is known that others have it
     if (owner === null) await findTable(folder, (why) => assertElsewhere(server, bucket, stateDir, why, caller));
@@ -81,14 +83,15 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
   const { bucket, partitions, partition, table, storage, env } = shared;
   const isKept = storage === 'disk';
   const stateDir = isKept ? await stateDirOf(server, bucket, caller) : null;
-  const folder = stateDir === null ? null : partitionFolder(env, stateDir, bucket, partition);
+  const isOpening = stateDir !== null && table.disk === null;
+  const place = isOpening ? (await openPlaces(self, env, stateDir, bucket))(partition) : null;
   const say = (level: 'info' | 'error', text: string): void =>
     castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
   const onDamage = async (why: string): Promise<void> => {
     if (stateDir !== null) await assertElsewhere(server, bucket, stateDir, why, caller);
     say('error', `${why}: what this node kept is given up, and it takes its values over from the others`);
   };
-  const found = folder !== null && table.core === null ? await findTable(folder, onDamage) : null;
+  const found = place !== null && table.core === null ? await findTable(place.folder, onDamage) : null;
   const boot = table.core?.me.boot ?? shared.boot ?? found?.acceptor.me.boot ?? null;
   const owner = shared.ownerPid ?? table.holder ?? self.pid;
   const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner } as const;
@@ -108,9 +111,9 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
       `bucket ${bucket}: this node's record is another one now, the table was of the one before`,
     );
   }
-  if (folder === null) table.core ??= createAcceptor(me, false, new KeyTable());
-  else if (table.disk === null) {
-    await keepTable(table, folder, found, me, env, (why) => {
+  if (!isKept) table.core ??= createAcceptor(me, false, new KeyTable());
+  else if (place !== null) {
+    await keepTable(table, place, found, me, env, (why) => {
       if (why === null) say('info', 'its values can be written again: this node votes on');
       else say('error', `${why}; until then this node does not vote, and has what it has in memory`);
     });
@@ -123,7 +126,10 @@ export async function destroyKept(self: Self, bucket: string): Promise<void> {
   const stateDir = await ClusterServer.call(server, { kind: 'place' }, { self });
   if (!(await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, { self })))
     throw new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
-  if (stateDir !== null) await rm(bucketFolder(stateDir, bucket), { recursive: true, force: true, maxRetries: 3 });
+  if (stateDir === null) return;
+  await rm(bucketFolder(stateDir, bucket), { recursive: true, force: true, maxRetries: 3 });
+  // its last values are in the log of the node too
+  await openPlaces(self, presentEnv(), stateDir, bucket);
 }
 
 async function stateDirOf(server: Pid, bucket: string, caller: Caller): Promise<string> {

@@ -1,7 +1,7 @@
 /**
  * The disk of one acceptor: a checkpoint of its table, and a log of what happened since. Whoever promises something
  * says so with `whenSynced`: it runs when all that was recorded before would survive a loss of power. What comes while
- * the disk is busy is the next batch, and shares one sync.
+ * the disk is busy is the next batch, which shares one sync with those of other buckets (node-log.ts).
  *
  *   checkpoint-7    the whole table, at some moment after log-7 was begun
  *   log-7, log-8    what happened since; a restart begins another one
@@ -15,11 +15,11 @@ import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { remedyOf } from '../../cluster/record/record-file.ts';
-import { frameOf } from './batches.ts';
 import { sizeOf, SLICE_BYTES, writeCheckpoint, type Kept } from './checkpoint.ts';
-import { isFull, type Folder, type WritableFile } from '../../../runtime/files.ts';
-import { firstBatch, numberOf, type Former } from './log-files.ts';
+import { isFull, type Folder } from '../../../runtime/files.ts';
+import { firstBatch, LACKING, numberOf, type Former } from './log-files.ts';
 import { Mark, NO_LOG, type LogEnd } from './mark.ts';
+import { OwnLog, type Share } from './own-log.ts';
 import { writeRecord, type DiskRecord } from './records.ts';
 
 /**
@@ -36,8 +36,21 @@ const AGAIN_MAX_MS = 8000;
 /** What is to be said about it: why it cannot be written, and (null) that it can again. */
 type OnTrouble = (why: string | null) => void;
 
+export interface DiskParts {
+  readonly folder: Folder;
+  readonly share: Share;
+  readonly env: Env;
+  readonly kept: Kept;
+  /** Of the newest file that is there. */
+  readonly number: number;
+  readonly onTrouble: OnTrouble;
+  /** For less no log is replaced. */
+  readonly logBytesLeast?: number;
+}
+
 export class AcceptorDisk {
   readonly #folder: Folder;
+  readonly #share: Share;
   readonly #env: Env;
   readonly #kept: Kept;
   readonly #onTrouble: OnTrouble;
@@ -45,9 +58,8 @@ export class AcceptorDisk {
   readonly #writer: TermWriter = new TermWriter(SLICE_BYTES);
   readonly #hints: TermWriter = new TermWriter(SLICE_BYTES);
   #waiting: (() => void)[] = [];
-  #log: WritableFile | null = null;
+  #log: OwnLog | null = null;
   #number: number;
-  #batches = 0;
   #logBytes = 0;
   #checkpointBytes = 0;
   #uncountedBytes = 0;
@@ -74,19 +86,12 @@ export class AcceptorDisk {
   /** Why nothing can be promised now. */
   trouble: string | null = null;
 
-  /** `number`: of the newest file that is there; `logBytesLeast`: for less no log is replaced. */
-  constructor(
-    folder: Folder,
-    env: Env,
-    kept: Kept,
-    number: number,
-    onTrouble: OnTrouble,
-    logBytesLeast: number = LOG_BYTES_LEAST,
-  ) {
+  constructor({ folder, share, env, kept, number, onTrouble, logBytesLeast = LOG_BYTES_LEAST }: DiskParts) {
+    this.#share = share;
     this.#folder = folder;
     this.#env = env;
     this.#kept = kept;
-    this.#mark = new Mark(folder, env);
+    this.#mark = new Mark(folder, env, async () => this.#log?.write());
     this.#number = number;
     this.#onTrouble = onTrouble;
     this.#logBytesLeast = logBytesLeast;
@@ -144,10 +149,10 @@ export class AcceptorDisk {
     this.#writer.position = 0;
     this.#hints.position = 0;
     await this.#writing;
-    await former?.close().catch(() => undefined);
+    await former?.close();
     if (turn !== this.#checkpoints || this.#isClosed) return;
     const number = this.#number;
-    let log: WritableFile | null = null;
+    let log: OwnLog | null = null;
     try {
       if (!(await this.#hasRoom()))
         throw Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' });
@@ -156,7 +161,7 @@ export class AcceptorDisk {
       if (!isDone || turn !== this.#checkpoints) return await log.close();
       this.#log = log;
     } catch (error) {
-      await log?.close().catch(() => undefined);
+      await log?.close();
       if (turn !== this.#checkpoints) return;
       this.#number = number; // the next attempt takes the same names
       this.#fail(error);
@@ -182,7 +187,7 @@ export class AcceptorDisk {
     this.#isClosed = true;
     this.#checkpoints += 1;
     await this.#mark.flush();
-    await this.#log?.close().catch(() => undefined);
+    await this.#log?.close();
     this.#log = null;
   }
 
@@ -205,13 +210,13 @@ export class AcceptorDisk {
     });
   }
 
-  async #writeBatch(log: WritableFile): Promise<void> {
+  async #writeBatch(log: OwnLog): Promise<void> {
     if (this.#writer.position > 0) this.#writer.bytes(this.#hints.take());
     const content = this.#writer.take();
     const waiting = this.#waiting;
     this.#waiting = [];
     try {
-      if (content.length > 0) await this.#writeTo(log, content);
+      if (content.length > 0) this.#mark.advance(await this.#writeTo(log, content));
     } catch (error) {
       this.#waiting.unshift(...waiting);
       if (this.#isRenewing) return; // it is in the checkpoint that comes next
@@ -229,17 +234,10 @@ export class AcceptorDisk {
     return wasted > Math.max(this.#logBytesLeast, liveBytes * WASTE_MAX);
   }
 
-  async #writeTo(log: WritableFile, content: Uint8Array): Promise<void> {
-    await this.#writeFrame(log, this.#number, this.#batches++, content);
-    this.#mark.advance(this.#last);
-  }
-
-  async #writeFrame(log: WritableFile, number: number, batch: number, content: Uint8Array): Promise<void> {
-    const frame = frameOf(`log-${number}`, batch, batch === 0 ? firstBatch(this.#last, content) : content);
-    await log.write(frame);
-    await log.sync();
-    this.#last = { log: number, batches: batch + 1 };
-    this.#logBytes += frame.length;
+  async #writeTo(log: OwnLog, content: Uint8Array): Promise<LogEnd> {
+    const bytes = await log.append(log.batches === 0 ? firstBatch(this.#last, content) : content);
+    this.#logBytes += bytes;
+    return (this.#last = { log: log.number, batches: log.batches });
   }
 
   /** In front of what was recorded since. */
@@ -259,14 +257,14 @@ export class AcceptorDisk {
     const content = this.#writer.take();
     const waiting = this.#waiting;
     this.#waiting = [];
-    let log: WritableFile | null = null;
+    let log: OwnLog | null = null;
     try {
-      log = await this.#folder.create(beside, true);
-      await this.#writeFrame(log, number, 0, content);
+      log = new OwnLog(await this.#folder.create(beside), number, this.#share);
+      await this.#writeTo(log, content);
       await this.#folder.rename(beside, name);
       await this.#folder.sync();
     } catch (error) {
-      await log?.close().catch(() => undefined);
+      await log?.close();
       await this.#folder.remove(beside).catch(() => undefined);
       this.#waiting.unshift(...waiting);
       if (this.#isRenewing) return;
@@ -275,7 +273,6 @@ export class AcceptorDisk {
       return this.#fail(error);
     }
     this.#number = number;
-    this.#batches = 1;
     this.#mark.advance(this.#last);
     for (const then of waiting) then();
     if (turn !== this.#checkpoints) return log.close();
@@ -304,7 +301,7 @@ export class AcceptorDisk {
       this.#logBytes = 0; // the former one goes on
       return;
     }
-    await former?.close().catch(() => undefined);
+    await former?.close();
     this.#isCompacting = true;
     // when it fails the logs go on without it
     const over = (): void => {
@@ -314,18 +311,17 @@ export class AcceptorDisk {
     this.#checkpoint(turn).then(over, over);
   }
 
-  async #beginLog(): Promise<WritableFile> {
+  async #beginLog(): Promise<OwnLog> {
     const number = this.#number + 1;
     await this.#mark.place();
-    const log = await this.#folder.create(`log-${number}`, true);
+    const log = new OwnLog(await this.#folder.create(`log-${number}`), number, this.#share);
     try {
       await this.#folder.sync();
     } catch (error) {
-      await log.close().catch(() => undefined);
+      await log.close();
       throw error;
     }
     this.#number = number;
-    this.#batches = 0;
     this.#logBytes = 0;
     return log;
   }
@@ -348,7 +344,8 @@ export class AcceptorDisk {
     this.#uncountedBytes = written.uncountedBytes;
     this.#isOwed = false;
     this.#wantedBytes = 0;
-    for (const old of await this.#folder.list()) if (numberOf(old) < number) await this.#folder.remove(old);
+    for (const old of await this.#folder.list())
+      if (numberOf(old) < number || old === LACKING) await this.#folder.remove(old);
     return true;
   }
 
@@ -358,7 +355,7 @@ export class AcceptorDisk {
     if (hasCode(error, 'ENOENT')) this.#isWhole = false;
     const former = this.#log;
     this.#log = null;
-    void former?.close().catch(() => undefined);
+    void former?.close();
     const bytes = this.#wantedBytes + this.#writer.position;
     const room = bytes > 0 ? `${Math.ceil(bytes / 1024)} KB` : 'room for another file';
     const needs = isFull(error) ? `it needs ${room} there, ` : '';

@@ -15,6 +15,9 @@ export interface Former {
   readonly last: LogEnd;
 }
 
+/** An empty file in the folder of an acceptor: the log of the node was damaged, and what is here may not be all. */
+export const LACKING = 'damaged';
+
 /** The first batch of a log says where the one before ends: that one may have been torn, or lose its end later. */
 export function firstBatch(last: LogEnd, content: Uint8Array): Uint8Array {
   const writer = new TermWriter(content.length + 64);

@@ -32,13 +32,16 @@ function nameOf({ log, batches }: LogEnd): string {
 export class Mark {
   readonly #folder: Folder;
   readonly #env: Env;
+  readonly #write: () => Promise<void>;
   #end: LogEnd = NO_LOG;
   /** What it was last moved to. */
   #name = '';
   #timer: TimerHandle | null = null;
   #moving: Promise<void> = Promise.resolve();
 
-  constructor(folder: Folder, env: Env) {
+  /** `write` puts into the log what only that of the node has so far: a copy of the folder is whole by itself. */
+  constructor(folder: Folder, env: Env, write: () => Promise<void>) {
+    this.#write = write;
     this.#folder = folder;
     this.#env = env;
   }
@@ -66,6 +69,7 @@ export class Mark {
   async #move(): Promise<void> {
     const name = nameOf(this.#end);
     if (name === this.#name) return;
+    await this.#write();
     for (const former of marksOf(await this.#folder.list()).map(nameOf))
       if (former !== name) await this.#folder.rename(former, name);
     this.#name = name;

@@ -1,6 +1,6 @@
 /** An acceptor as its disk has it. */
 import { readBatches, readFirst, type End } from './batches.ts';
-import { numberOf, type Former } from './log-files.ts';
+import { LACKING, numberOf, type Former } from './log-files.ts';
 import type { Folder } from '../../../runtime/files.ts';
 import { marksOf, NO_LOG, type LogEnd } from './mark.ts';
 import { Recovery } from './records.ts';
@@ -24,6 +24,8 @@ export async function recover(folder: Folder): Promise<Recovered | null> {
   const newest = newestOf(names, 'checkpoint-');
   const number = Math.max(newest, newestOf(names, 'log-'));
   const known = marksOf(names);
+  if (names.includes(LACKING) && newest >= 0)
+    throw new DamagedError(`the log of this node was damaged, and ${folder.place} may lack its last writes`);
   if (newest < 0) {
     // nothing is written to a log before there is a checkpoint
     const sizes = await Promise.all(

@@ -53,6 +53,15 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     replacements: [{ module: 'kv/cluster/cluster-server', from: 'if (why !== null) {', to: 'if (false) {' }],
   },
   {
+    name: 'log-unsettled',
+    rule: "a bucket reads its files only when they hold what the node's log has of them",
+    scenario: 'cluster/disks',
+    seedsMax: 20,
+    replacements: [
+      { module: 'kv/bucket/acceptor/kept-table', from: 'await log.settle()', to: 'await Promise.resolve()' },
+    ],
+  },
+  {
     name: 'old-seat',
     rule: 'a node that lost its memory is a new incarnation',
     scenario: 'cluster/restarts',

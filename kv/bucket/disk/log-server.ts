@@ -1,0 +1,103 @@
+/**
+ * The process that has the log of a node, so that acceptors on all its threads reach it. The first bucket on a disk
+ * starts it, and it ends with the cluster's process. Nothing depends on it alone: whoever gets no answer syncs his own
+ * file, and starts another one.
+ */
+import type { Env } from '../../../runtime/env.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
+import type { Scheduler } from '../../../runtime/process/scheduler.ts';
+import { isDown } from '../../../runtime/process/message.ts';
+import type { Self } from '../../../runtime/process/self.ts';
+import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
+import { isTagged } from '../../../runtime/term/tuple.ts';
+import { replyTo, type From } from '../../../supervisors/index.ts';
+import { CALL_TIMEOUT_MS, requestReply } from '../../../supervisors/server/call.ts';
+import { CLUSTER } from '../../server/cast.ts';
+import { guard } from '../../server/gate.ts';
+import { NodeLog, type Folders, type Piece } from './node-log.ts';
+
+const LOG = nameAtom('$log');
+const APPEND = nameAtom('$append');
+const SETTLE = nameAtom('$settle');
+/** A process that ends just then leaves it to the next. */
+const TRIES = 3;
+
+/** What the system said, as far as it travels. */
+interface Failure {
+  readonly code: string;
+  readonly message: string;
+}
+
+/** Acceptors on its own thread reach it by a plain call. */
+const here: WeakMap<Scheduler, NodeLog> = new WeakMap();
+
+async function serve(self: Self, log: NodeLog): Promise<void> {
+  const { scheduler } = innerOf(self);
+  here.set(scheduler, log);
+  self.signal.addEventListener('abort', () => {
+    if (here.get(scheduler) === log) here.delete(scheduler);
+    log.close();
+  });
+  guard(self, 'the log of the store');
+  const isEnd = isDown(self.monitor(CLUSTER));
+  const settle = (): Promise<Failure | null> =>
+    log.settle().then(
+      () => null,
+      (error: unknown) => ({ code: String((error as Partial<Failure>).code), message: (error as Error).message }),
+    );
+  for (let message = await self.receive(); !isEnd(message); message = await self.receive()) {
+    const asked = message;
+    const answer = (reply: unknown): void =>
+      void (self.signal.aborted || replyTo(self, (asked as readonly From[])[1] as From, reply));
+    if (isTagged(asked, APPEND, 3)) log.append(asked[2] as Piece, answer);
+    else if (isTagged(asked, SETTLE, 3)) void settle().then(answer);
+  }
+  log.close();
+  await settle(); // or the next start does it
+}
+
+/** The way of a process to the log of its node. */
+export class LogClient {
+  readonly #owner: Self;
+  readonly #create: () => NodeLog;
+
+  constructor(owner: Self, folders: Folders, env: Env) {
+    this.#owner = owner;
+    this.#create = () => new NodeLog(folders, env);
+  }
+
+  /** Does the piece survive a loss of power? Never rejects. */
+  append(piece: Piece): Promise<boolean> {
+    const log = here.get(innerOf(this.#owner).scheduler);
+    if (log !== undefined) return new Promise((resolve) => log.append(piece, resolve));
+    return this.#ask(APPEND, piece, CALL_TIMEOUT_MS).then(
+      (isSafe) => isSafe === true,
+      () => false,
+    );
+  }
+
+  /** As `NodeLog.settle`. */
+  async settle(tries: number = TRIES): Promise<void> {
+    const failure = await this.#ask(SETTLE, null, Infinity).catch((error: unknown) => {
+      if (tries === 1) throw error;
+      return this.settle(tries - 1).then(() => null);
+    });
+    if (failure !== null) throw Object.assign(new Error(), failure);
+  }
+
+  /** By a process of its own: the owner is a server, and waits for its mail meanwhile. */
+  #ask(label: Atom, request: unknown, timeoutMs: number): Promise<unknown> {
+    const ask = async (self: Self): Promise<unknown> => {
+      // throws when another thread is quicker
+      const server = self.whereis(LOG) ?? self.spawn((own) => serve(own, this.#create()), { name: LOG.name });
+      return requestReply(self, server, label, request, timeoutMs, ({ code }) => new Error(`${LOG.name}: ${code}`));
+    };
+    return new Promise((resolve, reject) => void this.#owner.spawn((self) => ask(self).then(resolve, reject)));
+  }
+}
+
+/** Resolves when the log of a node whose store has stopped is settled, or after so long. */
+export async function waitForLog(self: Self, timeoutMs: number): Promise<void> {
+  const server = self.whereis(LOG);
+  if (server !== undefined) await self.receive(isDown(self.monitor(server)), { timeoutMs, otherwise: null });
+}

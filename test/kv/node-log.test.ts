@@ -1,0 +1,191 @@
+/** The log that the buckets of a node share, on disks that lose power, fail, fill up and rot. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { NodeLog } from '../../kv/bucket/disk/node-log.ts';
+import { DamagedError, recover } from '../../kv/bucket/disk/recover.ts';
+import { FaultyDisk } from '../../kv/testing/faulty-disk.ts';
+import { Random } from '../../kv/testing/random.ts';
+import type { Folder } from '../../runtime/files.ts';
+import { env, Member } from './kit/disk-member.ts';
+
+const BUCKETS = ['a', 'b', 'c'];
+const FILE_BYTES = 3000;
+
+/** What is switched off, to see that it is needed. */
+type Control = 'startsUnsettled' | 'removesUnsettled' | 'repliesEarly' | null;
+
+class Machine {
+  readonly random: Random;
+  readonly members: readonly Member[];
+  /** Of the log. */
+  readonly disk: FaultyDisk;
+  readonly #control: Control;
+  log!: NodeLog;
+  shared = 0;
+  refused = 0;
+
+  constructor(seed: number, control: Control = null) {
+    this.random = new Random(seed);
+    this.members = BUCKETS.map((_, i) => new Member(seed * BUCKETS.length + i));
+    this.disk = new FaultyDisk(this.random);
+    this.#control = control;
+  }
+
+  get disks(): FaultyDisk[] {
+    return [this.disk, ...this.members.map(({ disk }) => disk)];
+  }
+
+  /** Those of this life: what is done with them after a loss of power does not count. */
+  #folders(): (path: string) => Folder {
+    const own = this.disk.open(() => new Promise((resolve) => setImmediate(resolve)));
+    const ofMembers = this.members.map((member) => member.open());
+    return (path) => {
+      if (path === '$log') return own;
+      const folder = ofMembers[BUCKETS.indexOf(path.replace(/\/0$/, ''))] ?? own;
+      if (!path.includes('/')) return { ...own, list: () => Promise.resolve(path === '' ? BUCKETS : ['0']) };
+      return this.#control === 'removesUnsettled' ? { ...folder, patch: () => Promise.resolve() } : folder;
+    };
+  }
+
+  async settle(fileBytes = FILE_BYTES): Promise<void> {
+    let nowMs = 0;
+    this.log = new NodeLog(this.#folders(), { ...env, now: () => (nowMs += 100) }, fileBytes);
+    if (this.#control !== 'startsUnsettled') await this.log.settle();
+  }
+
+  async start(fileBytes?: number): Promise<void> {
+    await this.settle(fileBytes);
+    const { log } = this;
+    for (const [i, member] of this.members.entries()) {
+      await member.start(async (file, patch) => {
+        const told = new Promise<boolean>((resolve) =>
+          log.append({ folder: `${BUCKETS[i]}/0`, file, ...patch }, resolve),
+        );
+        const isSafe = this.#control === 'repliesEarly' || (await told);
+        this[isSafe ? 'shared' : 'refused'] += 1;
+        return isSafe;
+      });
+    }
+  }
+
+  async run(requests: number): Promise<void> {
+    await Promise.all(this.members.map((member) => member.run(this.random.below(requests))));
+  }
+
+  /** All buckets write at once, so many times. */
+  async write(times: number, keys = 1): Promise<void> {
+    for (let i = 0; i < times; i++)
+      await Promise.all(this.members.map((member) => member.write(`k${i % keys}`, `v${i}`)));
+  }
+
+  powerLoss(): void {
+    for (const disk of this.disks) {
+      disk.powerLoss();
+      disk.failure = 0;
+    }
+  }
+}
+
+async function live(seed: number, control: Control = null): Promise<Machine> {
+  const machine = new Machine(seed, control);
+  const { random } = machine;
+  for (let life = 0; life < 6; life++) {
+    await machine.start();
+    for (const disk of machine.disks) {
+      if (random.chance(0.2)) disk.failure = 0.1;
+      if (random.chance(0.1)) disk.freeBytes = disk.bytes + random.below(500);
+    }
+    await machine.run(200);
+    for (const disk of machine.disks) disk.freeBytes = Infinity;
+    await machine.run(60);
+    machine.powerLoss();
+    // and again, while it is settled
+    if (random.chance(0.3)) {
+      void machine.settle();
+      for (let turns = random.below(20); turns > 0; turns--) await new Promise((resolve) => setImmediate(resolve));
+      machine.powerLoss();
+    }
+  }
+  await machine.start();
+  return machine;
+}
+
+test('buckets that share a log and lose power again and again know all that they have told', async () => {
+  let [shared, refused] = [0, 0];
+  for (let seed = 1; seed <= 60; seed++) {
+    const machine = await live(seed).catch((error: unknown) => {
+      throw new Error(`seed ${seed}: ${String(error)}`, { cause: error });
+    });
+    shared += machine.shared;
+    refused += machine.refused;
+  }
+  assert.ok(shared > 3000 && refused > 300, `${shared} batches were shared, ${refused} refused`);
+});
+
+const controls: readonly (readonly [Control, string])[] = [
+  ['startsUnsettled', 'buckets that are read before the log is settled'],
+  ['removesUnsettled', 'a log that is removed before the buckets have its pieces'],
+  ['repliesEarly', 'a reply before the log is synced'],
+];
+for (const [control, what] of controls) {
+  test(`the test sees ${what}`, async () => {
+    const all = async (): Promise<void> => {
+      for (let seed = 1; seed <= 60; seed++) await live(seed, control);
+    };
+    await assert.rejects(all, (error) => error instanceof assert.AssertionError || error instanceof DamagedError);
+  });
+}
+
+test('three buckets that write at once need one sync, not three', async () => {
+  const machine = new Machine(1);
+  await machine.start(Infinity);
+  await machine.write(2);
+  const syncs = (): number => machine.disks.reduce((sum, disk) => sum + disk.syncs, 0);
+  const before = syncs();
+  await machine.write(20, 20);
+  assert.equal(syncs() - before, 20);
+});
+
+test('the log stays small, also beside a bucket that was stopped, whose folder is whole by itself', async () => {
+  const machine = new Machine(2);
+  await machine.start();
+  await machine.write(5, 5);
+  const [stopped, busy] = machine.members as [Member, Member];
+  await stopped.close();
+  for (let i = 0; i < 500; i++) {
+    await busy.write('k', `v${i}`);
+    assert.ok(machine.disk.bytes < 2.2 * FILE_BYTES, `${machine.disk.bytes} bytes`);
+  }
+  stopped.disk.powerLoss();
+  await stopped.start();
+  assert.equal(stopped.acceptor.keys.size, 5);
+});
+
+test('damage before the last batch makes all buckets say that they may lack something, until they are written anew', async () => {
+  const machine = new Machine(3);
+  await machine.start(Infinity);
+  await machine.write(10, 10);
+  machine.powerLoss();
+  machine.disk.rot('shared-1', machine.disk.sizeOf('shared-1') >> 1);
+  await machine.settle();
+  machine.powerLoss();
+  for (const member of machine.members) {
+    await assert.rejects(recover(member.open()), /the log of this node was damaged/);
+    await member.startEmpty();
+    await member.write('k', 'v');
+    assert.equal((await recover(member.open()))?.acceptor.keys.size, 1);
+  }
+});
+
+test('a log that is closed promises nothing more, not even what it is writing', async () => {
+  const machine = new Machine(4);
+  await machine.settle();
+  const piece = { folder: 'a/0', file: 'log-1', position: 0, bytes: Buffer.from('vote') };
+  const append = (): Promise<boolean> => new Promise((resolve) => machine.log.append(piece, resolve));
+  assert.equal(await append(), true);
+  const underWay = append();
+  machine.log.close();
+  assert.deepEqual([await underWay, await append()], [false, false]);
+  await machine.log.settle();
+  assert.deepEqual([machine.disk.names(), machine.disk.openFiles], [[], 0]);
+});
