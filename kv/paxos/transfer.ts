@@ -143,13 +143,6 @@ function* partsOf(states: readonly SealedState[]): Generator<readonly Iterable<K
   }
 }
 
-/** Asks for monitors of everything that cells are bound to: on a restarted shell. */
-export function watchAll(acceptor: Acceptor, effects: AcceptorEffect[]): void {
-  for (const [key, { cell }] of acceptor.keys) {
-    if (cell !== null && cell.bind !== null) effects.push({ kind: 'watch', key, cell, before: null });
-  }
-}
-
 function mergeKey(
   acceptor: Acceptor,
   key: Key,

@@ -242,10 +242,11 @@ export class NodeSocket implements ConnectionEvents {
   /** What is wrong may be said in the peer's own words. */
   #error(code: string, found: string, cause?: QuorateError): QuorateError {
     const remote = this.#connection?.remote ?? '?';
-    const node = plainText(this.node ?? 'a node that has not said its name');
+    const node = this.node === null ? null : plainText(this.node);
+    const peer = node === null ? remote : `${node} at ${remote}`;
     const remedy = code === 'bad_cookie' ? '; start all nodes with the same cookie' : '';
-    const message = plainText(`connection with ${node} at ${remote} ended: ${found}${remedy}`);
-    const details = { ...cause?.details, remote, ...(this.node === null ? {} : { node }) };
+    const message = plainText(`connection with ${peer} ended: ${found}${remedy}`);
+    const details = { ...cause?.details, remote, ...(node === null ? {} : { node }) };
     return new QuorateError(code, message, { ...(cause === undefined ? {} : { cause }), details });
   }
 

@@ -19,6 +19,9 @@ export class Unanswered {
     if (++this.#count !== USUAL_MAX) return null;
     const remote = connection?.remote ?? '?';
     const found = `${USUAL_MAX} handshakes within a minute were left without a proof of the cookie`;
-    return new QuorateError('no_proof', `${found}, the last by ${node} at ${remote}`, { details: { remote, node } });
+    const remedy = 'none got in; if that is no node of yours, keep it from this port, or use TLS';
+    return new QuorateError('no_proof', `${found}, the last by ${node} at ${remote}: ${remedy}`, {
+      details: { remote, node },
+    });
   }
 }

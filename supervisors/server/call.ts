@@ -205,12 +205,16 @@ export function sendRequestTo(self: Self, target: DirectRef, label: Atom, reques
 
 /** `{[alias | Ref], Reply}`, or the DOWN of that monitor. */
 export function isAnswerTo(ref: Ref, message: unknown): message is Tuple {
-  if (!(message instanceof Tuple)) return false;
+  const answered = answeredBy(message);
+  return answered !== null && sameRef(answered, ref);
+}
+
+/** Of the request to which it would be the answer. */
+export function answeredBy(message: unknown): Ref | null {
+  if (!(message instanceof Tuple)) return null;
   const head = message[0];
-  if (message.length === 2) {
-    return head instanceof ImproperList && head.tail instanceof Ref && sameRef(head.tail, ref);
-  }
-  return message.length === 5 && head === DOWN && message[1] instanceof Ref && sameRef(message[1], ref);
+  if (message.length === 2) return head instanceof ImproperList && head.tail instanceof Ref ? head.tail : null;
+  return message.length === 5 && head === DOWN && message[1] instanceof Ref ? message[1] : null;
 }
 
 function readAnswer(answer: Tuple, target: DirectRef, fail: (failed: FailedRequest) => Error): unknown {

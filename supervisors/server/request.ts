@@ -12,7 +12,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import { GEN_CALL, GEN_CAST } from '../atoms.ts';
-import { isAnswerTo, replyTo, requestReply, resolveServer, sendRequestTo, serverTerm } from './call.ts';
+import { answeredBy, isAnswerTo, replyTo, requestReply, resolveServer, sendRequestTo, serverTerm } from './call.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
 
 declare const replyType: unique symbol;
@@ -101,6 +101,9 @@ export async function receiveResponseIn<Reply>(
  */
 export class RequestCollection<Label = unknown, Reply = unknown> {
   readonly #requests = new Map<RequestId<Reply>, Label>();
+  readonly #byRef = new Map<string, RequestId<Reply>>();
+  /** Those for which there was no server. */
+  readonly #unsent = new Set<RequestId<Reply>>();
 
   get size(): number {
     return this.#requests.size;
@@ -109,6 +112,8 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
   add(id: RequestId<Reply>, label: Label): void {
     if (this.#requests.has(id)) throw new BadArgumentError('this request is in the collection already');
     this.#requests.set(id, label);
+    if (id.ref === null) this.#unsent.add(id);
+    else this.#byRef.set(id.ref.key, id);
   }
 
   ids(): RequestId<Reply>[] {
@@ -124,39 +129,31 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     timeoutMs: number,
     options: { readonly keep?: boolean; readonly giveUp?: boolean } = {},
   ): Promise<{ readonly response: Response<Reply>; readonly label: Label } | undefined> {
-    const found = this.#nobody() ?? (await this.#receive(self, timeoutMs));
+    const found = await this.#receive(self, timeoutMs);
     if (found === undefined) {
       if (options.giveUp === true) this.#giveUp(self);
       return undefined;
     }
-    const label = this.#requests.get(found.id) as Label;
-    if (options.keep !== true) this.#requests.delete(found.id);
-    return { response: found.response, label };
-  }
-
-  #nobody(): { id: RequestId<Reply>; response: Response<Reply> } | undefined {
-    for (const id of this.#requests.keys()) {
-      if (id.ref === null) return { id, response: { kind: 'failed', reason: Exit.noproc, server: id.server } };
+    const { id, response } = found;
+    const label = this.#requests.get(id) as Label;
+    if (options.keep !== true) {
+      this.#requests.delete(id);
+      if (id.ref === null) this.#unsent.delete(id);
+      else this.#byRef.delete(id.ref.key);
     }
-    return undefined;
+    return { response, label };
   }
 
   async #receive(
     self: Self,
     timeoutMs: number,
   ): Promise<{ id: RequestId<Reply>; response: Response<Reply> } | undefined> {
-    let found: { id: RequestId<Reply>; response: Response<Reply> } | undefined;
-    const isAny = (message: unknown): message is Tuple => {
-      for (const id of this.#requests.keys()) {
-        const response = checkResponse(message, id);
-        if (response === undefined) continue;
-        found = { id, response };
-        return true;
-      }
-      return false;
-    };
-    await self.receive(isAny, { timeoutMs, otherwise: null });
-    return found;
+    for (const id of this.#unsent) return { id, response: { kind: 'failed', reason: Exit.noproc, server: id.server } };
+    const idOf = (message: unknown): RequestId<Reply> | undefined => this.#byRef.get(answeredBy(message)?.key ?? '');
+    const isAny = (message: unknown): message is Tuple => idOf(message) !== undefined;
+    const answer = await self.receive(isAny, { timeoutMs, otherwise: null });
+    const id = idOf(answer);
+    return id && { id, response: checkResponse(answer, id) as Response<Reply> };
   }
 
   #giveUp(self: Self): void {

@@ -71,9 +71,8 @@ export class SimulatedMember {
     if (config !== null && config.prev !== null && acceptor.place >= 0 && !active) {
       this.#startJoining(config, config.prev, config.prev.mergeSize);
     }
-    const effects: AcceptorEffect[] = [];
-    cores.watchAll(acceptor, effects);
-    for (const effect of effects) this.#perform(effect, null);
+    for (const [key, { cell }] of acceptor.keys)
+      if (cell?.bind != null) this.#perform({ kind: 'watch', key, cell, before: null }, null);
   }
 
   onRequest(term: unknown, reply: Reply): void {

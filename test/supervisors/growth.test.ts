@@ -19,12 +19,15 @@ import {
   Next,
   Pg,
   Registry,
+  RequestCollection,
   resume,
   Supervisor,
   suspend,
   Task,
   Transition,
   type Call,
+  type From,
+  type RequestId,
   type InitResult,
   type MachineEvent,
   type MachineInit,
@@ -131,7 +134,7 @@ const upTo = (length: number): number[] => Array.from({ length }, (_, i) => i);
 const MANY = 200;
 
 /** With a message in its mailbox behind all that `fill` has caused: that one is not looked at for each of them. */
-async function assertNoSearch<T>(self: Self, supervisor: Pid, fill: () => Promise<T>): Promise<T> {
+async function assertNoSearch<T>(self: Self, supervisor: Pid, fill: () => Promise<T>, behind?: () => void): Promise<T> {
   const process = innerOf(self).scheduler.find(supervisor);
   assert.ok(process !== undefined);
   await suspend(supervisor, { self });
@@ -139,6 +142,7 @@ async function assertNoSearch<T>(self: Self, supervisor: Pid, fill: () => Promis
   await until(() => process.mailCount >= MANY, 'its mailbox does not fill');
   let looks = 0;
   process.deliver(new Proxy({}, { getPrototypeOf: () => (looks++, Object.prototype) }));
+  behind?.();
   await resume(supervisor, { self });
   await Supervisor.countChildren(supervisor, { self });
   assert.ok(looks < MANY / 2, `${looks} looks`);
@@ -163,6 +167,17 @@ test('nor does one whose children all end at once, and are started again', () =>
     const pids = (await Supervisor.whichChildren(supervisor)).map(({ pid }) => pid as Pid);
     await assertNoSearch(self, supervisor, async () => endAll(self, pids));
     assert.equal((await Supervisor.countChildren(supervisor)).active, MANY);
+    await Supervisor.stop(supervisor);
+  }));
+
+test('nor one that ends all for one, and finds them gone', () =>
+  node.run(async (self) => {
+    const children = upTo(2 * MANY).map((id) => Idle.childSpec(false, { id, shutdown: 'brutalKill' }));
+    const supervisor = await Supervisor.startLink({ strategy: 'oneForAll', children }, { self });
+    const pids = (await Supervisor.whichChildren(supervisor)).map(({ pid }) => pid as Pid);
+    const rest = (): void => endAll(self, pids.slice(MANY));
+    await assertNoSearch(self, supervisor, async () => endAll(self, pids.slice(0, MANY)), rest);
+    assert.equal((await Supervisor.countChildren(supervisor)).active, 2 * MANY);
     await Supervisor.stop(supervisor);
   }));
 
@@ -211,6 +226,21 @@ test('tasks are awaited in another order than that in which they end, by one tha
       assert.equal((await Task.yieldMany(tasks().reverse(), options)).length, count);
     }),
   ));
+
+test('the requests of a collection are not all looked at for each answer', () =>
+  node.run(async (self) => {
+    const server = self.spawn(async (own) => {
+      const asked: From[] = [];
+      while (asked.length < MANY) asked.push(((await own.receive()) as readonly From[])[1] as From);
+      for (const from of asked.reverse()) GenServer.reply(from, 'done', { self: own });
+    });
+    let looks = 0;
+    const counted = { get: (id: RequestId, field: keyof RequestId): unknown => (looks++, id[field]) };
+    const requests = new RequestCollection<number>();
+    for (const i of upTo(MANY)) requests.add(new Proxy(GenServer.sendRequest(server, i, { self }), counted), i);
+    for (const i of upTo(MANY).reverse()) assert.equal((await requests.next(self, Infinity))?.label, i);
+    assert.ok(looks < 10 * MANY, `${looks} looks`);
+  }));
 
 /** Postpones what is for later until it works. */
 class Postponing extends GenStateMachine<'waits' | 'works', number, Call<'count', number>, 'later' | 'go'> {

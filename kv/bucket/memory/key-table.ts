@@ -3,12 +3,11 @@
  * the garbage collector has nothing to walk through. They lie in many small Maps: one that grows copies a part of
  * itself, which nobody should wait for. Only a few that were asked for lately are *awake*, as objects.
  */
-import { hashText } from '../../paxos/hash.ts';
 import { bytesOf, isSettled, type Entries } from '../../paxos/entries.ts';
 import type { Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
 import { packEntry, unpackEntry } from '../entry-fields.ts';
 import { Cursor } from './block.ts';
-import { entriesIn, SealedTable, SHARDS } from './sealed-table.ts';
+import { hashOf, entriesIn, SealedTable, SHARDS } from './sealed-table.ts';
 import { TextMap } from './text-map.ts';
 
 /**
@@ -218,11 +217,6 @@ function isSame(a: Entry, b: Entry): boolean {
   const isAccepted = a.acceptedAt === b.acceptedAt && a.fast === b.fast && a.cell === b.cell;
   const isKnown = a.chosen === b.chosen && a.acceptedEpoch === b.acceptedEpoch && a.seen === b.seen;
   return isAccepted && isKnown && a.promised === b.promised && a.floorBefore === b.floorBefore;
-}
-
-/** The same at every member, and small enough to be no object. */
-function hashOf(key: Key): number {
-  return hashText(key) & (2 ** 30 - 1);
 }
 
 /** By all bits of the hash, as keys that differ at their end only differ in few of them (Knuth, 6.4). */

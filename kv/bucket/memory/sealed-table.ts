@@ -9,9 +9,14 @@ import { Cursor, type Frozen } from './block.ts';
 
 export const SHARDS = 256;
 
+/** The same at every member, and small enough to be no object. */
+export function hashOf(key: Key): number {
+  return hashText(key) & (2 ** 30 - 1);
+}
+
 /** In which of the small Maps a key lies, at every member: whoever asks for all keys goes from one to the next. */
 export function shardAt(key: Key): number {
-  return hashText(key) & (SHARDS - 1);
+  return hashOf(key) % SHARDS;
 }
 
 export function* entriesIn(blocks: readonly Frozen[]): Generator<KeyedEntry> {

@@ -17,7 +17,6 @@ import {
 import { fenceChange, guarded } from '../../../kv/paxos/guard.ts';
 import { observe } from '../../../kv/paxos/lifetimes.ts';
 import { createChange, createCollect, createErase, createPut } from '../../../kv/paxos/operation.ts';
-import { watchAll } from '../../../kv/paxos/transfer.ts';
 import { resultOf, SmallCluster } from './small-cluster.ts';
 import type { Ballot, Cell, Guard, Lifetime } from '../../../kv/paxos/messages.ts';
 
@@ -142,12 +141,11 @@ describe('members', () => {
     assert.equal(count(), 0);
   });
 
-  it('watch for the end of that time also after a restart of their process', () => {
+  it('watch for the end of that time', () => {
     const [acceptor] = new SmallCluster(3).acceptors as [Acceptor];
     const cell = makeCell({ live: false, value: null, bind: null, guard: guardOf(5) }, null, ballot(1), 1000);
     const effects: AcceptorEffect[] = [];
     stepAcceptor(acceptor, { kind: 'accept', epoch: 1, key: 'k', ballot: ballot(1), cell, next: null }, effects);
-    watchAll(acceptor, effects);
-    assert.equal(effects.filter(({ kind }) => kind === 'watch').length, 2);
+    assert.equal(effects.filter(({ kind }) => kind === 'watch').length, 1);
   });
 });
