@@ -31,7 +31,7 @@ import type { BucketUp, ClusterCall } from './calls.ts';
 import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
 import { Subscribers } from './subscribers.ts';
-import { explainStuck } from './words/explain.ts';
+import { explainStorages, explainStuck } from './words/explain.ts';
 import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
 import { lastingNames } from './peers.ts';
@@ -72,7 +72,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #subscribers!: Subscribers;
   readonly #owners: Map<string, Owner> = new Map();
   readonly #monitored: Set<NodeName> = new Set();
-  /** Errors of messages that could not be read; each is logged once. */
+  /** Errors of messages that could not be read, and of settings; each is logged once. */
   readonly #misunderstood: Set<string> = new Set();
   readonly #waits: WaitLog = new WaitLog();
   /** Who waits for the answer to a request. */
@@ -328,6 +328,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const status = statusOf(this.#state);
     if (status === this.#status) return;
     this.#status = status;
+    for (const text of explainStorages(this.#state)) this.#logOnce(text);
     this.#subscribers.tellViews(this.#state);
     this.#tellStatus(status);
   }

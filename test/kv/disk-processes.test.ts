@@ -97,7 +97,14 @@ test('all members are stopped in order: what is on disks is there, what was in m
   nodes = await startAll(cluster);
   assert.deepEqual(await nodes[1]?.ask('get', 'k', { bucket: 'PaxosKV' }), { ok: true, value: 1 });
   assert.equal(await isOk(nodes[1], 'get', 'k', { bucket: 'memory' }), false);
-  assert.doesNotMatch(nodes.map(({ stderr }) => stderr).join(''), /bucket PaxosKV begins anew|given up/);
+  assert.doesNotMatch(nodes.map(({ stderr }) => stderr).join(''), /bucket PaxosKV begins anew|given up|in memory at/);
+});
+
+test('a member that was started without its disk is named on both sides', async (t) => {
+  const cluster = await clusterOf(t);
+  const nodes = await Promise.all([cluster.start(1), cluster.start(2, { storage: 'memory' })]);
+  const line = /bucket PaxosKV is on disk at n1@\S+ and in memory at n2@.*: start n2@\S+ with storage: 'disk'/;
+  await until(() => nodes.every(({ stderr }) => line.test(stderr)), 'the difference to be named', PATIENCE_MS);
 });
 
 test('a member that was away gets what was written meanwhile, and the rest from its disk', async (t) => {

@@ -17,6 +17,8 @@ export interface BucketHello {
   readonly merged: number;
   /** It does not vote since it cannot write to its disk. */
   readonly unwritable?: true;
+  /** It runs, and keeps its values on a disk. */
+  readonly onDisk?: true;
   /** It runs and is about to stop. */
   readonly leaving: boolean;
   readonly partitions: number;
@@ -104,6 +106,7 @@ export function describeSelf(
       active: present !== undefined && present.activeIn > 0 && present.activeIn === epochOf(chain),
       merged: present === undefined ? 0 : mergedOf(present),
       ...(troubleOf(present) === null ? {} : { unwritable: true }),
+      ...(present?.isKept === true ? { onDisk: true } : {}),
       leaving: present !== undefined && (isStopping || leaving.has(bucket)),
       partitions: present?.partitions ?? 1,
       epoch: epochOf(chain),

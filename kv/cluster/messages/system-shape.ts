@@ -59,6 +59,7 @@ const isBucketHello: Shape = object({
   active: isFlag,
   merged: isCount,
   unwritable: optional(isFlag),
+  onDisk: optional(isFlag),
   leaving: isFlag,
   partitions: isCount,
   epoch: isCount,

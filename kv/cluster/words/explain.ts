@@ -3,6 +3,7 @@ import type { Config, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { hasMember, hasRecord, memberNamed, resetsOf, vacantSeats } from '../config.ts';
 import {
+  bucketThere,
   everyStateIsGone,
   isGone,
   isRemoved,
@@ -195,4 +196,22 @@ function explainSeatless(state: ClusterState, own: Config, bucket: string, newes
     return `${me.name} lost bucket ${bucket} (restarted, or was away for too long): it works as a client until it has its seat again and has merged`;
   }
   return vacantSeats(newest) > 0 ? `bucket ${bucket} is about to take a seat for ${me.name}` : null;
+}
+
+/** Members that keep a bucket in another way than this one: who has a disk would count on more than is kept. */
+export function explainStorages(state: ClusterState): string[] {
+  const { name: me } = state.record;
+  return [...state.running].flatMap(([bucket, { isKept }]) => {
+    const members = newestOf(chainOf(state.record, bucket))?.members ?? [];
+    if (!members.some(({ name }) => name === me)) return [];
+    return members.flatMap((member) => {
+      const said = bucketThere(state, bucket, member);
+      if (member.name === me || said?.running !== true || (said.onDisk === true) === isKept) return [];
+      const [onDisk, inMemory] = isKept ? [me, member.name] : [member.name, me];
+      return (
+        `bucket ${bucket} is on disk at ${onDisk} and in memory at ${inMemory}, so a stop of all nodes may lose values: ` +
+        `start ${inMemory} with storage: 'disk' (--disk) too`
+      );
+    });
+  });
 }
