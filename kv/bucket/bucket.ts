@@ -6,7 +6,6 @@
 import type { Env } from '../../runtime/env.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { presentEnv, scheduler } from '../../runtime/node/default.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
@@ -21,6 +20,7 @@ import { readiness } from './routes.ts';
 import { seatSpec } from './seat-server.ts';
 import type { SweepTimes } from './table.ts';
 import { createPartition, type Partition, type BucketStorage } from './partition.ts';
+import { runShielded } from '../server/gate.ts';
 
 export interface BucketOptions {
   /** The name of the bucket, the same on all nodes. Names that begin with `$` are kept for the cluster. */
@@ -163,6 +163,6 @@ export const Bucket: {
         'bucket_runs',
         `bucket ${bucket} is in Redis servers: stop it on all nodes, then delete the key ${hashOf(bucket)} on each server`,
       );
-    await runProcess(scheduler(), (self) => destroyKept(self, bucket));
+    await runShielded(scheduler(), (self) => destroyKept(self, bucket));
   },
 };

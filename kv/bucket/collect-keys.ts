@@ -3,7 +3,6 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import { KeyMap } from '../key-map.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import { acceptorName, proposerName } from '../cluster/messages/view.ts';
@@ -18,6 +17,7 @@ import type { Selector } from './selector.ts';
 import type { Names } from './partition.ts';
 import { SHARDS, shardAt } from './memory/sealed-table.ts';
 import { readPart, type KeysPart } from './listing.ts';
+import { runShielded } from '../server/gate.ts';
 
 const ANSWER_MS = 2000;
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
@@ -157,7 +157,7 @@ async function askMembers(
 /** From a process of its own: a process waits for one answer at a time. Null: there is none. */
 async function ask<T>(at: Scheduler, call: (self: Self) => Promise<T>): Promise<T | null> {
   try {
-    return await runProcess(at, call);
+    return await runShielded(at, call);
   } catch (error) {
     if (isNoAnswer(error)) return null;
     throw error;

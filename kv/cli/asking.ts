@@ -20,6 +20,7 @@ import { givenCookie, keptCookie } from './cookie.ts';
 import { CommandError } from './exit-codes.ts';
 import { rememberedNodes, stateFolder } from './local-state.ts';
 import type { AskedNode } from './commands.ts';
+import { runShielded } from '../server/gate.ts';
 
 const HOST = '127.0.0.1';
 const STATUS_MS = 5000;
@@ -98,7 +99,9 @@ function nobody(names: readonly string[]): CommandError {
 
 export function statusAt({ node, name }: Asking): Promise<ClusterStatus> {
   return calling(name, () =>
-    node.run((self) => ClusterServer.call(serverAt(name), { kind: 'status' }, { self, timeoutMs: STATUS_MS })),
+    runShielded(node.scheduler, (self) =>
+      ClusterServer.call(serverAt(name), { kind: 'status' }, { self, timeoutMs: STATUS_MS }),
+    ),
   );
 }
 
@@ -106,7 +109,9 @@ export function statusAt({ node, name }: Asking): Promise<ClusterStatus> {
 export async function demand({ node, name }: Asking, request: Request, timeoutMs: number): Promise<void> {
   const call = { kind: 'request', request, timeoutMs } as const;
   const answer = await calling(name, () =>
-    node.run((self) => ClusterServer.call(serverAt(name), call, { self, timeoutMs: timeoutMs + STATUS_MS })),
+    runShielded(node.scheduler, (self) =>
+      ClusterServer.call(serverAt(name), call, { self, timeoutMs: timeoutMs + STATUS_MS }),
+    ),
   );
   if (!answer.ok) throw new CommandError('refused', answer.message);
 }

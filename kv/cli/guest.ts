@@ -12,6 +12,7 @@ import { waitForBucket } from '../operations/wait-for-bucket.ts';
 import { startAsking, statusAt, type Asking } from './asking.ts';
 import { CommandError } from './exit-codes.ts';
 import type { AskedNode } from './commands.ts';
+import { runShielded } from '../server/gate.ts';
 
 /** Others are let in so long after a holder was last heard. */
 export const TAKEOVER_MS = 1000;
@@ -53,7 +54,7 @@ export async function startGuest(
       node,
       by: asking.name,
       async stop() {
-        await node.run((self) => stopClusterRoot(self, root));
+        await runShielded(node.scheduler, (self) => stopClusterRoot(self, root));
         await asking.stop();
       },
     };
@@ -65,7 +66,7 @@ export async function startGuest(
 
 async function waitForLocks(node: LocalNode): Promise<void> {
   try {
-    await node.run(() => waitForBucket(LOCK_BUCKET, { timeoutMs: QUORUM_MS }));
+    await runShielded(node.scheduler, () => waitForBucket(LOCK_BUCKET, { timeoutMs: QUORUM_MS }));
   } catch (error) {
     if (!hasCode(error, 'timeout')) throw error;
     throw new CommandError('unreachable', (error as Error).message, error);

@@ -24,7 +24,7 @@ import { openRecordFile } from '../cluster/record/record-file.ts';
 import { createMemoryStorage, type RecordStorage } from '../cluster/record/record-storage.ts';
 import { defaultStateDir } from '../cluster/record/state-folder.ts';
 import { CLUSTER } from '../server/cast.ts';
-import { guard, guardSupervisor } from '../server/gate.ts';
+import { guard, guardSupervisor, runShielded } from '../server/gate.ts';
 import { lockServerSpec } from '../locks/lock-server.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { LOCK_TIMES, type LockTimes } from '../locks/times.ts';
@@ -59,7 +59,7 @@ export interface LocalParts {
 /** The root process, when its tree stands. Rejects with what kept it from it, and with `timeout`. */
 export async function startClusterRoot(node: LocalNode, tree: TreeOptions, parts: LocalParts = {}): Promise<Pid> {
   const { systemThread, name } = node;
-  const answer = await node.run(async (self) => {
+  const answer = await runShielded(node.scheduler, async (self) => {
     const starter = self.pid;
     const module = new URL('./cluster-tree.js', import.meta.url).href;
     const root =

@@ -6,7 +6,6 @@ import { tellListeners } from '../../runtime/listeners.ts';
 import { writeOrLose } from '../../runtime/log.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -25,7 +24,7 @@ import { aborted, StoreError } from '../errors.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
 import { onAbort } from '../operations/run-request.ts';
 import { CLUSTER } from '../server/cast.ts';
-import { guard } from '../server/gate.ts';
+import { guard, runShielded } from '../server/gate.ts';
 import { DOWN, GEN_CAST } from '../../runtime/process/message.ts';
 
 /** How long a request of an operator is worked on, and how long its answer may be on the way. */
@@ -124,7 +123,7 @@ async function request(wanted: Request, options: RequestOptions = {}): Promise<v
 /** Asks from a process of its own: the caller may be one that waits for something else. */
 async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
   try {
-    return await runProcess(scheduler(), ask);
+    return await runShielded(scheduler(), ask);
   } catch (error) {
     if (error instanceof CallError && error.why === Exit.shutdown)
       throw new StoreError('stopped', 'unknown', 'this node was stopped meanwhile; steps that were taken stay');

@@ -56,6 +56,7 @@ import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
 import { survivalLine } from './survival.ts';
 import { Versions } from '../keys/versions.ts';
+import { runShielded } from '../server/gate.ts';
 
 export interface Quorate {
   readonly node: LocalNode;
@@ -241,7 +242,7 @@ class RunningQuorate implements Quorate {
     this.node.spawn(runAnchor, { name: ANCHOR });
     await this.#store.start();
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
-    if (this.#tree.locks !== null) await this.node.run((self) => startNamesServer(self));
+    if (this.#tree.locks !== null) await runShielded(this.node.scheduler, (self) => startNamesServer(self));
     await this.#observatory.start();
     if (this.#finder !== null) this.#look(this.#finder);
     const caller = await startCaller(this.node);
@@ -286,7 +287,7 @@ class RunningQuorate implements Quorate {
 
   ready(options: WaitOptions = {}): Promise<Ready> {
     const buckets = [...this.#tree.buckets, ...this.#foreign].map(({ bucket }) => bucket);
-    return this.#stopping.unless('ready', () => this.node.run(() => whenReady(buckets, options)));
+    return this.#stopping.unless('ready', () => runShielded(this.node.scheduler, () => whenReady(buckets, options)));
   }
 
   #look(find: Finder): void {
@@ -324,10 +325,10 @@ class RunningQuorate implements Quorate {
 
   async #measure(of: readonly NodeBucket[]): Promise<Metrics> {
     const { node } = this;
-    const buckets = node.run((self) => bucketMetrics(self, of));
+    const buckets = runShielded(node.scheduler, (self) => bucketMetrics(self, of));
     const threads = await node.stats();
     const queued = threads.flatMap(({ queuedBytes }) => Object.entries(queuedBytes));
-    const peers = queued.map(([name, bytes]) => node.run((self) => peerMetrics(self, name, bytes)));
+    const peers = queued.map(([name, bytes]) => runShielded(node.scheduler, (self) => peerMetrics(self, name, bytes)));
     return { cluster: this.status, threads, peers: await Promise.all(peers), buckets: await buckets };
   }
 

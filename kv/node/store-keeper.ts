@@ -14,7 +14,7 @@ import { isTagged } from '../../runtime/term/tuple.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { drainLocks } from '../locks/lock-server.ts';
-import { guard } from '../server/gate.ts';
+import { guard, runShielded } from '../server/gate.ts';
 import { leaveNames } from '../singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
 
@@ -77,8 +77,8 @@ export class StoreKeeper {
     if (root === null) return;
     // each waits for answers in a process of its own
     const leaving = this.#tree.locks === null ? [] : [leaveNames, drainLocks];
-    await Promise.all(leaving.map((leave) => this.#node.run(leave)));
-    await this.#node.run((self) => stopClusterRoot(self, root, this.#say));
+    await Promise.all(leaving.map((leave) => runShielded(this.#node.scheduler, leave)));
+    await runShielded(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#say));
   }
 
   async #startRoot(tree: TreeOptions): Promise<void> {

@@ -12,6 +12,7 @@ import { Fresh } from './fresh.ts';
 import { allKeys, observeKey, observeKeys } from './keys.ts';
 import type { OneProcess, Processes } from './reporter.ts';
 import { observeWork } from './work.ts';
+import { runShielded } from '../server/gate.ts';
 
 const FRESH_MS = 900;
 const FIND_MAX = 200;
@@ -39,15 +40,17 @@ export class Answers {
         return this.#cluster(given('from') || this.#nodes.first);
       case 'work':
         return this.#fresh.get(`work ${given('find')}`, () =>
-          this.#node.run((self) => observeWork(innerOf(self).scheduler.env.systemTime(), given('find'))),
+          runShielded(this.#node.scheduler, (self) =>
+            observeWork(innerOf(self).scheduler.env.systemTime(), given('find')),
+          ),
         );
       case 'keys':
         return this.#fresh
-          .get(`keys ${bucket}`, () => this.#node.run(() => allKeys(bucket)))
+          .get(`keys ${bucket}`, () => runShielded(this.#node.scheduler, () => allKeys(bucket)))
           .then((all) => observeKeys(bucket, all, given('find')));
       case 'key':
         // a key may be as long as it likes
-        return this.#node.run(() => observeKey(bucket, query.get('id') ?? ''));
+        return runShielded(this.#node.scheduler, () => observeKey(bucket, query.get('id') ?? ''));
       case 'trees':
         return this.#fresh.get('trees', () => this.#trees(), 1);
       case 'processes':
@@ -66,7 +69,7 @@ export class Answers {
   /** Null: nothing that can be done. */
   async act(action: unknown): Promise<unknown> {
     if (!isAction(action)) return null;
-    return this.#node.run((self) => act(self, action as Action, this.#nodes.names));
+    return runShielded(this.#node.scheduler, (self) => act(self, action as Action, this.#nodes.names));
   }
 
   async #cluster(from: string): Promise<ClusterAnswer> {

@@ -7,6 +7,7 @@ import { nodeFigures, type Measured } from './figures.ts';
 import { serveObserver, type ObserverPage } from './observe.ts';
 import type { ObserveOptions } from './options.ts';
 import { startReporter } from './reporter.ts';
+import { runShielded } from '../server/gate.ts';
 
 /** How many nodes are here the page shows itself. */
 const COUNTS = '[quorum:';
@@ -26,7 +27,7 @@ export class Observatory {
 
   start(): Promise<void> {
     const reporter = { node: this.#node, diary: this.#diary, figures: () => this.#figures() };
-    return this.#node.run((self) => startReporter(self, reporter));
+    return runShielded(this.#node.scheduler, (self) => startReporter(self, reporter));
   }
 
   async #figures(): Promise<NodeFigures> {

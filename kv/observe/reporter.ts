@@ -3,14 +3,13 @@
  * what it says is bounded, and while nobody asks it does nothing but keep the diary.
  */
 import { innerOf } from '../../runtime/process/inner.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { Next, replyTo, Supervisor } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From } from '../../supervisors/index.ts';
-import { guardSupervisor, type Taken } from '../server/gate.ts';
+import { guardSupervisor, type Taken, runShielded } from '../server/gate.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import type { Branch, NodeFigures, ProcessAnswer } from './answers.ts';
@@ -99,7 +98,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
   #find(question: Question): Promise<unknown> {
     if (question.kind === 'figures') return this.#args.figures();
     const { scheduler } = innerOf(this.self);
-    return runProcess(scheduler, async (own) => {
+    return runShielded(scheduler, async (own) => {
       const threads = (await this.#args.node.stats()).map(({ thread }) => thread);
       switch (question.kind) {
         case 'trees':

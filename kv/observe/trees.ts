@@ -1,6 +1,5 @@
 /** What supervises what on a node, asked of the supervisors themselves. */
 import { innerOf } from '../../runtime/process/inner.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameOf } from '../../runtime/term/explain.ts';
 import { pidCount, pidThread, type Pid } from '../../runtime/term/pid.ts';
@@ -8,6 +7,7 @@ import { Supervisor, type ChildInfo } from '../../supervisors/index.ts';
 import { within } from '../operations/within.ts';
 import type { Branch, ObservedProcess } from './answers.ts';
 import { idOf, pidOf, takeCensus } from './census.ts';
+import { runShielded } from '../server/gate.ts';
 
 const SUPERVISORS_MAX = 500;
 /** So many children are listed; of a supervisor with far more only their number is asked. */
@@ -61,7 +61,7 @@ function childBranch(
 /** In the order of start; null when it does not answer. */
 async function childrenOf(self: Self, supervisor: Pid): Promise<Children | null> {
   const { scheduler } = innerOf(self);
-  const asked = runProcess(scheduler, async (own): Promise<Children> => {
+  const asked = runShielded(scheduler, async (own): Promise<Children> => {
     const { specs, active } = await Supervisor.countChildren(supervisor, { self: own });
     const count = Math.max(specs, active);
     if (count > LISTED_MAX) return { shown: [], more: count };

@@ -3,7 +3,6 @@
  * that has not seen the node go, as it was started later, still finds out that it went.
  */
 import { GEN_CALL } from '../../runtime/process/message.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -11,7 +10,7 @@ import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
 import { GenServer, replyTo, type From } from '../../supervisors/index.ts';
 import { isNoAnswer } from '../bucket/routes.ts';
-import { guard } from '../server/gate.ts';
+import { guard, runShielded } from '../server/gate.ts';
 
 export const ANCHOR: Atom = nameAtom('Quorate.Anchor');
 const WHO: Atom = nameAtom('who');
@@ -29,7 +28,7 @@ export async function runAnchor(self: Self): Promise<never> {
 export async function askAnchor(at: Scheduler, node: string, withinMs: number): Promise<Pid | undefined> {
   const [to, timeoutMs] = [tuple2(ANCHOR, nameAtom(node)), Math.min(ANSWER_MS, Math.floor(withinMs))];
   try {
-    const answer: unknown = await runProcess(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));
+    const answer: unknown = await runShielded(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));
     return isPid(answer) && answer.node === node ? answer : undefined;
   } catch (error) {
     if (isNoAnswer(error)) return undefined;

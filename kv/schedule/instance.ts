@@ -14,7 +14,7 @@ import { StoreError } from '../errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { onAbort, pause } from '../operations/run-request.ts';
-import { guard } from '../server/gate.ts';
+import { guard, shielded } from '../server/gate.ts';
 import { runJob, takeForDead, type Job } from './job.ts';
 import {
   agreeOn,
@@ -92,7 +92,7 @@ export class Instance {
       this.#begun.delete(ref.key);
       // one that ended in peace has said itself what became of it
       const lost = begun === undefined ? this.#runsOfLost(ref) : reason === Exit.normal ? [] : [begun.run];
-      for (const run of lost) self.spawn((own) => takeForDead(own, name, run));
+      for (const run of lost) self.spawn(shielded((own) => takeForDead(own, name, run)));
       this.#lookWhetherOver();
     }
   }

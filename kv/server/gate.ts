@@ -4,6 +4,8 @@
  * 1st, 10th, 100th ... time; a call gets an error.
  */
 import { innerOf } from '../../runtime/process/inner.ts';
+import { runProcess } from '../../runtime/process/run.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { isPid } from '../../runtime/term/pid.ts';
@@ -41,6 +43,24 @@ export function guard(self: Self, what: string, { calls = NOTHING, messages = NO
     refused.add(from?.name ?? 'an old node');
     return false;
   };
+}
+
+const ANYTHING = (): boolean => true;
+
+/**
+ * For a helper of the store, which only waits for answers and takes any: pids are easy to guess, and whoever ended it
+ * would end a start, a stop or a write.
+ */
+export function shielded<T>(fn: (self: Self) => T): (self: Self) => T {
+  return (self) => {
+    innerOf(self).gate = ANYTHING;
+    return fn(self);
+  };
+}
+
+/** As `runProcess`, in such a helper. */
+export function runShielded<T>(at: Scheduler, fn: (self: Self) => T | Promise<T>): Promise<T> {
+  return runProcess(at, shielded(fn));
 }
 
 /**

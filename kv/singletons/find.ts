@@ -22,6 +22,7 @@ import { placeFor, type SingletonPlacement } from './placement.ts';
 import { runWhenAsked } from './runner.ts';
 import { AGAIN_MS_MAX, AGAIN_MS_MIN, askRunner, runnerOf, startOn } from './runners.ts';
 import type { Job } from './spec.ts';
+import { shielded } from '../server/gate.ts';
 
 export interface Named extends Job {
   /** Of its lock. */
@@ -79,7 +80,7 @@ function look(at: Scheduler, named: Named, all: Map<Key, Known>): Known {
   });
   const known: Known = { found, pid: null, waiting: 0 };
   const forget = (): void => void (all.get(named.lockKey) === known && all.delete(named.lockKey));
-  at.spawn(async (self) => {
+  const look = async (self: Self): Promise<void> => {
     self.signal.addEventListener('abort', () => {
       forget();
       fail(new StoreError('stopped', 'not-applied', `this node stops: ${describeValue(named.key)} is not looked for`));
@@ -95,7 +96,8 @@ function look(at: Scheduler, named: Named, all: Map<Key, Known>): Known {
       forget();
       fail(error as Error);
     }
-  });
+  };
+  at.spawn(shielded(look));
   return known;
 }
 

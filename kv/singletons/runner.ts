@@ -5,7 +5,6 @@
  */
 import { innerOf } from '../../runtime/process/inner.ts';
 import { GEN_CALL, isExit } from '../../runtime/process/message.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -20,7 +19,7 @@ import type { Hold, TicketHold } from '../locks/hold.ts';
 import { obtain } from '../locks/obtain.ts';
 import type { Manner } from '../paxos/tickets.ts';
 import { castTerm, castTo } from '../server/cast.ts';
-import { guard } from '../server/gate.ts';
+import { guard, runShielded } from '../server/gate.ts';
 import { endHandingOver, findKept, forgetKept, keep, startAfter, tellIfKilled } from './hand-over.ts';
 import {
   AGAIN,
@@ -202,7 +201,7 @@ export class Runner {
 
   /** In a process that takes the answers of other nodes, which this one does not. */
   #aside<T>(fn: (own: Self) => Promise<T>): Promise<T> {
-    return runProcess(innerOf(this.#self).scheduler, fn);
+    return runShielded(innerOf(this.#self).scheduler, fn);
   }
 
   /** The lock is lost: what runs here has to be gone at once, whatever it does and whether it traps exits. */

@@ -6,6 +6,7 @@ import { textOf } from '../../runtime/term/describe-value.ts';
 import { givenReason } from '../../runtime/term/exit-reason.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -206,7 +207,11 @@ export async function stopServer(
   timeoutMs: number = Infinity,
 ): Promise<void> {
   const reason = givenReason(given);
-  const [helper, monitor] = self.spawnMonitor((own) => askToStop(own, server, reason));
+  const [helper, monitor] = self.spawnMonitor((own) => {
+    // of a process that other nodes cannot end
+    if (innerOf(self).gate !== null) innerOf(own).gate = () => true;
+    return askToStop(own, server, reason);
+  });
   const down = await self.receive(isDown(monitor), { timeoutMs, otherwise: null });
   if (down === null) {
     self.demonitor(monitor, { flush: true });

@@ -1,6 +1,7 @@
 /** The table of a member whose values are on a disk: found again at a start, and kept from then on. */
 import { join } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
 import { StateError } from '../../errors.ts';
@@ -46,7 +47,7 @@ export async function openPlaces(
     const place = join(stateDir, BUCKETS_FOLDER, path);
     return env.folder?.(place) ?? openFolder(place, () => env.now());
   };
-  const log = new LogClient(self, folders, env);
+  const log = new LogClient(innerOf(self).scheduler, folders, env);
   await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
   return (partition) => {
     const folder = `${folderName(bucket)}/${partition}`;

@@ -13,7 +13,7 @@ import { isTagged } from '../../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../../supervisors/index.ts';
 import { CALL_TIMEOUT_MS, requestReply } from '../../../supervisors/server/call.ts';
 import { CLUSTER } from '../../server/cast.ts';
-import { guard } from '../../server/gate.ts';
+import { guard, runShielded } from '../../server/gate.ts';
 import { NodeLog, type Folders, type Piece } from './node-log.ts';
 
 const LOG = nameAtom('$log');
@@ -56,19 +56,19 @@ async function serve(self: Self, log: NodeLog): Promise<void> {
   await settle(); // or the next start does it
 }
 
-/** The way of a process to the log of its node. */
+/** The way of a thread to the log of its node. */
 export class LogClient {
-  readonly #owner: Self;
+  readonly #at: Scheduler;
   readonly #create: () => NodeLog;
 
-  constructor(owner: Self, folders: Folders, env: Env) {
-    this.#owner = owner;
+  constructor(at: Scheduler, folders: Folders, env: Env) {
+    this.#at = at;
     this.#create = () => new NodeLog(folders, env);
   }
 
   /** Does the piece survive a loss of power? Never rejects. */
   append(piece: Piece): Promise<boolean> {
-    const log = here.get(innerOf(this.#owner).scheduler);
+    const log = here.get(this.#at);
     if (log !== undefined) return new Promise((resolve) => log.append(piece, resolve));
     return this.#ask(APPEND, piece, CALL_TIMEOUT_MS).then(
       (isSafe) => isSafe === true,
@@ -85,14 +85,15 @@ export class LogClient {
     if (failure !== null) throw Object.assign(new Error(), failure);
   }
 
-  /** By a process of its own: the owner is a server, and waits for its mail meanwhile. */
-  #ask(label: Atom, request: unknown, timeoutMs: number): Promise<unknown> {
-    const ask = async (self: Self): Promise<unknown> => {
+  /** By a process of its own: an acceptor waits for its mail meanwhile. */
+  async #ask(label: Atom, request: unknown, timeoutMs: number): Promise<unknown> {
+    return runShielded(this.#at, (self) => {
+      // the folder may be another program's by now
+      if (self.whereis(CLUSTER) === undefined) throw new Error('the cluster service of this node does not run');
       // throws when another thread is quicker
       const server = self.whereis(LOG) ?? self.spawn((own) => serve(own, this.#create()), { name: LOG.name });
       return requestReply(self, server, label, request, timeoutMs, ({ code }) => new Error(`${LOG.name}: ${code}`));
-    };
-    return new Promise((resolve, reject) => void this.#owner.spawn((self) => ask(self).then(resolve, reject)));
+    });
   }
 }
 

@@ -111,6 +111,15 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     replacements: [{ module: 'kv/bucket/memory/key-table', from: ' && isSame(entry, slept)', to: '' }],
   },
   {
+    name: 'mass-unfiled',
+    rule: 'who is asked for a key of a mass that has ended says so',
+    scenario: 'cluster/pieces',
+    seedsMax: 60,
+    replacements: [
+      { module: 'kv/bucket/acceptor/mass-ends', from: 'observe(this.#core, key, bind.life, []);', to: '' },
+    ],
+  },
+  {
     name: 'anybody-answers',
     rule: 'only who was asked can answer a proposer',
     scenario: 'cluster/forging',

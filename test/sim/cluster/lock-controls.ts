@@ -13,6 +13,18 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'if (!isLost || one.ticket.isFenced)',
     'if (true)',
   ),
+  {
+    ...control(
+      'next-server-counts',
+      '10.4: the beats of a later lock server of a node keep no ticket of the one before',
+      'kv/bucket/acceptor/ticket-watch',
+      'const peer = this.#peers.get(from.key);',
+      'for (const one of this.#peers.values()) if (placeOf(one.server) === placeOf(from)) one.heardMs = this.#clockMs; ' +
+        'const peer = this.#peers.get(from.key);',
+    ),
+    scenario: 'cluster/lock-pieces',
+    seedsMax: 60,
+  },
   control(
     'base-of-one',
     '10.5: a holder goes on only while a quorum hears its node',

@@ -1,0 +1,53 @@
+/** Pids are easy to guess: also the processes that the store has only for a moment are none that a peer can end. */
+import assert from 'node:assert/strict';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { Bucket, PaxosKV, Paxtor, Schedule } from '../../kv/index.ts';
+import type { ProcessState } from '../../runtime/process/process-state.ts';
+import { Scheduler } from '../../runtime/process/scheduler.ts';
+import { Agent, Supervisor } from '../../supervisors/index.ts';
+import { withInside } from './kit/cluster-inside.ts';
+
+/** By the file of the store that started them: processes that were open to exits when a peer could have sent one. */
+function watchOpen(t: TestContext): Set<string> {
+  const open = new Set<string>();
+  Error.stackTraceLimit = 30;
+  const create = Reflect.get(Scheduler.prototype, 'create') as (this: Scheduler, fn: unknown) => ProcessState;
+  t.mock.method(Scheduler.prototype, 'create', function (this: Scheduler, fn: unknown) {
+    const process = create.call(this, fn);
+    const frames = new Error().stack?.split('\n').slice(2) ?? [];
+    const starter = frames.find((frame) => frame.includes('/kv/')) ?? '';
+    if (starter !== '' && !starter.includes('/test/'))
+      setImmediate(() => process.alive && process.gate === null && open.add(basename(starter).split('.')[0] ?? ''));
+    return process;
+  });
+  return open;
+}
+
+test('from its start to its stop the store has no process that is open to the exits of other nodes', async (t) => {
+  const open = watchOpen(t);
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-helpers-'));
+  t.after(() => rm(folder, { recursive: true }));
+  await withInside(async (cluster) => {
+    const options = { storage: 'disk', recordStorage: undefined as never } as const;
+    const nodes = await Promise.all(
+      [1, 2, 3].map((n) => cluster.start(n, { ...options, stateDir: join(folder, `${n}`) })),
+    );
+    for (const quorate of nodes) {
+      await quorate.ready();
+      await quorate.metrics();
+      await quorate.node.run(async () => {
+        await Supervisor.stop(await Bucket.startLink({ bucket: 'more', partitions: 2, storage: 'disk' }));
+        await PaxosKV.put('key', 1);
+        await Paxtor.withLock('lock', () => PaxosKV.keys());
+        await Agent.stop(await Agent.start(() => 1, { name: { global: 'agent' } }));
+        await new Promise<void>((resolve) => void Schedule.start('job', '* * * * * *', () => resolve()));
+      });
+    }
+    for (const quorate of nodes) await quorate.stop();
+  });
+  // a job is the application's own, and shows that such a process would be seen
+  assert.deepEqual([...open], ['instance']);
+});
