@@ -1,6 +1,6 @@
 /** Programs whose store is on their disks, which are killed and stopped all together. */
 import assert from 'node:assert/strict';
-import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
@@ -156,7 +156,7 @@ test('a node that is alone gives nothing up: it does not start with damaged valu
   const damages: readonly (readonly [() => void, RegExp])[] = [
     [
       () => flipBit(longest(join(folder, '0'), 'log-'), 10),
-      /0\/log-\d+ is damaged.*put a backup of .*PaxosKV back, or remove/,
+      /0\/log-\d+ is damaged.*put a backup of .*PaxosKV back .*, or remove/,
     ],
     [() => flipBit(longest(join(folder, '0'), 'checkpoint-'), 20), /0\/checkpoint-\d+ is damaged/],
     [() => rmSync(longest(join(folder, '0'), 'checkpoint-')), /has no checkpoint any more/],
@@ -225,6 +225,36 @@ test(
       'two members to suffice, with the one that was full',
       PATIENCE_MS,
     );
+  },
+);
+
+test(
+  'a node whose log cannot be settled on a full disk starts, and has all values when there is room',
+  { skip: skipWithoutMounts() },
+  async (t) => {
+    const disk = mountDisk('4m');
+    const cluster = await ClusterProgram.create(
+      { clusterSize: 1, founders: ['n1@127.0.0.1'], storage: 'disk' },
+      {},
+      disk.folder,
+    );
+    t.after(() => cluster.end().finally(() => disk.remove()));
+    let node = await cluster.start(1);
+    await node.ask('wholeReady', PATIENCE_MS);
+    await node.ask('load', 'k', 2000, 10);
+    await node.kill();
+    const buckets = join(cluster.folder, '1', 'buckets');
+    truncateSync(longest(join(buckets, 'PaxosKV', '0'), 'log-'), 1000);
+    const filler = join(disk.folder, 'filler');
+    assert.throws(() => writeFileSync(filler, Buffer.alloc(2 ** 22)), { code: 'ENOSPC' });
+    node = await cluster.start(1);
+    assert.ok(readdirSync(join(buckets, '$log')).includes('shared-1'));
+    rmSync(filler);
+    await node.ask('wholeReady', PATIENCE_MS);
+    await until(() => isOk(node, 'put', 'after', 1), 'the node to vote', PATIENCE_MS);
+    assert.deepEqual(await node.ask('missing', 'k', 2000), { missing: 0, example: null });
+    await node.stop();
+    assert.deepEqual(readdirSync(join(buckets, '$log')), []);
   },
 );
 

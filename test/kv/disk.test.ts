@@ -203,7 +203,9 @@ test('a member whose disk was full needs no room for its whole table, and has le
 });
 
 test('whatever a bucket is called, it has a folder of its own among the others', () => {
-  const folders = ['.', '..', '../..', '%2E', 'a/b', 'a'].map((bucket) => bucketFolder('/state', bucket));
+  const folders = ['.', '..', '../..', '%2E', 'a/b', 'a', '鍵'.repeat(40), '鍵'.repeat(41)].map((bucket) =>
+    bucketFolder('/state', bucket),
+  );
   assert.equal(new Set(folders).size, folders.length);
-  for (const folder of folders) assert.match(folder, /^\/state\/buckets\/[^/]+$/);
+  for (const folder of folders) assert.match(folder, /^\/state\/buckets\/[^/]{1,255}$/);
 });

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NodeLog } from '../../kv/bucket/disk/node-log.ts';
+import type { Share } from '../../kv/bucket/disk/own-log.ts';
+import { withPieces, type Piece } from '../../kv/bucket/disk/pieces.ts';
 import { DamagedError, recover } from '../../kv/bucket/disk/recover.ts';
 import { FaultyDisk } from '../../kv/testing/faulty-disk.ts';
 import { Random } from '../../kv/testing/random.ts';
@@ -21,8 +23,11 @@ class Machine {
   readonly disk: FaultyDisk;
   readonly #control: Control;
   log!: NodeLog;
+  /** What could not be settled at the last start. */
+  left: readonly Piece[] = [];
   shared = 0;
   refused = 0;
+  unsettled = 0;
 
   constructor(seed: number, control: Control = null) {
     this.random = new Random(seed);
@@ -50,21 +55,23 @@ class Machine {
   async settle(fileBytes = FILE_BYTES): Promise<void> {
     let nowMs = 0;
     this.log = new NodeLog(this.#folders(), { ...env, now: () => (nowMs += 100) }, fileBytes);
-    if (this.#control !== 'startsUnsettled') await this.log.settle();
+    this.left = this.#control === 'startsUnsettled' ? [] : await this.log.settle();
   }
 
   async start(fileBytes?: number): Promise<void> {
     await this.settle(fileBytes);
     const { log } = this;
     for (const [i, member] of this.members.entries()) {
-      await member.start(async (file, patch) => {
+      const pieces = this.left.filter(({ folder }) => folder === `${BUCKETS[i]}/0`);
+      const share: Share = async (file, patch) => {
         const told = new Promise<boolean>((resolve) =>
           log.append({ folder: `${BUCKETS[i]}/0`, file, ...patch }, resolve),
         );
         const isSafe = this.#control === 'repliesEarly' || (await told);
         this[isSafe ? 'shared' : 'refused'] += 1;
         return isSafe;
-      });
+      };
+      await member.start(share, (folder) => recover(withPieces(folder, pieces)));
     }
   }
 
@@ -90,7 +97,9 @@ async function live(seed: number, control: Control = null): Promise<Machine> {
   const machine = new Machine(seed, control);
   const { random } = machine;
   for (let life = 0; life < 6; life++) {
+    if (life > 0 && random.chance(0.3)) for (const disk of machine.disks) disk.freeBytes = disk.bytes;
     await machine.start();
+    machine.unsettled += machine.left.length;
     for (const disk of machine.disks) {
       if (random.chance(0.2)) disk.failure = 0.1;
       if (random.chance(0.1)) disk.freeBytes = disk.bytes + random.below(500);
@@ -111,15 +120,17 @@ async function live(seed: number, control: Control = null): Promise<Machine> {
 }
 
 test('buckets that share a log and lose power again and again know all that they have told', async () => {
-  let [shared, refused] = [0, 0];
+  let [shared, refused, unsettled] = [0, 0, 0];
   for (let seed = 1; seed <= 60; seed++) {
     const machine = await live(seed).catch((error: unknown) => {
       throw new Error(`seed ${seed}: ${String(error)}`, { cause: error });
     });
     shared += machine.shared;
     refused += machine.refused;
+    unsettled += machine.unsettled;
   }
   assert.ok(shared > 3000 && refused > 300, `${shared} batches were shared, ${refused} refused`);
+  assert.ok(unsettled > 100, `${unsettled} pieces were read where they had no room`);
 });
 
 const controls: readonly (readonly [Control, string])[] = [
@@ -175,6 +186,16 @@ test('damage before the last batch makes all buckets say that they may lack some
     await member.write('k', 'v');
     assert.equal((await recover(member.open()))?.acceptor.keys.size, 1);
   }
+});
+
+test('damage of what this run has written harms nobody', async () => {
+  const machine = new Machine(3);
+  await machine.start(Infinity);
+  await machine.write(10, 10);
+  machine.disk.rot('shared-1', 100);
+  await machine.log.settle();
+  machine.powerLoss();
+  await machine.start();
 });
 
 test('a log that is closed promises nothing more, not even what it is writing', async () => {

@@ -1,4 +1,5 @@
 /** The table of a member whose values are on a disk: found again at a start, and kept from then on. */
+import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
 import { innerOf } from '../../../runtime/process/inner.ts';
@@ -11,15 +12,20 @@ import { sameIncarnation } from '../../paxos/quorum.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import type { Table } from '../table.ts';
 import { AcceptorDisk } from '../disk/acceptor-disk.ts';
-import { tidy } from '../disk/log-files.ts';
+import { numberOf, tidy } from '../disk/log-files.ts';
+import { withPieces } from '../disk/pieces.ts';
 import type { Share } from '../disk/own-log.ts';
 import { LogClient } from '../disk/log-server.ts';
 import { openFolder, type Folder } from '../../../runtime/files.ts';
 import { DamagedError, ownerOf, recover, type Recovered } from '../disk/recover.ts';
 
+const NAME_BYTES_MAX = 255;
+
 /** '.' and '..' are names of buckets too. */
 function folderName(bucket: string): string {
-  return encodeURIComponent(bucket).replace(/^\./, '%2E');
+  const name = encodeURIComponent(bucket).replace(/^\./, '%2E');
+  if (name.length <= NAME_BYTES_MAX) return name;
+  return `${name.slice(0, NAME_BYTES_MAX / 2)}+${createHash('sha256').update(bucket).digest('hex')}`;
 }
 
 /** Where a node keeps what it has of a bucket, below the folder of its boot record. */
@@ -31,11 +37,13 @@ export function bucketFolder(stateDir: string, bucket: string): string {
 export interface Place {
   readonly folder: Folder;
   readonly share: Share;
+  /** That log still has pieces of files up to this number: no new one may have their names. */
+  readonly usedUpTo: number;
 }
 
 /**
- * Resolves with the places of a bucket's partitions, for the process `self`, when they hold all that the log of the
- * node had of them. Rejects with `state_unusable`.
+ * Resolves with the places of a bucket's partitions, in which all is found that the log of the node had of
+ * them. Rejects with `state_unusable`.
  */
 export async function openPlaces(
   self: Self,
@@ -48,12 +56,14 @@ export async function openPlaces(
     return env.folder?.(place) ?? openFolder(place, () => env.now());
   };
   const log = new LogClient(innerOf(self).scheduler, folders, env);
-  await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
+  const left = await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
   return (partition) => {
     const folder = `${folderName(bucket)}/${partition}`;
+    const pieces = left.filter((piece) => piece.folder === folder);
     return {
-      folder: folders(folder),
+      folder: withPieces(folders(folder), pieces),
       share: (file, { position, bytes }) => log.append({ folder, file, position, bytes }),
+      usedUpTo: pieces.reduce((most, { file }) => Math.max(most, numberOf(file)), 0),
     };
   };
 }
@@ -100,20 +110,20 @@ export async function findTable(
  */
 export async function keepTable(
   table: Table,
-  { folder, share }: Place,
+  { folder, share, usedUpTo }: Place,
   found: Recovered | null,
   me: Incarnation,
   env: Env,
   onTrouble: (why: string | null) => void,
 ): Promise<void> {
-  const number = await tidy(folder).catch((error: unknown) => Promise.reject(unusable(folder, error)));
+  const newest = await tidy(folder).catch((error: unknown) => Promise.reject(unusable(folder, error)));
   const isFound = table.core === null && found !== null && sameIncarnation(found.acceptor.me, me);
   if (isFound) {
     for (const [node, lives] of found.doubts) table.doubts.set(node, { lives: [...lives], atMs: env.now() });
   }
   table.core ??= isFound ? found.acceptor : createAcceptor(me, true, new KeyTable());
   const kept = { acceptor: table.core, doubts: table.doubts };
-  const disk = new AcceptorDisk({ folder, share, env, kept, number, onTrouble });
+  const disk = new AcceptorDisk({ folder, share, env, kept, number: Math.max(newest, usedUpTo), onTrouble });
   table.disk = disk;
   table.isBehind = isFound;
   if (isFound) await disk.resume(found);

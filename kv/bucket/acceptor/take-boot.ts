@@ -3,6 +3,7 @@
  * for empty tables, and the one before for those that are still there, in memory or on the disk.
  */
 import { rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
 import { StateError } from '../../errors.ts';
@@ -73,8 +74,8 @@ function onlyHere(bucket: string, stateDir: string, why: string, remedy = ''): S
   const folder = bucketFolder(stateDir, bucket);
   return new StateError(
     'state_damaged',
-    `bucket ${bucket} cannot start: ${why}, and no other member has its values: ${remedy}put a backup of ${folder} back, ` +
-      'or remove that folder to begin empty',
+    `bucket ${bucket} cannot start: ${why}, and no other member has its values: ${remedy}put a backup of ${folder} back ` +
+      `(of a node that was not stopped for it: all of ${dirname(folder)}), or remove the bucket's folder to begin empty`,
   );
 }
 

@@ -14,19 +14,14 @@ import { replyTo, type From } from '../../../supervisors/index.ts';
 import { CALL_TIMEOUT_MS, requestReply } from '../../../supervisors/server/call.ts';
 import { CLUSTER } from '../../server/cast.ts';
 import { guard, runShielded } from '../../server/gate.ts';
-import { NodeLog, type Folders, type Piece } from './node-log.ts';
+import { NodeLog, type Folders } from './node-log.ts';
+import type { Piece } from './pieces.ts';
 
 const LOG = nameAtom('$log');
 const APPEND = nameAtom('$append');
 const SETTLE = nameAtom('$settle');
 /** A process that ends just then leaves it to the next. */
 const TRIES = 3;
-
-/** What the system said, as far as it travels. */
-interface Failure {
-  readonly code: string;
-  readonly message: string;
-}
 
 /** Acceptors on its own thread reach it by a plain call. */
 const here: WeakMap<Scheduler, NodeLog> = new WeakMap();
@@ -40,20 +35,15 @@ async function serve(self: Self, log: NodeLog): Promise<void> {
   });
   guard(self, 'the log of the store');
   const isEnd = isDown(self.monitor(CLUSTER));
-  const settle = (): Promise<Failure | null> =>
-    log.settle().then(
-      () => null,
-      (error: unknown) => ({ code: String((error as Partial<Failure>).code), message: (error as Error).message }),
-    );
   for (let message = await self.receive(); !isEnd(message); message = await self.receive()) {
     const asked = message;
     const answer = (reply: unknown): void =>
       void (self.signal.aborted || replyTo(self, (asked as readonly From[])[1] as From, reply));
     if (isTagged(asked, APPEND, 3)) log.append(asked[2] as Piece, answer);
-    else if (isTagged(asked, SETTLE, 3)) void settle().then(answer);
+    else if (isTagged(asked, SETTLE, 3)) log.settle().then(answer, answer);
   }
   log.close();
-  await settle(); // or the next start does it
+  await log.settle().catch(() => undefined); // or the next start does it
 }
 
 /** The way of a thread to the log of its node. */
@@ -77,12 +67,13 @@ export class LogClient {
   }
 
   /** As `NodeLog.settle`. */
-  async settle(tries: number = TRIES): Promise<void> {
-    const failure = await this.#ask(SETTLE, null, Infinity).catch((error: unknown) => {
+  async settle(tries: number = TRIES): Promise<Piece[]> {
+    const left = await this.#ask(SETTLE, null, Infinity).catch((error: unknown) => {
       if (tries === 1) throw error;
-      return this.settle(tries - 1).then(() => null);
+      return this.settle(tries - 1);
     });
-    if (failure !== null) throw Object.assign(new Error(), failure);
+    if (left instanceof Error) throw left;
+    return left as Piece[];
   }
 
   /** By a process of its own: an acceptor waits for its mail meanwhile. */

@@ -7,15 +7,16 @@
  *
  * A file is *settled* when it is full, before a bucket reads its own, and at a stop: its pieces are written to their
  * places again, those are synced, and it is removed. That is all there is to do after a loss of power, too. So a bucket
- * that does not run holds nothing up here, and its folder is whole by itself.
+ * that does not run holds nothing up here, and its folder is whole by itself. A file that cannot be settled, as on a
+ * full disk, stays, and who reads is given its pieces.
  */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
-import type { Folder, Patch, WritableFile } from '../../../runtime/files.ts';
-import { FieldReader, readCount, readText, writeCount, writeText } from '../fields.ts';
+import type { Folder, WritableFile } from '../../../runtime/files.ts';
 import { frameOf, readBatches } from './batches.ts';
 import { LACKING } from './log-files.ts';
+import { byFile, readPieces, writePiece, type Piece } from './pieces.ts';
 
 /** No bucket has such a name. */
 const LOG_FOLDER = '$log';
@@ -24,18 +25,12 @@ const FILE_BYTES = 4 * 1024 * 1024;
 /** After a failure the buckets sync their own files for so long. */
 const REST_MS = 2000;
 
-/** Bytes that were appended to a file of an acceptor. */
-export interface Piece extends Patch {
-  /** As `jobs/0`. */
-  readonly folder: string;
-  readonly file: string;
-}
-
 /** The folder at that path below the one of all buckets; '' is that one. */
 export type Folders = (path: string) => Folder;
 
 interface Open {
   readonly file: WritableFile;
+  readonly pieces: Piece[];
   batches: number;
   bytes: number;
 }
@@ -46,7 +41,9 @@ export class NodeLog {
   readonly #env: Env;
   readonly #fileBytes: number;
   readonly #writer: TermWriter = new TermWriter(64 * 1024);
-  #waiting: ((isSafe: boolean) => void)[] = [];
+  #waiting: (readonly [Piece, told: (isSafe: boolean) => void])[] = [];
+  /** By the number of a file that was written or read here, and is not settled. */
+  readonly #pieces: Map<number, Piece[]> = new Map();
   #open: Open | null = null;
   #number = 0;
   #restsUntilMs = -Infinity;
@@ -63,20 +60,17 @@ export class NodeLog {
   }
 
   /** `told` hears whether the piece would survive a loss of power now. If not, its own file has to be synced. */
-  append({ folder, file, position, bytes }: Piece, told: (isSafe: boolean) => void): void {
+  append(piece: Piece, told: (isSafe: boolean) => void): void {
     if (this.#isClosed || this.#env.now() < this.#restsUntilMs) return told(false);
-    const writer = this.#writer;
-    writeText(writer, folder);
-    writeText(writer, file);
-    writeCount(writer, position);
-    writeCount(writer, bytes.length);
-    writer.bytes(bytes);
-    if (this.#waiting.push(told) === 1) void this.#inTurn(() => this.#writeBatch()).catch(() => undefined);
+    if (this.#waiting.push([piece, told]) === 1) this.#inTurn(() => this.#writeBatch()).catch(() => undefined);
   }
 
-  /** Resolves when the files of the buckets hold all that was here, synced. Rejects with what the system says. */
-  async settle(): Promise<void> {
-    await this.#settle(await this.#inTurn(() => this.#end()));
+  /**
+   * Resolves when the files of the buckets hold all that was here, synced; or with the pieces that are still here.
+   * Rejects with what the system says when it is not known which those are.
+   */
+  async settle(): Promise<Piece[]> {
+    return this.#settle(await this.#inTurn(() => this.#end()));
   }
 
   /** It takes nothing more, and closes its file. */
@@ -94,32 +88,35 @@ export class NodeLog {
   async #writeBatch(): Promise<void> {
     // those who were answered just now have their next batch ready
     await new Promise<void>((resolve) => this.#env.endOfTurn(resolve));
-    const [content, waiting] = [this.#writer.take(), this.#waiting];
+    const waiting = this.#waiting;
     this.#waiting = [];
-    const isSafe = await this.#write(content).then(
-      () => true,
-      () => false,
-    );
+    const isSafe = await this.#write(waiting.map(([piece]) => piece)).catch(() => false);
     if (!isSafe) this.#restsUntilMs = this.#env.now() + REST_MS;
     // its successor may have settled the file before this was in it
-    for (const told of waiting) told(isSafe && !this.#isClosed);
+    for (const [, told] of waiting) told(isSafe && !this.#isClosed);
     // nobody knows what a file holds after a failure: nothing more is written to it
     if (!isSafe || (this.#open?.bytes ?? 0) >= this.#fileBytes) void this.#settle(await this.#end()).catch(() => null);
   }
 
-  async #write(content: Uint8Array): Promise<void> {
+  /** False: those before cannot be settled. */
+  async #write(pieces: readonly Piece[]): Promise<boolean> {
     const open = this.#open ?? (await this.#begin());
-    const frame = frameOf(nameOf(this.#number), open.batches++, content);
+    if (open === null) return false;
+    for (const piece of pieces) writePiece(this.#writer, piece);
+    const frame = frameOf(nameOf(this.#number), open.batches++, this.#writer.take());
     open.bytes += frame.length;
     await open.file.write(frame);
     await open.file.sync();
+    open.pieces.push(...pieces);
+    return true;
   }
 
-  async #begin(): Promise<Open> {
+  async #begin(): Promise<Open | null> {
     const former = await this.#end();
-    if (former.length > 1) await this.#settle(former.slice(0, -1));
+    if (former.length > 1 && (await this.#settle(former.slice(0, -1))).length > 0) return null;
     this.#number += 1;
-    this.#open = { file: await this.#folder.create(nameOf(this.#number), true), batches: 0, bytes: 0 };
+    this.#open = { file: await this.#folder.create(nameOf(this.#number), true), pieces: [], batches: 0, bytes: 0 };
+    this.#pieces.set(this.#number, this.#open.pieces);
     await this.#folder.sync();
     return this.#open;
   }
@@ -128,17 +125,39 @@ export class NodeLog {
   async #end(): Promise<number[]> {
     await this.#open?.file.close().catch(() => undefined);
     this.#open = null;
-    const numbers = (await this.#folder.list()).flatMap((name) => /^shared-(\d+)$/.exec(name)?.[1] ?? []).map(Number);
+    const listed = (await this.#folder.list()).flatMap((name) => /^shared-(\d+)$/.exec(name)?.[1] ?? []).map(Number);
+    const numbers = [...new Set([...listed, ...this.#pieces.keys()])];
     this.#number = Math.max(this.#number, ...numbers);
     return numbers.sort((a, b) => a - b);
   }
 
-  #settle(numbers: readonly number[]): Promise<void> {
+  #settle(numbers: readonly number[]): Promise<Piece[]> {
     const done = this.#settling.then(async () => {
-      for (const number of numbers) await settleFile(this.#folders, this.#folder, nameOf(number));
+      for (const number of numbers) await this.#settleFile(number);
+      return numbers.flatMap((number) => this.#pieces.get(number) ?? []);
     });
     this.#settling = done.catch(() => undefined);
     return done;
+  }
+
+  /** The pieces are written again, not only synced: the system may have dropped what it could not write. */
+  async #settleFile(number: number): Promise<void> {
+    const pieces = this.#pieces.get(number) ?? (await readFile(this.#folders, this.#folder, nameOf(number)));
+    if (pieces === null) return;
+    this.#pieces.set(number, pieces);
+    try {
+      // a file that is missing was replaced by a checkpoint, or its bucket sees the loss by itself
+      for (const own of byFile(pieces)) {
+        const { folder, file } = own[0] as Piece;
+        await this.#folders(folder).patch(file, own).catch(unlessMissing);
+      }
+      await this.#folder.remove(nameOf(number));
+      // were it back, it could meet other files of the same names
+      await this.#folder.sync();
+      this.#pieces.delete(number);
+    } catch {
+      // whose disk this is hears of it when he writes
+    }
   }
 }
 
@@ -147,45 +166,19 @@ function nameOf(number: number): string {
   return `shared-${number}`;
 }
 
-/** The pieces are written again, not only synced: the system may have dropped what it could not write. */
-async function settleFile(folders: Folders, own: Folder, name: string): Promise<void> {
+/** Of an earlier run; null: it is settled by now. */
+async function readFile(folders: Folders, own: Folder, name: string): Promise<Piece[] | null> {
   const file = await own.open(name).catch(unlessMissing);
-  if (file === null) return;
-  const byPlace = new Map<string, [Piece, ...Piece[]]>();
-  const end = await readBatches(name, file, (content) => {
-    for (const piece of piecesOf(content)) {
-      const place = `${piece.folder}/${piece.file}`;
-      if (byPlace.get(place)?.push(piece) === undefined) byPlace.set(place, [piece]);
-    }
-  }).finally(() => file.close());
-  // a file that is missing was replaced by a checkpoint, or its bucket sees the loss by itself
-  for (const pieces of byPlace.values())
-    await folders(pieces[0].folder).patch(pieces[0].file, joined(pieces)).catch(unlessMissing);
-  if (end === 'damaged') await tellAllBuckets(folders);
-  await own.remove(name);
-  // were it back, it could meet other files of the same names
-  await own.sync();
-}
-
-function* piecesOf(content: Uint8Array): Generator<Piece> {
-  const reader = new FieldReader(content, undefined, true);
-  while (!reader.isAtEnd) {
-    const [folder, file, position, length] = [readText(reader), readText(reader), readCount(reader), readCount(reader)];
-    reader.position += length;
-    yield { folder, file, position, bytes: content.subarray(reader.position - length, reader.position) };
+  if (file === null) return null;
+  try {
+    const batches: Piece[][] = [];
+    const end = await readBatches(name, file, (content) => void batches.push([...readPieces(content)]));
+    await file.sync();
+    if (end === 'damaged') await tellAllBuckets(folders);
+    return batches.flat();
+  } finally {
+    await file.close();
   }
-}
-
-/** Those that lie side by side as one. */
-function joined(pieces: readonly Patch[]): Patch[] {
-  const runs: { readonly position: number; readonly parts: Uint8Array[] }[] = [];
-  let end = -1;
-  for (const { position, bytes } of pieces) {
-    if (position === end) runs.at(-1)?.parts.push(bytes);
-    else runs.push({ position, parts: [bytes] });
-    end = position + bytes.length;
-  }
-  return runs.map(({ position, parts }) => ({ position, bytes: Buffer.concat(parts) }));
 }
 
 /** Nobody knows whose pieces are lost. */

@@ -58,7 +58,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     scenario: 'cluster/disks',
     seedsMax: 20,
     replacements: [
-      { module: 'kv/bucket/acceptor/kept-table', from: 'await log.settle()', to: 'await Promise.resolve()' },
+      { module: 'kv/bucket/acceptor/kept-table', from: 'await log.settle()', to: 'await Promise.resolve([])' },
     ],
   },
   {
