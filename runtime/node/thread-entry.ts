@@ -135,8 +135,9 @@ function createControl(
   let network: StartedNetwork | null = null;
   return {
     ready: () => unloaded,
-    attach: (other, port, table) => thread.attach(other, port, table),
-    threadLost: (other, reason) => thread.threadLost(other, decodeTerm(reason)),
+    // after the ports that this thread began with, some of which may be those of threads that have ended since
+    attach: (other, port, table) => unloaded.then(() => thread.attach(other, port, table)),
+    threadLost: (other, reason) => unloaded.then(() => thread.threadLost(other, decodeTerm(reason))),
     processes: () => encodeTerm(processList(scheduler)),
     stats: () => statsOf(thread),
     async startNetwork(options, resolver) {

@@ -51,7 +51,7 @@ export interface ThreadControl {
    * did.
    */
   ready(): Promise<PlainError | null>;
-  attach(thread: number, port: MessagePort, table: SharedArrayBuffer): void;
+  attach(thread: number, port: MessagePort, table: SharedArrayBuffer): Promise<void>;
   /**
    * Resolves when all that the lost thread had sent is delivered and every link and monitor to its processes has fired.
    */
