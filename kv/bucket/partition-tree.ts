@@ -3,12 +3,13 @@
  * Partitions of one bucket live on different threads of the node, where there are some.
  */
 import { realEnv, type Env } from '../../runtime/env.ts';
-import { hasCode, QuorateError } from '../../runtime/errors.ts';
+import { hasCode } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import { isTagged } from '../../runtime/term/tuple.ts';
 import { Supervisor, type ChildSpec, type StartError, type SupervisorInit } from '../../supervisors/index.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
 import { guard, guardSupervisor } from '../server/gate.ts';
@@ -147,7 +148,12 @@ async function startSomewhere(self: Self, args: PartitionArgs): Promise<Pid> {
 }
 
 function isThreadGone(error: unknown): boolean {
-  if (error instanceof QuorateError && hasCode(error, 'thread_ended')) return true;
+  if (hasCode(error, 'noconnection')) return true;
   const { reason } = error as StartError;
-  return reason === Exit.noproc || reason === Exit.killed || reason === Exit.noconnection;
+  return (
+    reason === Exit.noproc ||
+    reason === Exit.killed ||
+    reason === Exit.noconnection ||
+    isTagged(reason, nameAtom('thread_exit'), 2)
+  );
 }

@@ -99,12 +99,19 @@ test('a thread that cannot start for want of file handles does when there are so
   assert.deepEqual([await program.ended(), program.output()], [0, 'thread_ended\nmember b\n']);
 });
 
-test('another thread dies while that one comes back: they find each other, and so do the parts of a bucket', async (t) => {
-  // a thread that takes long to load hears of the other's end meanwhile
-  const slow = 'data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 400))';
-  const a = await start(t, { threads: 2, preload: [new URL(slow)], buckets: [{ bucket: 'PaxosKV', partitions: 2 }] });
-  a.node.on('thread', (thread, what) => thread === 1 && what === 'lost' && a.node.killThread(2));
-  await loseThread(a);
-  await a.ready({ timeoutMs: 20_000 });
-  for (let key = 0; key < 10; key++) assert.deepEqual(await a.kv.put(key, 1), { ok: true, value: 1 });
-});
+for (const first of [1, 2]) {
+  test(`a thread dies while thread ${first} comes back: they find each other, and so do the parts of a bucket`, async (t) => {
+    // a thread that takes long to load hears of the other's end meanwhile
+    const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 400))')];
+    const a = await start(t, { threads: 3, preload, buckets: [{ bucket: 'PaxosKV', partitions: 3 }] });
+    let back = 0;
+    a.node.on('thread', (thread, what) => {
+      if (what !== 'lost') back += 1;
+      else if (thread === first) a.node.killThread(3);
+    });
+    a.node.killThread(first);
+    await until(() => back === 2);
+    await a.ready({ timeoutMs: 20_000 });
+    for (let key = 0; key < 10; key++) assert.deepEqual(await a.kv.put(key, 1), { ok: true, value: 1 });
+  });
+}

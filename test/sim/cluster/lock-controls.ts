@@ -22,8 +22,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
       'for (const one of this.#peers.values()) if (placeOf(one.server) === placeOf(from)) one.heardMs = this.#clockMs; ' +
         'const peer = this.#peers.get(from.key);',
     ),
-    scenario: 'cluster/lock-pieces',
-    seedsMax: 60,
+    scenario: 'cluster/lock-servers',
   },
   control(
     'base-of-one',

@@ -146,7 +146,10 @@ export class LockWork {
       await (isProcess ? this.#lock(self, asked) : this.#withLock(asked));
       this.#close(asked, 'gave it back');
     } catch (error) {
-      if (!self.signal.aborted) this.#onError(asked, error as { readonly code?: string });
+      if (self.signal.aborted) return;
+      this.#onError(asked, error as { readonly code?: string });
+      // it lives on: its end would take a ticket out that was left behind
+      if (isProcess) await self.receive();
     }
   }
 

@@ -251,6 +251,17 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     locks: { asks: [20, 50] },
     faults: { membersOut: [1, 1], nodeSplit: [0, 2] },
   }),
+  createClusterScenario(
+    'lock-servers',
+    'whole nodes whose lock servers, and other processes of the store, are killed',
+    {
+      sizes: [3],
+      operations: [0, 0],
+      busyMs: [500, 1500],
+      locks: { asks: [10, 25] },
+      faults: { kill: [3, 8] },
+    },
+  ),
   createClusterScenario('ruin', 'whole nodes, too many of which lose their memory: when all are back it goes on', {
     isLong: true,
     isReckless: true,
