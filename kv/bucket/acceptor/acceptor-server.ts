@@ -146,7 +146,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     const { boot } = this.#engine.core.me;
     // or it would be found on the disk again
     if (view.me?.boot === boot) castTo(this.self, CLUSTER, { kind: 'bootGivenUp', bucket: this.#bucket, boot });
-    return Next.stop(Exit.shutdown, null);
+    return Next.stop(tuple2(Exit.shutdown, 'its seat was given up; it is started again to take a new one'), null);
   }
 
   override handleInfo(message: unknown): CastResult<null> | Promise<CastResult<null>> {
