@@ -1,4 +1,5 @@
 /** What a member says of its keys to whoever lists them: everything but the values. */
+import type { Env } from '../../runtime/env.ts';
 import type { Cell, KeyedEntry } from '../paxos/messages.ts';
 import { readEntries, writeEntry } from './entry-fields.ts';
 import { fieldsOf, readAll, readCount, writeCount } from './fields.ts';
@@ -21,6 +22,18 @@ export function writePart({ next, entries }: KeysPart, selector: Selector | null
       writeEntry(writer, key, { promised, acceptedAt, fast, cell: headOf(cell), chosen, acceptedEpoch, floorBefore });
     }
   });
+}
+
+/** A part of a large table is thousands of entries: so many of them are looked at in one turn. */
+export const ENTRIES_A_TURN = 500;
+
+/** What `KeyTable.from` gives, in as many turns as it takes. */
+export async function gatherPart(walk: Iterator<KeyedEntry, number>, env: Env): Promise<KeysPart> {
+  const entries: KeyedEntry[] = [];
+  for (let step = walk.next(); ; step = walk.next()) {
+    if (step.done === true) return { next: step.value, entries };
+    if (entries.push(step.value) % ENTRIES_A_TURN === 0) await new Promise<void>((resolve) => env.yieldTurn(resolve));
+  }
 }
 
 /** Spelt out, as above: on Node 20 the spreads took longer than all the rest. */

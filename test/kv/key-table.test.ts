@@ -8,7 +8,9 @@ import { readEntries, writeEntry } from '../../kv/bucket/entry-fields.ts';
 import { fieldsOf, readAll } from '../../kv/bucket/fields.ts';
 import { Cursor } from '../../kv/bucket/memory/block.ts';
 import { KeyTable } from '../../kv/bucket/memory/key-table.ts';
-import { ReceivedTable, shardAt } from '../../kv/bucket/memory/sealed-table.ts';
+import { gatherPart } from '../../kv/bucket/listing.ts';
+import { realEnv } from '../../runtime/env.ts';
+import { ReceivedTable, shardAt, SHARDS } from '../../kv/bucket/memory/sealed-table.ts';
 import { termToText } from '../../runtime/codec/terms.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
@@ -45,8 +47,23 @@ const sorted = (entries: Iterable<readonly [Key, Entry]>): unknown[] =>
 test('large entries are listed a few at a time', () => {
   const table = new KeyTable();
   for (let i = 0; i < 200; i++) table.set('x'.repeat(100_000 + i), entryOf(new Random(1), 1));
-  const { length } = table.from(0, 2000).entries;
+  const { length } = [...table.from(0, 2000)];
   assert.ok(length > 0 && length < 20, `${length} at once`);
+});
+
+test('a part is listed in many turns, between which the table goes on, and has each key that stays once', async () => {
+  const [table, random] = [new KeyTable(), new Random(1)];
+  for (let i = 0; i < 3000; i++) table.set(`stays ${i}`, entryOf(random, 1));
+  let turns = 0;
+  const yieldTurn = (then: () => void): void => {
+    turns += 1;
+    for (let i = 0; i < 3000; i++) table.set(`${i % 2 === 0 ? 'stays' : turns} ${i}`, entryOf(random, turns + 1));
+    then();
+  };
+  const { next, entries } = await gatherPart(table.from(0, Infinity), { ...realEnv, yieldTurn });
+  const stayed = entries.map(([key]) => key).filter((key) => key.startsWith('stays'));
+  assert.deepEqual([next, stayed.length, new Set(stayed).size], [SHARDS, 3000, 3000]);
+  assert.ok(turns >= 6, `${turns} turns`);
 });
 
 /** As another member has them when all pages have come. */

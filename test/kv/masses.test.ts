@@ -53,7 +53,10 @@ for (const [what, fill] of Object.entries(MASSES)) {
         }
       };
       const looking = look();
-      const left = async (): Promise<number> => (await PaxosKV.keys()).length + (await Paxtor.query()).length;
+      // without one it would be among the long timers that are shortened above
+      const options = { timeoutMs: 600_000 };
+      const left = async (): Promise<number> =>
+        (await PaxosKV.keys(options)).length + (await Paxtor.query(options)).length;
       await until(async () => (await node.run(left)) === 0).finally(() => (stepMs = 0));
       await looking;
       assert.ok(most > 0 && most < KEYS.length / 2, `${most} in one turn`);

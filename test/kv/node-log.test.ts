@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NodeLog } from '../../kv/bucket/disk/node-log.ts';
 import type { Share } from '../../kv/bucket/disk/own-log.ts';
-import { withPieces, type Piece } from '../../kv/bucket/disk/pieces.ts';
+import { isPiece, withPieces, type Piece } from '../../kv/bucket/disk/pieces.ts';
 import { DamagedError, recover } from '../../kv/bucket/disk/recover.ts';
 import { FaultyDisk } from '../../kv/testing/faulty-disk.ts';
 import { Random } from '../../kv/testing/random.ts';
@@ -209,4 +209,11 @@ test('a log that is closed promises nothing more, not even what it is writing', 
   assert.deepEqual([await underWay, await append()], [false, false]);
   await machine.log.settle();
   assert.deepEqual([machine.disk.names(), machine.disk.openFiles], [[], 0]);
+});
+
+test('a piece names the log of a bucket, and nothing else', () => {
+  const piece = { folder: '%2E./0', file: 'log-1', position: 0, bytes: new Uint8Array(1) };
+  assert.ok(isPiece(piece));
+  const others = [{ folder: '../0' }, { folder: 'a/../../0' }, { file: '../../record.json' }, { position: -1 }];
+  for (const other of others) assert.ok(!isPiece({ ...piece, ...other }), JSON.stringify(other));
 });

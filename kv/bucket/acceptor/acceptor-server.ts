@@ -8,6 +8,7 @@ import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
 import {
+  GenServer,
   Next,
   type Call,
   type CallResult,
@@ -24,7 +25,7 @@ import { Attachment } from '../attach.ts';
 import { castTo, CLUSTER, takeOrDrop } from '../../server/cast.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { isBeatTerm, readBeat } from '../beats.ts';
-import { writePart } from '../listing.ts';
+import { gatherPart, writePart } from '../listing.ts';
 import { isSelector, type Selector } from '../selector.ts';
 import { announceTable } from './take-boot.ts';
 import { catchUp } from './catch-up.ts';
@@ -82,6 +83,8 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
   #bucket = '';
   #shared!: Partition;
   #attachment!: Attachment;
+  /** One after the other, beside its votes: many at once would fill the heap. */
+  #listing: Promise<void> = Promise.resolve();
 
   protected override async begin(shared: Partition): Promise<InitResult<null>> {
     const { self } = this;
@@ -121,15 +124,20 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     this.self.spawn((self) => catchUp(self, shared, config, missing));
   }
 
-  protected override onCall({ selector, from }: RequestOf<AcceptorCall>, _from: From): CallResult<null, Uint8Array> {
-    return Next.reply(writePart(this.#partOf(selector, from), selector), null);
-  }
-
-  #partOf(selector: Selector | null, from: number): ReturnType<KeyTable['from']> {
+  protected override onCall({ selector, from }: RequestOf<AcceptorCall>, asker: From): CallResult<null, Uint8Array> {
     const keys = this.#engine.core.keys as KeyTable;
-    if (selector?.kind !== 'key') return keys.from(from, PART_ENTRIES);
-    const entry = keys.get(selector.key);
-    return { next: SHARDS, entries: entry === undefined ? [] : [[selector.key, entry]] };
+    if (selector?.kind === 'key') {
+      const entry = keys.get(selector.key);
+      const entries = entry === undefined ? [] : [[selector.key, entry] as const];
+      return Next.reply(writePart({ next: SHARDS, entries }, selector), null);
+    }
+    const { self } = this;
+    this.#listing = this.#listing
+      .then(() => gatherPart(keys.from(from, PART_ENTRIES), this.#shared.env))
+      .then((part) => void (self.signal.aborted || GenServer.reply(asker, writePart(part, selector), { self })))
+      // as if it had been thrown here
+      .catch((error: unknown) => void (self.signal.aborted || self.exit(self.pid, error)));
+    return Next.noreply(null);
   }
 
   protected override onCast(message: ViewCast): CastResult<null> {

@@ -12,7 +12,7 @@ import { isLower } from '../../paxos/ballot.ts';
 import type { Ballot, Config, Key, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { guard } from '../../server/gate.ts';
-import { readPart } from '../listing.ts';
+import { ENTRIES_A_TURN, readPart } from '../listing.ts';
 import type { Needs } from '../partition.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
@@ -61,7 +61,8 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
       const request = { kind: 'keys', selector: null, from } as const;
       const answer = await GenServer.call(acceptor, request, { self, timeoutMs: ANSWER_MS });
       const { next, entries } = readPart(answer);
-      for (const [key, { acceptedAt }] of entries) {
+      for (const [i, [key, { acceptedAt }]] of entries.entries()) {
+        if ((i + 1) % ENTRIES_A_TURN === 0) await self.receive({ timeoutMs: 1, otherwise: null });
         const own = missing.keys.peek(key);
         if (own === undefined || isLower(own.acceptedAt, acceptedAt)) missing.fetch(key, acceptedAt);
       }

@@ -15,7 +15,7 @@ import { CALL_TIMEOUT_MS, requestReply } from '../../../supervisors/server/call.
 import { CLUSTER } from '../../server/cast.ts';
 import { guard, runShielded } from '../../server/gate.ts';
 import { NodeLog, type Folders } from './node-log.ts';
-import type { Piece } from './pieces.ts';
+import { isPiece, type Piece } from './pieces.ts';
 
 const LOG = nameAtom('$log');
 const APPEND = nameAtom('$append');
@@ -39,7 +39,7 @@ async function serve(self: Self, log: NodeLog): Promise<void> {
     const asked = message;
     const answer = (reply: unknown): void =>
       void (self.signal.aborted || replyTo(self, (asked as readonly From[])[1] as From, reply));
-    if (isTagged(asked, APPEND, 3)) log.append(asked[2] as Piece, answer);
+    if (isTagged(asked, APPEND, 3) && isPiece(asked[2])) log.append(asked[2] as Piece, answer);
     else if (isTagged(asked, SETTLE, 3)) log.settle().then(answer, answer);
   }
   log.close();

@@ -1,6 +1,7 @@
 /** What the log of a node holds (node-log.ts): bytes of the files of acceptors, and where they belong. */
 import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Folder, Patch } from '../../../runtime/files.ts';
+import { isCount, object, type Shape } from '../../server/shape.ts';
 import { FieldReader, readCount, readText, writeCount, writeText } from '../fields.ts';
 
 export interface Piece extends Patch {
@@ -8,6 +9,14 @@ export interface Piece extends Patch {
   readonly folder: string;
   readonly file: string;
 }
+
+/** Whoever sends one can write to the log of a bucket with it, and to no other file. */
+export const isPiece: Shape = object({
+  folder: (folder) => typeof folder === 'string' && /^[^./\\][^/\\]*\/\d+$/.test(folder),
+  file: (file) => typeof file === 'string' && /^log-\d+$/.test(file),
+  position: isCount,
+  bytes: (bytes) => bytes instanceof Uint8Array,
+});
 
 export function writePiece(writer: TermWriter, { folder, file, position, bytes }: Piece): void {
   writeText(writer, folder);

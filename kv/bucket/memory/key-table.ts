@@ -96,20 +96,21 @@ export class KeyTable implements Entries {
     this.#key = this.#held = null;
   }
 
-  /** The entries of whole shards from that one on, until there are so many or much; and which shard comes next. */
-  from(start: number, entriesMax: number): { readonly next: number; readonly entries: readonly KeyedEntry[] } {
-    this.#sleepAll();
-    const entries: KeyedEntry[] = [];
+  /**
+   * The entries of whole shards from that one on, until there are so many or much, each shard as it is when its turn
+   * comes. Returns which comes next.
+   */
+  *from(start: number, entriesMax: number): Generator<KeyedEntry, number> {
     let next = start;
-    for (let bytes = 0; next < SHARDS && entries.length < entriesMax && bytes < PART_BYTES; next++) {
-      const shard = this.#shards[next];
-      if (shard === undefined) continue;
-      for (const one of entriesIn(shard.freeze())) {
-        entries.push(one);
+    for (let [count, bytes] = [0, 0]; next < SHARDS && count < entriesMax && bytes < PART_BYTES; next++) {
+      this.#sleepAll();
+      for (const one of entriesIn(this.#shards[next]?.freeze() ?? [])) {
+        count += 1;
         bytes += bytesOf(...one);
+        yield one;
       }
     }
-    return { next, entries };
+    return next;
   }
 
   /** Of what changes meanwhile it may give what was. */
