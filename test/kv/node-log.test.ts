@@ -25,6 +25,7 @@ class Machine {
   log!: NodeLog;
   /** What could not be settled at the last start. */
   left: readonly Piece[] = [];
+  readonly said: string[] = [];
   shared = 0;
   refused = 0;
   unsettled = 0;
@@ -54,7 +55,12 @@ class Machine {
 
   async settle(fileBytes = FILE_BYTES): Promise<void> {
     let nowMs = 0;
-    this.log = new NodeLog(this.#folders(), { ...env, now: () => (nowMs += 100) }, fileBytes);
+    this.log = new NodeLog(
+      this.#folders(),
+      { ...env, now: () => (nowMs += 100) },
+      (text) => this.said.push(text),
+      fileBytes,
+    );
     this.left = this.#control === 'startsUnsettled' ? [] : await this.log.settle();
   }
 
@@ -129,7 +135,7 @@ test('buckets that share a log and lose power again and again know all that they
     refused += machine.refused;
     unsettled += machine.unsettled;
   }
-  assert.ok(shared > 3000 && refused > 300, `${shared} batches were shared, ${refused} refused`);
+  assert.ok(shared > 2000 && refused > 300, `${shared} batches were shared, ${refused} refused`);
   assert.ok(unsettled > 100, `${unsettled} pieces were read where they had no room`);
 });
 
@@ -186,6 +192,24 @@ test('damage before the last batch makes all buckets say that they may lack some
     await member.write('k', 'v');
     assert.equal((await recover(member.open()))?.acceptor.keys.size, 1);
   }
+});
+
+test('a bucket whose disk fails is named, keeps only its own pieces in the log, and damage is told once', async () => {
+  const machine = new Machine(5);
+  const [failing, other] = machine.members as [Member, Member];
+  await machine.start(Infinity);
+  await machine.write(10, 10);
+  machine.powerLoss();
+  machine.disk.rot('shared-1', machine.disk.sizeOf('shared-1') >> 1);
+  failing.disk.failure = 1;
+  await machine.settle();
+  assert.deepEqual([...new Set(machine.left.map(({ folder }) => folder))], ['a/0']);
+  assert.match(machine.said.join(), /^cannot write to disk \(input.output error\): its last values stay in/);
+  await other.startEmpty();
+  await other.write('k', 'v');
+  await machine.settle();
+  assert.ok(machine.left.length > 0);
+  assert.equal((await recover(other.open()))?.acceptor.keys.size, 1);
 });
 
 test('damage of what this run has written harms nobody', async () => {

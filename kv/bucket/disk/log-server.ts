@@ -12,7 +12,7 @@ import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { isTagged } from '../../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../../supervisors/index.ts';
 import { CALL_TIMEOUT_MS, requestReply } from '../../../supervisors/server/call.ts';
-import { CLUSTER } from '../../server/cast.ts';
+import { castTo, CLUSTER } from '../../server/cast.ts';
 import { guard, runShielded } from '../../server/gate.ts';
 import { NodeLog, type Folders } from './node-log.ts';
 import { isPiece, type Piece } from './pieces.ts';
@@ -46,14 +46,18 @@ async function serve(self: Self, log: NodeLog): Promise<void> {
   await log.settle().catch(() => undefined); // or the next start does it
 }
 
+function sayOnce(self: Self, text: string): void {
+  if (!self.signal.aborted) castTo(self, CLUSTER, { kind: 'misunderstood', text });
+}
+
 /** The way of a thread to the log of its node. */
 export class LogClient {
   readonly #at: Scheduler;
-  readonly #create: () => NodeLog;
+  readonly #create: (self: Self) => NodeLog;
 
   constructor(at: Scheduler, folders: Folders, env: Env) {
     this.#at = at;
-    this.#create = () => new NodeLog(folders, env);
+    this.#create = (self) => new NodeLog(folders, env, (text) => sayOnce(self, text));
   }
 
   /** Does the piece survive a loss of power? Never rejects. */
@@ -82,7 +86,7 @@ export class LogClient {
       // the folder may be another program's by now
       if (self.whereis(CLUSTER) === undefined) throw new Error('the cluster service of this node does not run');
       // throws when another thread is quicker
-      const server = self.whereis(LOG) ?? self.spawn((own) => serve(own, this.#create()), { name: LOG.name });
+      const server = self.whereis(LOG) ?? self.spawn((own) => serve(own, this.#create(own)), { name: LOG.name });
       return requestReply(self, server, label, request, timeoutMs, ({ code }) => new Error(`${LOG.name}: ${code}`));
     });
   }

@@ -7,8 +7,8 @@
  *
  * A file is *settled* when it is full, before a bucket reads its own, and at a stop: its pieces are written to their
  * places again, those are synced, and it is removed. That is all there is to do after a loss of power, too. So a bucket
- * that does not run holds nothing up here, and its folder is whole by itself. A file that cannot be settled, as on a
- * full disk, stays, and who reads is given its pieces.
+ * that does not run holds nothing up here, and its folder is whole by itself. Pieces that cannot be written, as on a
+ * full disk, stay, and who reads is given them.
  */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
@@ -39,6 +39,7 @@ export class NodeLog {
   readonly #folders: Folders;
   readonly #folder: Folder;
   readonly #env: Env;
+  readonly #say: (text: string) => void;
   readonly #fileBytes: number;
   readonly #writer: TermWriter = new TermWriter(64 * 1024);
   #waiting: (readonly [Piece, told: (isSafe: boolean) => void])[] = [];
@@ -52,7 +53,9 @@ export class NodeLog {
   #writing: Promise<unknown> = Promise.resolve();
   #settling: Promise<unknown> = Promise.resolve();
 
-  constructor(folders: Folders, env: Env, fileBytes: number = FILE_BYTES) {
+  /** `say`: why something cannot be settled. */
+  constructor(folders: Folders, env: Env, say: (text: string) => void, fileBytes: number = FILE_BYTES) {
+    this.#say = say;
     this.#folders = folders;
     this.#folder = folders(LOG_FOLDER);
     this.#env = env;
@@ -102,8 +105,7 @@ export class NodeLog {
   async #write(pieces: readonly Piece[]): Promise<boolean> {
     const open = this.#open ?? (await this.#begin());
     if (open === null) return false;
-    for (const piece of pieces) writePiece(this.#writer, piece);
-    const frame = frameOf(nameOf(this.#number), open.batches++, this.#writer.take());
+    const frame = this.#frameOf(this.#number, open.batches++, pieces);
     open.bytes += frame.length;
     await open.file.write(frame);
     await open.file.sync();
@@ -144,20 +146,49 @@ export class NodeLog {
   async #settleFile(number: number): Promise<void> {
     const pieces = this.#pieces.get(number) ?? (await readFile(this.#folders, this.#folder, nameOf(number)));
     if (pieces === null) return;
-    this.#pieces.set(number, pieces);
-    try {
-      // a file that is missing was replaced by a checkpoint, or its bucket sees the loss by itself
-      for (const own of byFile(pieces)) {
-        const { folder, file } = own[0] as Piece;
+    const left: Piece[][] = [];
+    for (const own of byFile(pieces)) {
+      const { folder, file } = own[0] as Piece;
+      try {
+        // a file that is missing was replaced by a checkpoint, or its bucket sees the loss by itself
         await this.#folders(folder).patch(file, own).catch(unlessMissing);
+      } catch (error) {
+        left.push(own);
+        const why = `cannot write to ${this.#folders(folder).place} (${(error as Error).message})`;
+        this.#say(`${why}: its last values stay in ${this.#folder.place} until that is possible, and are safe there`);
       }
-      await this.#folder.remove(nameOf(number));
-      // were it back, it could meet other files of the same names
-      await this.#folder.sync();
-      this.#pieces.delete(number);
-    } catch {
-      // whose disk this is hears of it when he writes
     }
+    // as long as the file has them all, no new log may get one of their names
+    this.#pieces.set(number, pieces);
+    await this.#reduce(number, left.flat()).catch(() => undefined); // it is tried again with the next
+  }
+
+  /** To these pieces: what is settled, destroyed or damaged is not read again at each start. */
+  async #reduce(number: number, pieces: Piece[]): Promise<void> {
+    const [folder, name] = [this.#folder, nameOf(number)];
+    const beside = `${name}.new`;
+    try {
+      if (pieces.length === 0) await folder.remove(name);
+      else {
+        const file = await folder.create(beside);
+        await file
+          .write(this.#frameOf(number, 0, pieces))
+          .then(() => file.sync())
+          .finally(() => file.close());
+        await folder.rename(beside, name);
+      }
+    } finally {
+      await folder.remove(beside);
+    }
+    // were it back, it could meet other files of the same names
+    await folder.sync();
+    if (pieces.length === 0) this.#pieces.delete(number);
+    else this.#pieces.set(number, pieces);
+  }
+
+  #frameOf(number: number, batch: number, pieces: readonly Piece[]): Uint8Array {
+    for (const piece of pieces) writePiece(this.#writer, piece);
+    return frameOf(nameOf(number), batch, this.#writer.take());
   }
 }
 
