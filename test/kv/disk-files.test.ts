@@ -8,9 +8,11 @@ import { test, type TestContext } from 'node:test';
 import { frameOf, readBatches } from '../../kv/bucket/disk/batches.ts';
 import { recover } from '../../kv/bucket/disk/recover.ts';
 import { lockFolder } from '../../kv/cluster/record/folder-lock.ts';
-import type { Quorate } from '../../kv/index.ts';
-import { openFolder } from '../../runtime/files.ts';
+import { Bucket, PaxosKV, type Quorate } from '../../kv/index.ts';
+import { realEnv } from '../../runtime/env.ts';
+import { openFolder, type Folder } from '../../runtime/files.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
+import { Supervisor } from '../../supervisors/index.ts';
 import { until } from '../kit/wait.ts';
 import { InsideCluster } from './kit/cluster-inside.ts';
 
@@ -86,6 +88,30 @@ test('the buckets of a node write to its one log, of which a stop leaves nothing
   assert.equal((await readdir(log)).length, 2);
   await quorate.stop();
   assert.deepEqual(await readdir(log), []);
+});
+
+test('a bucket that was destroyed gets nothing back from a log that could not be removed', async (t) => {
+  const folder = (place: string): Folder => {
+    const real = openFolder(place, Date.now);
+    return place.endsWith('$log') ? { ...real, remove: () => Promise.reject(new Error('EIO')) } : real;
+  };
+  const { quorate } = await startOnDisk(t, { env: { ...realEnv, folder } });
+  const bucket = 'again';
+  const live = async (keys: readonly string[]): Promise<unknown> => {
+    const pid = await Bucket.startLink({ bucket, storage: 'disk' });
+    await PaxosKV.waitForBucket(bucket);
+    for (const key of keys) await PaxosKV.put(key, 1, { bucket });
+    return PaxosKV.keys({ bucket }).finally(() => Supervisor.stop(pid));
+  };
+  await quorate.node.run(async () => {
+    // its second and third life give their files the same numbers
+    for (const keys of [[], ['a', 'b', 'c', 'd']]) {
+      await live(keys);
+      await Bucket.destroy(bucket);
+    }
+    await live(['e']);
+    assert.deepEqual(await live([]), ['e']);
+  });
 });
 
 test('a member whose folder is removed stops to vote, and says why', async (t) => {
