@@ -180,6 +180,6 @@ test('with a disk they are found again there, and only there', async () => {
     await second.ready({ timeoutMs: 10_000 });
     for (let partition = 0; partition < PARTS; partition++) assert.equal(bootOf(second, partition), boot);
     for (const key of keys) assertAnswer(await second.kv.get(key, MANY), { ok: true, value: key });
-    assert.equal(disks.size, PARTS + 2, 'one for each partition, and for the buckets that every node has');
+    assert.equal(disks.size, PARTS + 3, 'one for each partition, for the buckets that every node has, and its log');
   });
 });
