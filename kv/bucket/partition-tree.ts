@@ -7,9 +7,8 @@ import { hasCode } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
+import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged } from '../../runtime/term/tuple.ts';
 import { Supervisor, type ChildSpec, type StartError, type SupervisorInit } from '../../supervisors/index.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
 import { guard, guardSupervisor } from '../server/gate.ts';
@@ -150,10 +149,5 @@ async function startSomewhere(self: Self, args: PartitionArgs): Promise<Pid> {
 function isThreadGone(error: unknown): boolean {
   if (hasCode(error, 'noconnection')) return true;
   const { reason } = error as StartError;
-  return (
-    reason === Exit.noproc ||
-    reason === Exit.killed ||
-    reason === Exit.noconnection ||
-    isTagged(reason, nameAtom('thread_exit'), 2)
-  );
+  return reason === Exit.noproc || reason === Exit.noconnection || mayBeThreadEnd(reason);
 }

@@ -6,11 +6,9 @@ import { realEnv } from '../../runtime/env.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
+import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged } from '../../runtime/term/tuple.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { drainLocks } from '../locks/lock-server.ts';
@@ -63,8 +61,7 @@ export class StoreKeeper {
     this.#node.spawn(async (self) => {
       guard(self, 'who watches the store');
       const { reason } = await self.receive(isDown(self.monitor(part)));
-      const isByThread = reason === Exit.killed || isTagged(reason, nameAtom('thread_exit'), 2);
-      const comesBack = isRoot && isByThread && this.#node.systemThread !== 0;
+      const comesBack = isRoot && mayBeThreadEnd(reason) && this.#node.systemThread !== 0;
       if (isRoot && !comesBack) for (const pid of this.#standIns) self.exit(pid, Exit.kill);
       const remedy = comesBack ? 'it comes back with its thread' : 'stop the node and start it again';
       this.#complain(`the store of this node ended: ${explainReason(reason).text}; ${remedy}`);

@@ -3,6 +3,7 @@
  * cookie could otherwise end what holds votes with one wrong message. What is refused is counted, and logged at the
  * 1st, 10th, 100th ... time; a call gets an error.
  */
+import { ANY_MESSAGE } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -45,15 +46,13 @@ export function guard(self: Self, what: string, { calls = NOTHING, messages = NO
   };
 }
 
-const ANYTHING = (): boolean => true;
-
 /**
  * For a helper of the store, which only waits for answers and takes any: pids are easy to guess, and whoever ended it
  * would end a start, a stop or a write.
  */
 export function shielded<T>(fn: (self: Self) => T): (self: Self) => T {
   return (self) => {
-    innerOf(self).gate = ANYTHING;
+    innerOf(self).gate = ANY_MESSAGE;
     return fn(self);
   };
 }

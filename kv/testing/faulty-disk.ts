@@ -102,11 +102,11 @@ export class FaultyDisk {
       else names.set(name, content);
     }
     for (const content of new Set(names.values())) {
-      const torn = content.dirty.map((patch) => this.#torn(patch));
-      content.cache = content.disk = patched(
-        content.disk,
-        torn.filter(({ bytes }) => bytes.length > 0),
-      );
+      const torn = content.dirty.map((patch) => this.#torn(patch)).filter(({ bytes }) => bytes.length > 0);
+      // the length of the file may be there without its bytes
+      if (content.dirty.length > 0 && this.#random.chance(0.3))
+        torn.push({ position: content.cache.length, bytes: new Uint8Array() });
+      content.cache = content.disk = patched(content.disk, torn);
       content.dirty = [];
     }
     this.#names = names;

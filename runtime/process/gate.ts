@@ -19,6 +19,9 @@ export interface Guarded extends Places, Refs, Pick<Ways, 'route'> {
   readonly relations: Relations;
 }
 
+/** The gate of a helper: it takes any answer, and no other node can end it. */
+export const ANY_MESSAGE = (): boolean => true;
+
 /** The other node by whose pid or alias a signal of this one finds its receiver. */
 export function giverOf(signal: Signal): Atom | null {
   if (signal.kind === 'sendAlias') return signal.alias.giver;

@@ -3,6 +3,7 @@
  * are Erlang's; their effect on linked processes is in `process/exit-rules.ts`.
  */
 import { nameAtom, type Atom } from './atom.ts';
+import { isTagged } from './tuple.ts';
 
 export const Exit: {
   readonly normal: Atom<'normal'>;
@@ -36,4 +37,12 @@ const TYPED: ReadonlySet<unknown> = new Set(['normal', 'shutdown', 'kill']);
  */
 export function givenReason(given: unknown): unknown {
   return TYPED.has(given) ? nameAtom(given as string) : given;
+}
+
+/** Of `{thread_exit, Why}`. */
+export const THREAD_EXIT: Atom = nameAtom('thread_exit');
+
+/** Is it one of those that the processes of a lost thread end with? */
+export function mayBeThreadEnd(reason: unknown): boolean {
+  return reason === Exit.killed || isTagged(reason, THREAD_EXIT, 2);
 }

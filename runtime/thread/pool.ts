@@ -5,8 +5,7 @@
  */
 import type { TransferListItem } from 'node:worker_threads';
 import { QuorateError } from '../errors.ts';
-import { nameAtom } from '../term/atom.ts';
-import { Exit } from '../term/exit-reason.ts';
+import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
 import { tuple } from '../term/tuple.ts';
 import type { ThreadTask } from './control.ts';
 
@@ -45,8 +44,6 @@ interface Running {
   killed: boolean;
   stopping: boolean;
 }
-
-const THREAD_EXIT = nameAtom('thread_exit');
 
 export class ThreadPool {
   readonly #workers = new Set<Workers>();
