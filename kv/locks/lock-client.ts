@@ -17,10 +17,19 @@ import { aborted, noBucket, noQuorum, stopped, unknownOutcome, type StoreError }
 import { guard } from '../server/gate.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
+import { pause } from '../operations/run-request.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Manner } from '../paxos/tickets.ts';
 import { TicketHold, type HoldWish, type Tidings } from './hold.ts';
-import { isHoldTerm, LOCK_BUCKET, LOCK_SERVER, type HoldEvent, type LockCast, type Silence } from './messages.ts';
+import {
+  isHoldTerm,
+  LOCK_BUCKET,
+  LOCK_SERVER,
+  LOCK_STAND_IN,
+  type HoldEvent,
+  type LockCast,
+  type Silence,
+} from './messages.ts';
 
 export interface Wanted extends HoldWish {
   /** Whose end releases the lock; null: only the end of this thread does. */
@@ -56,15 +65,44 @@ interface Known {
 
 const clients: WeakMap<Scheduler, LockClient> = new WeakMap();
 
-/** @throws `no_bucket`, `invalid_value` */
+/** How often a server that comes back is looked for. */
+const BACK_MS = 20;
+
+/** Now, or when the thread of its store is back. */
+export function keepsLocks(at: Scheduler): boolean {
+  return (at.whereis(LOCK_SERVER) ?? at.whereis(LOCK_STAND_IN)) !== undefined;
+}
+
+/** @throws `no_bucket`, `invalid_value`; `no_quorum` when it is wanted at once and there is nobody to ask */
 export function askForLock(of: string, at: Scheduler, wanted: Wanted): Asked {
   const key = accepted(of, encodeKey(wanted.key));
   const server = at.whereis(LOCK_SERVER);
-  if (server === undefined) throw noBucket(LOCK_BUCKET);
+  if (server === undefined) {
+    if (!keepsLocks(at)) throw noBucket(LOCK_BUCKET);
+    if (wanted.manner === 'ifAvailable') throw noQuorum(LOCK_BUCKET);
+    return askWhenBack(of, at, wanted);
+  }
   let client = clients.get(at);
   if (client === undefined || client.isClosed || !client.server.equals(server))
     clients.set(at, (client = new LockClient(at, server)));
   return client.ask(key, wanted);
+}
+
+function askWhenBack(of: string, at: Scheduler, wanted: Wanted): Asked {
+  let asked: Asked | null = null;
+  let isWanted = true;
+  const ask = async (): Promise<TicketHold | null> => {
+    while (isWanted && at.whereis(LOCK_SERVER) === undefined) {
+      if (!keepsLocks(at)) throw stopped(LOCK_BUCKET, 'not-applied');
+      await pause(at.env, BACK_MS);
+    }
+    return isWanted ? (asked = askForLock(of, at, wanted)).hold : null;
+  };
+  const cancel = (): void => {
+    isWanted = false;
+    asked?.cancel();
+  };
+  return { hold: ask(), cancel };
 }
 
 const isAnyDown = isDown();

@@ -19,6 +19,8 @@ import { isCount, isFlag, isPid, isText, union, type Shape } from '../server/sha
 /** The bucket of locks and singletons. */
 export const LOCK_BUCKET = 'Paxtor';
 export const LOCK_SERVER: Atom = nameAtom('Paxtor.Locks');
+/** Registered on another thread for as long as that server comes back when its own is lost. */
+export const LOCK_STAND_IN = 'Paxtor.Locks.StandIn';
 
 export interface AcquireCast {
   readonly kind: 'acquire';

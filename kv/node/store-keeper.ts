@@ -12,6 +12,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { drainLocks } from '../locks/lock-server.ts';
+import { LOCK_STAND_IN } from '../locks/messages.ts';
 import { guard, runShielded } from '../server/gate.ts';
 import { leaveNames } from '../singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
@@ -41,8 +42,9 @@ export class StoreKeeper {
 
   async start(): Promise<void> {
     const node = this.#node;
-    if (node.systemThread !== 0)
-      this.#standIns = this.#tree.buckets.map(({ bucket }) => node.spawn(standIn, { name: standInName(bucket) }));
+    const names = this.#tree.buckets.map(({ bucket }) => standInName(bucket));
+    if (this.#tree.locks !== null) names.push(LOCK_STAND_IN);
+    if (node.systemThread !== 0) this.#standIns = names.map((name) => node.spawn(standIn, { name }));
     await this.#startRoot(this.#tree);
     node.on('thread', (thread, what) => {
       if (thread !== node.systemThread) return;

@@ -11,7 +11,8 @@ import { createPrefix } from '../bucket/selector.ts';
 import { aborted, findUnknownOption, noBucket, noQuorum, refuseOption, stopped, StoreError } from '../errors.ts';
 import { decodeKey, invalid } from '../key.ts';
 import { accepted, type WatchOptions } from '../operations/kv-options.ts';
-import { LOCK_BUCKET, LOCK_SERVER } from '../locks/messages.ts';
+import { keepsLocks } from '../locks/lock-client.ts';
+import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { Register } from '../keys/register.ts';
@@ -74,7 +75,7 @@ function start(name: string, when: string | number, job: Job, options: ScheduleO
   const at = presentScheduler();
   const plan = accepted(of, readPlan(when, options, at.env.systemTime()));
   if (typeof job !== 'function') accepted(of, invalid('job', 'takes a function to run at each tick, after the times'));
-  if (at.whereis(LOCK_SERVER) === undefined) throw noBucket(LOCK_BUCKET);
+  if (!keepsLocks(at)) throw noBucket(LOCK_BUCKET);
   if (plan.keptIn !== undefined && !isBucketHere(at, plan.keptIn)) throw noBucket(plan.keptIn);
   const stopping = new AbortController();
   const { signal = stopping.signal } = options;

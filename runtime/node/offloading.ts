@@ -59,7 +59,7 @@ export class Offloading {
     const open = await loadWorkers();
     return open({
       entry: this.#options.entry,
-      minThreads: 0,
+      firstThreads: 0,
       maxThreads: this.#options.threads ?? Math.max(1, availableParallelism() - 1),
       idleMs: IDLE_MS,
     });

@@ -42,10 +42,10 @@ export async function loadWorkers(): Promise<OpenWorkers> {
     );
   }
   const { Piscina } = await import('piscina');
-  return ({ entry, minThreads, maxThreads, idleMs, memoryLimitMb }) => {
+  return ({ entry, firstThreads, maxThreads, idleMs, memoryLimitMb }) => {
     const piscina = new Piscina({
       filename: entry,
-      minThreads,
+      minThreads: firstThreads,
       maxThreads,
       concurrentTasksPerWorker: 1,
       idleTimeout: idleMs,
@@ -55,6 +55,8 @@ export async function loadWorkers(): Promise<OpenWorkers> {
       workerData: OF_NODE,
       ...limitHeap(memoryLimitMb),
     });
+    // it would replace a thread that ends, even while it is destroyed, and nobody would end that one
+    piscina.options.minThreads = 0;
     const waiting = new Set<(error: unknown) => void>();
     // a thread that could not start has no task to fail, and those in the queue would wait for ever
     piscina.on('error', (error: unknown) => {

@@ -18,7 +18,8 @@ export interface Workers {
 export interface WorkersOptions {
   /** URL of the module whose default export runs in each. */
   readonly entry: string;
-  readonly minThreads: number;
+  /** Started at once. One that ends is not replaced before there is a task. */
+  readonly firstThreads: number;
   readonly maxThreads: number;
   /** When a thread with nothing to do ends. */
   readonly idleMs: number;
@@ -74,7 +75,7 @@ export class ThreadPool {
   /** With workers of its own: where one could not start, as without free file handles, piscina starts no more. */
   async #run(task: ThreadTask, signal: AbortSignal): Promise<void> {
     const { open, entry, memoryLimitMb } = this.#options;
-    const workers = open({ entry, minThreads: 1, maxThreads: 1, idleMs: Infinity, memoryLimitMb });
+    const workers = open({ entry, firstThreads: 1, maxThreads: 1, idleMs: Infinity, memoryLimitMb });
     this.#workers.add(workers);
     try {
       await workers.run(task, { signal, transferList: [task.control, ...task.ports.map(([, port]) => port)] });

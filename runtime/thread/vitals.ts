@@ -3,17 +3,19 @@
  * and how many processes it has. Who watches sees at once when a thread stops beating, whatever it is doing, and where
  * there is room for a process.
  *
- * Layout, five float64 for each thread: [0] beats, [1] utilisation of the last interval (0 to 1), [2] processes, [3] 1
- * while the watcher finds it stuck, [4] by how many milliseconds a beat was late, until the watcher has seen it.
+ * Layout, six float64 for each thread: [0] beats, [1] utilisation of the last interval (0 to 1), [2] processes, [3] 1
+ * while the watcher finds it stuck, [4] by how many milliseconds a beat was late, until the watcher has seen it,
+ * [5] 1 from its loss until another is ready in its place.
  */
 import { measureUtilisation, repeat, type Env, type TimerHandle } from '../env.ts';
 
-const FIELDS = 5;
+const FIELDS = 6;
 const BEATS = 0;
 const UTILISATION = 1;
 const PROCESSES = 2;
 const STUCK = 3;
 const LATE = 4;
+const AWAY = 5;
 
 export function createVitals(threads: number): SharedArrayBuffer {
   return new SharedArrayBuffer(threads * FIELDS * 8);
@@ -30,7 +32,7 @@ export function startBeating(
   const vitals = new Float64Array(shared, thread * FIELDS * 8, FIELDS);
   const utilisation = measureUtilisation();
   let dueAt = 0;
-  vitals.fill(0);
+  vitals.fill(0, 0, AWAY);
   const look = (): void => {
     vitals[UTILISATION] = utilisation();
     vitals[LATE] = Math.max(vitals[LATE] as number, env.now() - dueAt);
@@ -88,11 +90,13 @@ export class ThreadWatcher {
 
   add(thread: number): void {
     this.#watched.set(thread, { beats: -1, silentMs: 0, isStuck: false });
+    this.#vitals[thread * FIELDS + AWAY] = 0;
   }
 
   remove(thread: number): void {
     this.#watched.delete(thread);
     this.#vitals[thread * FIELDS + STUCK] = 0;
+    this.#vitals[thread * FIELDS + AWAY] = 1;
   }
 
   stop(): void {
@@ -148,10 +152,12 @@ export class Placer {
     this.#threads = Array.from({ length: workers }, (_, index) => index + 1);
   }
 
+  /** Not a thread that is away, while there is another. */
   roundRobin(): number {
-    const thread = this.#threads[this.#turn % this.#threads.length] as number;
-    this.#turn += 1;
-    return thread;
+    for (let left = this.#threads.length; ; left--) {
+      const thread = this.#threads[this.#turn++ % this.#threads.length] as number;
+      if (left === 1 || this.#vitals[thread * FIELDS + AWAY] !== 1) return thread;
+    }
   }
 
   /** Not a stuck thread; among those about as busy as the least busy one, the one with the fewest processes. */
@@ -169,6 +175,7 @@ export class Placer {
 
   #loadOf(thread: number): number {
     const at = thread * FIELDS;
+    if (this.#vitals[at + AWAY] === 1) return Infinity;
     if (this.#vitals[at + STUCK] === 1) return Number.MAX_VALUE;
     const tenths = Math.round((this.#vitals[at + UTILISATION] as number) * 10);
     return tenths * 2 ** 32 + (this.#vitals[at + PROCESSES] as number) + this.#placedOn(thread).count;

@@ -4,7 +4,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { startQuorate, Cluster, type Quorate, type QuorateOptions } from '../../kv/index.ts';
+import { startQuorate, Cluster, Paxtor, type Quorate, type QuorateOptions, type StoreError } from '../../kv/index.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { startProgram } from '../kit/programs.ts';
@@ -69,6 +69,24 @@ test('the store waits for a folder that cannot be used just then, says so, and i
   await a.registers.set('key', 2);
   await until(() => seen.includes(2) || seen.includes('ended'));
   assert.deepEqual([...new Set(seen)], [1, 'gap', 2]);
+});
+
+test('who wants a lock meanwhile waits for the store, as long as he said', async (t) => {
+  const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 400))')];
+  const a = await start(t, { preload });
+  await loseThread(a);
+  const never = (): never => assert.fail('it was given up');
+  const [patient, ...others] = await a.node.run(() =>
+    Promise.allSettled([
+      Paxtor.withLock('key', () => 'held'),
+      Paxtor.withLock('key', { timeoutMs: 10 }, never),
+      Paxtor.withLock('key', { ifAvailable: true }, never),
+    ]),
+  );
+  assert.deepEqual(patient, { status: 'fulfilled', value: 'held' });
+  const codes = others.map((other) => other.status === 'rejected' && (other.reason as StoreError).code);
+  assert.deepEqual(codes, ['timeout', 'no_quorum']);
+  assert.equal(await a.node.run(() => Paxtor.withLock('key', { ifAvailable: true }, () => 'free')), 'free');
 });
 
 const WITHOUT_HANDLES = `

@@ -212,6 +212,18 @@ test('a bucket whose disk fails is named, keeps only its own pieces in the log, 
   assert.equal((await recover(other.open()))?.acceptor.keys.size, 1);
 });
 
+test('a log that cannot be written says so, and the buckets go on by themselves', async () => {
+  const machine = new Machine(4);
+  await machine.start(Infinity);
+  machine.disk.failure = 1;
+  await machine.write(3, 3);
+  assert.match(machine.said.join(), /^cannot write to disk \(input.output error\): meanwhile each bucket syncs/);
+  machine.disk.failure = 0;
+  machine.powerLoss();
+  await machine.start();
+  for (const member of machine.members) assert.equal(member.acceptor.keys.size, 3);
+});
+
 test('damage of what this run has written harms nobody', async () => {
   const machine = new Machine(3);
   await machine.start(Infinity);

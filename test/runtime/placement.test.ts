@@ -67,3 +67,24 @@ test('a burst of placements between two looks at the load is spread evenly', asy
     assert.deepEqual(counts(await threadsOf(self, 20, 'leastLoaded')), { 1: 10, 2: 10 });
   });
 });
+
+test('nothing is placed on a thread that is away, and one worker comes in its place', async (t) => {
+  const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 300))')];
+  const node = await LocalNode.start({ threads: 2, preload });
+  t.after(() => node.stop());
+  const onWorker = t.mock.fn();
+  process.on('worker', onWorker);
+  t.after(() => process.off('worker', onWorker));
+  const next = (): Promise<unknown> => new Promise((resolve) => node.on('thread', resolve));
+  await node.run(async (self) => {
+    await threadsOf(self, 10, 2);
+    node.killThread(1);
+    await next();
+    const back = next();
+    const meanwhile = await Promise.all([threadsOf(self, 4, 'roundRobin'), threadsOf(self, 4, 'leastLoaded')]);
+    assert.deepEqual(counts(meanwhile.flat()), { 2: 8 });
+    await back;
+    assert.deepEqual(counts(await threadsOf(self, 4, 'roundRobin')), { 1: 2, 2: 2 });
+  });
+  assert.equal(onWorker.mock.callCount(), 1);
+});

@@ -46,8 +46,14 @@ async function serve(self: Self, log: NodeLog): Promise<void> {
   await log.settle().catch(() => undefined); // or the next start does it
 }
 
-function sayOnce(self: Self, text: string): void {
-  if (!self.signal.aborted) castTo(self, CLUSTER, { kind: 'misunderstood', text });
+function sayOnce(self: Self): (text: string) => void {
+  const said = new Set<string>();
+  return (text) => {
+    // the system's words name files, which differ from one attempt to the next
+    const gist = text.replace(/'.*'/, '');
+    if (!said.has(gist) && !self.signal.aborted) castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
+    said.add(gist);
+  };
 }
 
 /** The way of a thread to the log of its node. */
@@ -57,7 +63,7 @@ export class LogClient {
 
   constructor(at: Scheduler, folders: Folders, env: Env) {
     this.#at = at;
-    this.#create = (self) => new NodeLog(folders, env, (text) => sayOnce(self, text));
+    this.#create = (self) => new NodeLog(folders, env, sayOnce(self));
   }
 
   /** Does the piece survive a loss of power? Never rejects. */

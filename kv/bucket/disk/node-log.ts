@@ -53,7 +53,7 @@ export class NodeLog {
   #writing: Promise<unknown> = Promise.resolve();
   #settling: Promise<unknown> = Promise.resolve();
 
-  /** `say`: why something cannot be settled. */
+  /** `say`: why something cannot be written or settled. */
   constructor(folders: Folders, env: Env, say: (text: string) => void, fileBytes: number = FILE_BYTES) {
     this.#say = say;
     this.#folders = folders;
@@ -93,7 +93,10 @@ export class NodeLog {
     await new Promise<void>((resolve) => this.#env.endOfTurn(resolve));
     const waiting = this.#waiting;
     this.#waiting = [];
-    const isSafe = await this.#write(waiting.map(([piece]) => piece)).catch(() => false);
+    const isSafe = await this.#write(waiting.map(([piece]) => piece)).catch((error: Error) => {
+      this.#say(`cannot write to ${this.#folder.place} (${error.message}): meanwhile each bucket syncs its own files`);
+      return false;
+    });
     if (!isSafe) this.#restsUntilMs = this.#env.now() + REST_MS;
     // its successor may have settled the file before this was in it
     for (const [, told] of waiting) told(isSafe && !this.#isClosed);
