@@ -6,6 +6,7 @@
  */
 import { isDown, isNodeDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { LogLimit } from '../../runtime/node/log-limit.ts';
 import { plainText } from '../../runtime/plain-text.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
@@ -50,7 +51,7 @@ import { acceptorName, type BucketView, type ClusterCast } from './messages/view
 const TICK: Atom = nameAtom('$tick');
 /** Thirty founders, twice. */
 const LINE_CHARACTERS_MAX = 20_000;
-const MISUNDERSTOOD_MAX = 100;
+
 const isAnyDown = isDown();
 const isAnyNodeDown = isNodeDown();
 
@@ -72,8 +73,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #subscribers!: Subscribers;
   readonly #owners: Map<string, Owner> = new Map();
   readonly #monitored: Set<NodeName> = new Set();
-  /** Errors of messages that could not be read, and of settings; each is logged once. */
-  readonly #misunderstood: Set<string> = new Set();
+  /** Of what other nodes can have said again and again: messages that cannot be read, settings that differ. */
+  #limit!: LogLimit;
   readonly #waits: WaitLog = new WaitLog();
   /** Who waits for the answer to a request. */
   readonly #asking: Map<number, { readonly from: From; readonly token: string | null }> = new Map();
@@ -92,6 +93,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     this.#args = args;
     this.#subscribers = new Subscribers(this.self);
     const { env, options, storage } = args;
+    this.#limit = new LogLimit(() => env.now());
     const name = this.self.node;
     const record = (await storage.load()) ?? (await this.#firstRecord(name));
     assertOwner(storage, record, name);
@@ -157,7 +159,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   }
 
   protected override async onCast(message: ClusterCast): Promise<CastResult<null>> {
-    if (message.kind === 'misunderstood') this.#logOnce(message.text);
+    if (message.kind === 'misunderstood') this.#logSparingly(message.text);
     else if (message.kind === 'said') this.#log(message.level, message.text);
     else if (message.kind === 'withdraw') await this.#withdraw(message.token);
     else await this.#step(message);
@@ -258,7 +260,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     try {
       read = readSystemTerm(term);
     } catch (error) {
-      return this.#logOnce((error as Error).message);
+      return this.#logSparingly((error as Error).message);
     }
     const { from, message } = read;
     if (from === this.self.node) return;
@@ -328,7 +330,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const status = statusOf(this.#state);
     if (status === this.#status) return;
     this.#status = status;
-    for (const text of explainStorages(this.#state)) this.#logOnce(text);
+    for (const text of explainStorages(this.#state)) this.#logSparingly(text);
     this.#subscribers.tellViews(this.#state);
     this.#tellStatus(status);
   }
@@ -345,10 +347,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     this.#subscribers.tellNews({ kind: 'status', status });
   }
 
-  #logOnce(text: string): void {
-    if (this.#misunderstood.has(text) || this.#misunderstood.size >= MISUNDERSTOOD_MAX) return;
-    this.#misunderstood.add(text);
-    this.#log('error', text);
+  #logSparingly(text: string): void {
+    if (this.#limit.admits(text)) this.#log('error', text);
   }
 
   #log(level: 'info' | 'error', words: string): void {

@@ -62,7 +62,7 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
     await untilKnown(() => Register.set(keyOf(key), left, options));
   } catch (error) {
     const text = `what ${describeValue(key)} handed over is lost: ${(error as Error).message}`;
-    castTo(self, CLUSTER, { kind: 'misunderstood', text });
+    castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
   }
 }
 

@@ -21,7 +21,7 @@ export interface PendingSignal {
   readonly signal: Signal;
   /** Which field follows in the frame. */
   readonly payload: 'message' | 'reason' | 'args' | null;
-  /** The control message as it came, for the thread that the signal is for. */
+  /** The control message as it came, for the thread that the signal is for; none if it was made up here. */
   control?: Uint8Array;
 }
 

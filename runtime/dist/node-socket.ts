@@ -22,6 +22,9 @@ export const SETUP_TIMEOUT_MS = 7_000;
 export const HANDSHAKE_FRAME_BYTES_MAX = 512;
 /** A socket that should close when everything is written gets that long. */
 const CLOSE_PATIENCE_MS = 2_000;
+/** How a client of TLS begins (RFC 8446, 5.1). */
+const TLS_HANDSHAKE = 22;
+const TLS_VERSION = 3;
 
 export interface SocketOwner {
   readonly env: Env;
@@ -137,7 +140,10 @@ export class NodeSocket implements ConnectionEvents {
       }
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      this.refuse(error);
+      const isTls = this.receivedBytes === bytes.length && bytes[0] === TLS_HANDSHAKE && bytes[1] === TLS_VERSION;
+      this.refuse(
+        isTls ? new QuorateError('bad_frame', 'it speaks TLS: give tls to both nodes, or to neither') : error,
+      );
     }
   }
 

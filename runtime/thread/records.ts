@@ -85,8 +85,8 @@ export function writeRemote(
   writer.u32(0);
   writer.u32(connectionId);
   const start = writer.position;
-  if (payload === null && 'reason' in signal) writeWhole(writer, signal);
-  else writer.bytes(control as Uint8Array);
+  if (control === undefined || (payload === null && 'reason' in signal)) writeWhole(writer, signal);
+  else writer.bytes(control);
   if (payload !== null) writer.bytes(payload);
   writer.putU32(start - 8, writer.position - start);
 }

@@ -141,7 +141,7 @@ class AcceptedConnection implements Connection {
   }
 
   onFailure(error: Error): void {
-    this.#refuse('tls_failed', `the TLS handshake failed: ${lastLine(error)}`);
+    this.#refuse('tls_failed', explainFailed(error));
   }
 
   write(bytes: Uint8Array, onWritten?: () => void): boolean {
@@ -238,15 +238,16 @@ function dialFailure(
     return { reason: 'tls_refused', message: `the other side does not take our certificate (${alert})` };
   }
   if (code.startsWith('ERR_SSL') || (code === 'ECONNRESET' && !secured)) {
-    return {
-      reason: 'tls_failed',
-      message: `the TLS handshake failed: ${lastLine(failure as Error)}; do both nodes use TLS?`,
-    };
+    return { reason: 'tls_failed', message: explainFailed(failure as Error) };
   }
   if (!secured && failure !== null && /CERT|SIGNATURE|ISSUER/.test(code)) {
     return { reason: 'tls_bad_certificate', message: `its certificate is not one that our ca vouches for (${code})` };
   }
   return null;
+}
+
+function explainFailed(error: Error): string {
+  return `the TLS handshake failed: ${lastLine(error)}; do both nodes use TLS?`;
 }
 
 /** OpenSSL's messages are long lists with colons; the reason is the last part. */

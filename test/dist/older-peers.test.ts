@@ -4,11 +4,14 @@ import { test } from 'node:test';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { encodeSignal } from '../../runtime/codec/control.ts';
 import { flagBit, ourFlags } from '../../runtime/codec/flags.ts';
-import { atom } from '../../runtime/index.ts';
+import { atom, LocalNode } from '../../runtime/index.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { makePid } from '../../runtime/term/pid.ts';
 import { Ref } from '../../runtime/term/ref.ts';
 import type { Signal } from '../../runtime/term/signal.ts';
+import { tcpTransport } from '../../runtime/transport/tcp.ts';
+import { freePort } from '../kit/ports.ts';
+import { until } from '../kit/wait.ts';
 import { MemoryWorld } from './node-kit.ts';
 import { RawPeer } from './raw-peer.ts';
 
@@ -145,5 +148,27 @@ function readFrames(frames: readonly Uint8Array[], hasFragments: boolean): (read
     }
     const [control, ...payloads] = terms as [readonly unknown[], ...unknown[]];
     return [control[0] as number, control.length, payloads.length] as const;
+  });
+}
+
+for (const threads of [0, 1]) {
+  test(`a process hears at once what a peer without any of them cannot answer, threads ${threads}`, async (t) => {
+    const epmd = { port: await freePort() };
+    const node = await LocalNode.start({ name: 'b@127.0.0.1', cookie: 'C', threads, epmd, logger: false });
+    t.after(() => node.stop());
+    const lacking = cases.flatMap(({ without }) => without);
+    const flags = lacking.reduce((left, name) => left & ~flagBit(name), ourFlags({ hidden: true }));
+    const address = { host: '127.0.0.1', port: node.port ?? assert.fail() };
+    const peer = new RawPeer(tcpTransport, address, (raw) => raw.name(PEER.name, flags));
+    t.after(() => peer.destroy());
+    await until(() => peer.received.length === 2, 'the challenge');
+    peer.reply('C');
+    await until(() => node.nodes().length === 1);
+    await node.run(async (self) => {
+      self.link(to);
+      self.unlink(to);
+      await assert.rejects(self.spawn('m', 'f', [], { node: PEER.name }), { code: 'notsup' });
+    });
+    assert.equal(peer.closed, null);
   });
 }

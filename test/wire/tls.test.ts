@@ -104,6 +104,7 @@ interface Refusal {
   /** What the dialler and the target give as the reason. */
   readonly dialled: string;
   readonly accepted: string | null;
+  readonly advice?: RegExp;
 }
 
 const refusals: readonly Refusal[] = [
@@ -134,6 +135,7 @@ const refusals: readonly Refusal[] = [
     target: ({ node }) => ({ tls: node }),
     dialled: 'closed',
     accepted: 'tls_failed',
+    advice: /do both nodes use TLS/,
   },
   {
     label: 'a node with TLS that dials a plain one',
@@ -141,10 +143,11 @@ const refusals: readonly Refusal[] = [
     target: () => ({}),
     dialled: 'tls_failed',
     accepted: 'bad_frame',
+    advice: /give tls to both nodes/,
   },
 ];
 
-for (const { label, dialler, target, dialled, accepted } of refusals) {
+for (const { label, dialler, target, dialled, accepted, advice = /./ } of refusals) {
   for (const threads of SYSTEM_THREADS) {
     test(`${label} is refused, and both say why, threads ${threads}`, options, async (t) => {
       const certificates = makeCertificates(t);
@@ -159,6 +162,7 @@ for (const { label, dialler, target, dialled, accepted } of refusals) {
       await until(() => b.refused.length > 0, 'the acceptor to say why');
       assert.equal(b.refused[0]?.code, accepted);
       assert.match(b.refused[0]?.message ?? '', /127\.0\.0\.1:\d+/);
+      assert.match(b.refused[0]?.message ?? '', advice);
     });
   }
 }

@@ -16,7 +16,7 @@ import { jsonOf, type Json, type PidNames } from './terms.ts';
 
 export { Shown, type Result } from './events.ts';
 
-/** More than the longest exchange that a step sets off: a few starts in a row, each of some questions and answers. */
+/** More than the longest exchange between two events: a start, with its questions and answers. */
 const SETTLE_ROUNDS = 20;
 
 let logs = 0;
@@ -124,8 +124,10 @@ export class Log implements Reporter, PidNames {
     const { agents } = this.ref;
     if (agents.length === 0) return;
     await runProcess(this.#scheduler, async (self) => {
-      for (let round = 0; round < SETTLE_ROUNDS; round++) {
+      for (let quiet = 0; quiet < SETTLE_ROUNDS;) {
+        const before = this.#events.length;
         for (const agent of agents) await ask(self, agent, 'ping');
+        quiet = this.#events.length === before ? quiet + 1 : 0;
       }
     });
   }
