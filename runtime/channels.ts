@@ -9,7 +9,7 @@
  * | `quorate:crash` | a process ended by an error that nobody caught, or a server with a reason that was not meant | `CrashReport` |
  * | `quorate:supervisor` | a supervisor lost a child, could not start one, or gave up | `SupervisorReport` |
  * | `quorate:trace` | a server that is traced (`trace`) took or sent a message | `TraceReport` |
- * | `quorate:dist` | a connection was refused or closed for a reason of its own | `DistReport` |
+ * | `quorate:dist` | a connection was refused or closed for a reason of its own, or a thread was lost | `DistReport` |
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
 import type { Atom } from './term/atom.ts';
@@ -72,7 +72,7 @@ export interface TraceReport {
 
 export interface DistReport {
   readonly node: string;
-  /** The node that the other side says to be, else its address; the node itself when it is about all others. */
+  /** The node that the other side says to be, else its address; the node itself when it is about all others; or a thread. */
   readonly peer: string;
   /** Such as `bad_cookie`. */
   readonly code: string;

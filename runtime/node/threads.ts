@@ -12,6 +12,7 @@ import { fromPlainError, QuorateError } from '../errors.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import type { Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
+import { explainReason } from '../term/explain.ts';
 import { makePid, pidThread, THREADS_MAX, type Pid } from '../term/pid.ts';
 import {
   exposeControl,
@@ -218,7 +219,24 @@ export class Threads {
     await pool.destroy();
     // A thread that did not hear of the loss may still take the number for the former thread's.
     if (allTold) this.#freeNumbers.push(thread);
-    if (!orderly) this.#options.onLost(thread, reason, error);
+    if (!orderly) this.#report(thread, reason, error);
+  }
+
+  /** Its processes cannot say what has ended them, and nobody else may watch them. */
+  #report(thread: number, reason: unknown, error: unknown): void {
+    if (reason !== Exit.killed) {
+      // of an exit, and of a full heap, the stack is that of who was told
+      const isThrown = error instanceof Error && !/^worker (exited|terminated)/i.test(error.message);
+      const why = (isThrown ? error.stack : undefined) ?? explainReason(reason).text;
+      const message = `thread ${thread} has ended, and all its processes with it: ${why}`;
+      distChannel.publish({
+        node: this.#options.nodeName.name,
+        peer: `thread ${thread}`,
+        code: 'thread_ended',
+        message,
+      });
+    }
+    this.#options.onLost(thread, reason, error);
   }
 
   #poolOf(thread: number): ThreadPool {
@@ -340,7 +358,7 @@ export class Threads {
     if (this.#stopping) return;
     await this.#tellLoss(thread, reason);
     if (this.#unready.has(thread)) await new Promise<void>((resolve) => realEnv.setTimer(AGAIN_MS, resolve));
-    else this.#options.onLost(thread, reason, error);
+    else this.#report(thread, reason, error);
     if (this.#stopping) return;
     this.#unready.add(thread);
     try {

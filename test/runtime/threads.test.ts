@@ -175,8 +175,9 @@ describe('threads of a node', () => {
 
 describe('a thread that dies', () => {
   let node: LocalNode;
+  const log: string[] = [];
   before(async () => {
-    node = await LocalNode.start({ threads: 2, threadMemoryLimitMb: 48 });
+    node = await LocalNode.start({ threads: 2, threadMemoryLimitMb: 48, logger: (_level, text) => log.push(text) });
   });
   after(() => node.stop());
 
@@ -224,8 +225,11 @@ describe('a thread that dies', () => {
       (seen) => assert.equal(seen, Exit.killed),
     ));
 
-  test('by an exception that nobody caught: the reason says so', () =>
-    expectLoss(async (self) => void (await start(self, 'crashThread', 2)), isThreadExit(/not caught by anybody/)));
+  test('by an exception that nobody caught: the reason says so, and the log says where', async () => {
+    await expectLoss(async (self) => void (await start(self, 'crashThread', 2)), isThreadExit(/not caught by anybody/));
+    const lines = log.filter((text) => text.startsWith('thread_ended'));
+    assert.match(lines.join(), /^thread_ended: thread 2 has ended.*not caught by anybody\n\s+at .*placed/);
+  });
 
   test('by process.exit: the reason says so', () =>
     expectLoss(async (self) => {
