@@ -237,10 +237,23 @@ function isFetching(state: ClusterState, bucket: string, member: Incarnation): b
 /** May enough be left of those from which the members of that configuration merge? */
 function hasSources(state: ClusterState, own: Config, bucket: string, config: Config): boolean {
   if (config.prev === null || config.fresh === true) return true;
-  const { from, need } = sourcesOf(config);
+  return possibleSources(state, own, bucket, config).length >= sourcesOf(config).need;
+}
+
+function possibleSources(state: ClusterState, own: Config, bucket: string, config: Config): readonly Incarnation[] {
   const mayServe = (m: Incarnation): boolean =>
     !isGone(state, own, bucket, m) && (presentBoot(state, bucket, m.name)?.id ?? m.id) === m.id;
-  return from.members.filter(mayServe).length >= need;
+  return sourcesOf(config).from.members.filter(mayServe);
+}
+
+/** Those of them that are not here, while the others are too few for somebody who merges; some may have no seat. */
+export function awaitedSources(state: ClusterState, own: Config, bucket: string, config: Config): readonly NodeName[] {
+  if (config.prev === null || config.fresh === true || !config.members.some((m) => isFetching(state, bucket, m)))
+    return [];
+  const possible = possibleSources(state, own, bucket, config).map(({ name }) => name);
+  const away = possible.filter((name) => presentBoot(state, bucket, name) === null);
+  const { need } = sourcesOf(config);
+  return possible.length >= need && possible.length - away.length < need ? away : [];
 }
 
 /** Members that hold state of the bucket's present chain, or may: they have not answered from a newer boot. */

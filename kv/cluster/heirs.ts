@@ -1,6 +1,7 @@
 /** Who gets the seat of a member that stops or is gone, and how long one that stops stays for that. */
 import type { Config, Incarnation } from '../paxos/messages.ts';
-import { bucketThere, isKept, newcomers } from './evidence.ts';
+import { hasMember } from './config.ts';
+import { bucketThere, isKept, newcomers, presentMembers, votingMembers } from './evidence.ts';
 import { mergingMembers } from './merging.ts';
 import { bucketsThatList, isRetired, newestOf } from './record/record.ts';
 import type { ClusterState, OpenRequest, StepContext } from './state.ts';
@@ -22,6 +23,17 @@ export function askHeirs(state: ClusterState, own: Config): void {
     const peer = state.peers.get(name);
     if (peer !== undefined) peer.owesAnswer = true;
   }
+}
+
+/**
+ * Does who got the seat of this boot still merge? The others would do for that, but then none of them may be lost, and
+ * a deploy stops the next one as soon as this one is gone.
+ */
+export function isSourceOfJoiner(state: ClusterState, bucket: string, newest: Config, me: Incarnation): boolean {
+  const { prev } = newest;
+  if (prev === null || !hasMember(prev, me) || hasMember(newest, me)) return false;
+  const voting = votingMembers(state, bucket, newest);
+  return presentMembers(state, bucket, newest).some((m) => !hasMember(prev, m) && !voting.includes(m));
 }
 
 /** Somebody got the seat of this node, which stops: the buckets that still count on what it holds. */

@@ -4,7 +4,8 @@
  */
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { quorumSize, sameIncarnation } from '../paxos/quorum.ts';
-import { bucketRunners, bucketThere, votingMembers } from './evidence.ts';
+import { hasMember } from './config.ts';
+import { awaitedSources, bucketRunners, bucketThere, presentMembers, votingMembers } from './evidence.ts';
 import { mergedOf, troubleOf } from './messages/hello.ts';
 import { list } from './list-names.ts';
 import { chainOf, newestOf } from './record/record.ts';
@@ -51,13 +52,27 @@ function whyNotVoting(state: ClusterState, own: Config, bucket: string, members:
   return reasons.join('; ');
 }
 
+/** It had its seat before, and has nothing to merge: it only has not said yet that it knows the configuration. */
+function keepsVoting(state: ClusterState, bucket: string, newest: Config, name: NodeName): boolean {
+  const member = presentMembers(state, bucket, newest).find((m) => m.name === name);
+  if (member === undefined || newest.mergeAll || newest.prev === null || !hasMember(newest.prev, member)) return false;
+  if (name === state.record.name) return troubleOf(state.running.get(bucket)) === null;
+  return bucketThere(state, bucket, member)?.unwritable !== true;
+}
+
 /** Who does not vote yet, how far it is, and what must not happen meanwhile. Null when all vote. */
 export function explainMerging(state: ClusterState, own: Config, bucket: string): string | null {
   const newest = newestOf(chainOf(state.record, bucket));
-  const merging = newest === null ? [] : mergingMembers(state, own, bucket);
-  if (newest === null || merging.length === 0) return null;
-  const voting = votingMembers(state, bucket, newest).map((m) => m.name);
-  const what = `bucket ${bucket}: ${whyNotVoting(state, own, bucket, merging)}`;
+  const all = mergingMembers(state, own, bucket);
+  if (newest === null || all.length === 0) return null;
+  const isAboutToVote = ({ name, merged }: Merging): boolean =>
+    merged === 100 && keepsVoting(state, bucket, newest, name);
+  const merging = all.filter((one) => !isAboutToVote(one));
+  const voting = [...votingMembers(state, bucket, newest), ...all.filter(isAboutToVote)].map((m) => m.name);
+  if (merging.length === 0) return `bucket ${bucket}: its members are about to hear of its new configuration`;
+  const awaited = awaitedSources(state, own, bucket, newest);
+  const advice = awaited.length === 0 ? '' : `, and for that ${list(awaited)} may be needed: start what is down`;
+  const what = `bucket ${bucket}: ${whyNotVoting(state, own, bucket, merging)}${advice}`;
   const spare = voting.length - quorumSize(newest.seats);
   if (spare < 0) return `${what}; until then nothing is answered`;
   return `${what}; until then ${spare === 0 ? 'none' : `no more than ${spare}`} of ${list(voting)} may be lost`;

@@ -22,7 +22,7 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
-import { askHeirs, notTakenOver, noteProgress, unfinishedText } from './heirs.ts';
+import { askHeirs, isSourceOfJoiner, notTakenOver, noteProgress, unfinishedText } from './heirs.ts';
 import { explainMerging, mergingMembers } from './merging.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {
@@ -214,6 +214,7 @@ function mustStay(state: ClusterState, own: Config | null, bucket: string | null
   const newest = newestOf(chainOf(state.record, bucket));
   const me = ownBoot(state, bucket);
   if (own === null || newest === null || me === null) return false;
+  if (isSourceOfJoiner(state, bucket, newest, me)) return true;
   // one that has handed its seat in the cluster over holds the values until the bucket has followed
   if (!state.record.active && !stateHolders(state, own, bucket).includes(me.name)) return false;
   if (reachableMembers(state, own).length < quorumSize(own.seats)) return false;

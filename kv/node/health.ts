@@ -5,7 +5,7 @@
 import type { BucketStatus, ClusterStatus, ConfigStatus } from '../cluster/status.ts';
 
 export interface Health {
-  /** The node's part of the store runs. When it does not, a restart of this program helps. */
+  /** The node's part of the store runs, and its thread has not stood still for 30 s. If not, a restart helps. */
   readonly live: boolean;
   /** It was ready once since it started. */
   readonly started: boolean;

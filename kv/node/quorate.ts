@@ -312,7 +312,7 @@ class RunningQuorate implements Quorate {
     const { trouble } = this.#store;
     const waits = trouble === null ? (this.status?.waits ?? STARTING.waits) : [trouble];
     return {
-      live: trouble === null,
+      live: this.#store.isLive,
       started: this.#wasReady,
       ready: this.#stopped === null && this.#wasReady && this.#isServing(),
       waits: [...waits, ...explainForeign(this.node, this.#foreign)],

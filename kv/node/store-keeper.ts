@@ -18,10 +18,13 @@ import { leaveNames } from '../singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
 
 const AGAIN_MS = 1000;
+/** A system thread that stands still for so long answers no request; and for so long, it will hardly go on. */
+const UNREADY_MS = 2000;
+const DEAD_MS = 30_000;
 
 export class StoreKeeper {
   /** Why there is no store now, after there was one. */
-  trouble: string | null = null;
+  #ended: string | null = null;
   readonly #node: LocalNode;
   readonly #tree: TreeOptions;
   readonly #parts: LocalParts;
@@ -32,6 +35,7 @@ export class StoreKeeper {
   #threadsLost = 0;
   #wasAlone = true;
   #isStopping = false;
+  #stuck: { readonly sinceMs: number; readonly text: string } | null = null;
 
   constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, say: (text: string) => void) {
     this.#node = node;
@@ -48,9 +52,29 @@ export class StoreKeeper {
     await this.#startRoot(this.#tree);
     node.on('thread', (thread, what) => {
       if (thread !== node.systemThread) return;
+      this.#stuck = null;
       if (what === 'lost') this.#threadsLost += 1;
       else void this.#startAgain();
     });
+    node.on('longSchedule', ({ thread, ended, durationMs, pid }) => {
+      if (thread !== node.systemThread) return;
+      const who = pid === undefined ? '' : `; ${pid.toString()} holds it up`;
+      const text = `thread ${thread}, which has the store and the connections, stands still${who}`;
+      this.#stuck = ended ? null : { sinceMs: realEnv.now() - durationMs, text };
+    });
+  }
+
+  /** Why the store does not answer now, after it did. */
+  get trouble(): string | null {
+    return this.#ended ?? this.#stuckFor(UNREADY_MS);
+  }
+
+  get isLive(): boolean {
+    return (this.#ended ?? this.#stuckFor(DEAD_MS)) === null;
+  }
+
+  #stuckFor(ms: number): string | null {
+    return this.#stuck !== null && realEnv.now() - this.#stuck.sinceMs >= ms ? this.#stuck.text : null;
   }
 
   onStatus({ members, clients, clusterSize }: ClusterStatus): void {
@@ -82,7 +106,7 @@ export class StoreKeeper {
 
   async #startRoot(tree: TreeOptions): Promise<void> {
     this.#root = await startClusterRoot(this.#node, tree, this.#parts);
-    this.trouble = null;
+    this.#ended = null;
     this.watch(this.#root);
   }
 
@@ -103,8 +127,8 @@ export class StoreKeeper {
   #complain(text: string): void {
     if (this.#isStopping) return;
     // names of files differ from one attempt to the next
-    if (text.split('(')[0] !== this.trouble?.split('(')[0]) this.#say(text);
-    this.trouble = text;
+    if (text.split('(')[0] !== this.#ended?.split('(')[0]) this.#say(text);
+    this.#ended = text;
   }
 }
 

@@ -16,6 +16,7 @@ import type { ModuleTable } from '../process/spawn/load-function.ts';
 import { nameAtom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import {
+  ENDED_IN_ORDER,
   exposeControl,
   wrapControl,
   type NodeControl,
@@ -57,7 +58,9 @@ export function createThreadEntry({ modules = {} }: ThreadEntryOptions = {}): (t
   );
 }
 
-async function runThread(task: ThreadTask, modules: ModuleTable): Promise<void> {
+async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof ENDED_IN_ORDER> {
+  // a listener that throws would leave the thread half ended; the second exit calls none
+  process.prependListener('exit', (code) => queueMicrotask(() => process.exit(code)));
   const nodeControl = wrapControl<NodeControl>(task.control);
   const { creation, systemThread, implicitSelf, tables, names, workers, placement, vitals, beatMs, isolated } = task;
   const thread = new NodeThread({
@@ -93,6 +96,7 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<void> 
   stopForwarding();
   thread.mesh.close();
   task.control.close();
+  return ENDED_IN_ORDER;
 }
 
 /** What kept one of them from being loaded, or null. */

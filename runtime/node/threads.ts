@@ -11,9 +11,9 @@ import { realEnv } from '../env.ts';
 import { fromPlainError, QuorateError } from '../errors.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import type { Atom } from '../term/atom.ts';
-import { Exit } from '../term/exit-reason.ts';
-import { explainReason } from '../term/explain.ts';
+import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
 import { makePid, pidThread, THREADS_MAX, type Pid } from '../term/pid.ts';
+import { isTagged } from '../term/tuple.ts';
 import {
   exposeControl,
   moved,
@@ -224,10 +224,10 @@ export class Threads {
 
   /** Its processes cannot say what has ended them, and nobody else may watch them. */
   #report(thread: number, reason: unknown, error: unknown): void {
-    if (reason !== Exit.killed) {
+    if (isTagged(reason, THREAD_EXIT, 2)) {
       // of an exit, and of a full heap, the stack is that of who was told
       const isThrown = error instanceof Error && !/^worker (exited|terminated)/i.test(error.message);
-      const why = (isThrown ? error.stack : undefined) ?? explainReason(reason).text;
+      const why = (isThrown ? error.stack : undefined) ?? String(reason[1]);
       const message = `thread ${thread} has ended, and all its processes with it: ${why}`;
       distChannel.publish({
         node: this.#options.nodeName.name,

@@ -152,3 +152,6 @@ export function wrapControl<T>(port: MessagePort): Comlink.Remote<T> {
 export function moved(port: MessagePort): MessagePort {
   return Comlink.transfer(port, [port] as never);
 }
+
+/** What the task of a thread gives that has ended by itself. */
+export const ENDED_IN_ORDER = 'ended';

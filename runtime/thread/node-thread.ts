@@ -106,6 +106,7 @@ export class NodeThread implements Outside {
     );
     this.#placer = new Placer(options.vitals ?? null, options.workers);
     this.scheduler.spawner.place = (placement) => this.#place(placement ?? options.placement);
+    this.scheduler.spawner.isAway = this.#placer.isAway;
     this.mesh = new Mesh(
       this.scheduler,
       env,

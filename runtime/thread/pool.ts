@@ -7,7 +7,7 @@ import type { TransferListItem } from 'node:worker_threads';
 import { QuorateError } from '../errors.ts';
 import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
 import { tuple } from '../term/tuple.ts';
-import type { ThreadTask } from './control.ts';
+import { ENDED_IN_ORDER, type ThreadTask } from './control.ts';
 
 /** Threads that run a function, as piscina has them. */
 export interface Workers {
@@ -78,7 +78,9 @@ export class ThreadPool {
     const workers = open({ entry, firstThreads: 1, maxThreads: 1, idleMs: Infinity, memoryLimitMb });
     this.#workers.add(workers);
     try {
-      await workers.run(task, { signal, transferList: [task.control, ...task.ports.map(([, port]) => port)] });
+      const transferList = [task.control, ...task.ports.map(([, port]) => port)];
+      // piscina takes a null that nobody caught for no error
+      if ((await workers.run(task, { signal, transferList }).catch(asError)) !== ENDED_IN_ORDER) asError(null);
     } finally {
       void this.#destroy(workers);
     }
@@ -114,6 +116,10 @@ export class ThreadPool {
     for (const thread of this.#running.keys()) this.expectEnd(thread);
     await Promise.all(Array.from(this.#workers, (workers) => this.#destroy(workers)));
   }
+}
+
+function asError(thrown: unknown): never {
+  throw thrown ?? new Error(`worker terminated by a throw of ${String(thrown)}`);
 }
 
 function createEndedError(thread: number, cause?: unknown): QuorateError {

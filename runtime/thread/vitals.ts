@@ -156,9 +156,13 @@ export class Placer {
   roundRobin(): number {
     for (let left = this.#threads.length; ; left--) {
       const thread = this.#threads[this.#turn++ % this.#threads.length] as number;
-      if (left === 1 || this.#vitals[thread * FIELDS + AWAY] !== 1) return thread;
+      if (left === 1 || !this.isAway(thread)) return thread;
     }
   }
+
+  /** Lost, and another is about to take its place. */
+  readonly isAway = (thread: number): boolean =>
+    thread <= this.#threads.length && this.#vitals[thread * FIELDS + AWAY] === 1;
 
   /** Not a stuck thread; among those about as busy as the least busy one, the one with the fewest processes. */
   leastLoaded(): number {
@@ -175,7 +179,7 @@ export class Placer {
 
   #loadOf(thread: number): number {
     const at = thread * FIELDS;
-    if (this.#vitals[at + AWAY] === 1) return Infinity;
+    if (this.isAway(thread)) return Infinity;
     if (this.#vitals[at + STUCK] === 1) return Number.MAX_VALUE;
     const tenths = Math.round((this.#vitals[at + UTILISATION] as number) * 10);
     return tenths * 2 ** 32 + (this.#vitals[at + PROCESSES] as number) + this.#placedOn(thread).count;

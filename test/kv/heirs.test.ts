@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { localBucket } from '../../kv/bucket/local.ts';
 import { Cluster, createMemoryStorage, PaxosKV, Register, type QuorateOptions } from '../../kv/index.ts';
-import { simulate, type TestNode } from '../../kv/testing/index.ts';
+import { simulate, type TestCluster, type TestNode } from '../../kv/testing/index.ts';
 import { isThorough, unlessThorough } from '../kit/thorough.ts';
 import { eventually, withInside } from './kit/cluster-inside.ts';
 
@@ -38,6 +38,41 @@ test('a node stays for as long as its heir gets on', () =>
     await cluster.stop(cluster.node('n1'));
     assert.ok(cluster.now.getTime() - beganMs > 50_000, `it took only ${cluster.now.getTime() - beganMs} ms`);
     assert.ok((await cluster.node('n2').run(() => Register.get(0, { noQuorum: 'retry' }))) === value);
+  }));
+
+/** Three members with values that take seconds to merge, and n4 without a seat; all that any says that it waits for. */
+function withHeir(body: (cluster: TestCluster, waits: Set<string>) => Promise<void>): Promise<void> {
+  return simulate({ nodes: 4, clusterSize: 3, latencyMs: [100, 120], locks: false }, async (cluster) => {
+    for (let key = 0; key < 60; key++) await cluster.node('n1').run(() => Register.set(key, 'x'.repeat(100_000)));
+    const waits = new Set<string>();
+    for (const { quorate } of cluster.nodes)
+      quorate.on('status', (status) => status.waits.forEach((one) => waits.add(one)));
+    await body(cluster, waits);
+  });
+}
+
+test('one of three stays until its heir votes, so that the next may be lost at once; nobody raises an alarm', () =>
+  withHeir(async (cluster, waits) => {
+    await cluster.stop(cluster.node('n1'));
+    assert.doesNotMatch([...waits].join('\n'), /nothing is answered/);
+    cluster.crash('n2');
+    const found = await cluster.node('n3').run(() => Register.get<string>(0, { noQuorum: 'retry' }));
+    assert.equal(found?.length, 100_000);
+  }));
+
+test('one that was killed before that is named when it is waited for, though it has no seat', () =>
+  withHeir(async (cluster, waits) => {
+    const said = (): string => cluster.node('n3').quorate.health().waits.join();
+    const nameOf = (node: string): string => cluster.node(node).quorate.node.name;
+    void cluster.node('n4').run(() => Cluster.replaceMember(nameOf('n1'), nameOf('n4')).catch(() => undefined));
+    await cluster.until(() => [...waits].some((one) => /n4\S* \([1-9]\d %\)/.test(one)));
+    cluster.crash('n1');
+    cluster.crash('n2');
+    await cluster.until(() => /n1\S* and n2\S* may be needed/.test(said()));
+    const back = cluster.restart('n2', { withinMs: 120_000 });
+    await cluster.advance(60_000);
+    assert.match(said(), /it waits for n1/);
+    await Promise.all([back, cluster.restart('n1')]);
   }));
 
 test('a node that has handed over what was on its disk alone starts again', () =>

@@ -5,11 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { startQuorate, Cluster, Paxtor, type Quorate, type QuorateOptions, type StoreError } from '../../kv/index.ts';
+import { realEnv } from '../../runtime/env.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { startProgram } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 
+const PLACED = new URL('../fixtures/placed.js', import.meta.url).href;
 const NODE = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
 const ALONE = { ...NODE, name: 'a@127.0.0.1', clusterSize: 1, stateDir: null, bootstrap: 'new' } as const;
 
@@ -87,6 +89,20 @@ test('who wants a lock meanwhile waits for the store, as long as he said', async
   const codes = others.map((other) => other.status === 'rejected' && (other.reason as StoreError).code);
   assert.deepEqual(codes, ['timeout', 'no_quorum']);
   assert.equal(await a.node.run(() => Paxtor.withLock('key', { ifAvailable: true }, () => 'free')), 'free');
+});
+
+test('while it stands still the node is not ready, and then not live', async (t) => {
+  const a = await start(t);
+  const { systemThread: thread } = a.node;
+  await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread }));
+  await until(() => !a.health().ready);
+  assert.match(a.health().waits.join(), /^thread 1, which has the store and the connections, stands still/);
+  assert.equal(a.health().live, true);
+  const later = t.mock.method(realEnv, 'now', () => performance.now() + 30_000);
+  assert.equal(a.health().live, false);
+  later.mock.restore();
+  a.node.killThread(thread);
+  await until(() => a.health().ready);
 });
 
 const WITHOUT_HANDLES = `

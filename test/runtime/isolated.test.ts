@@ -47,6 +47,16 @@ describe('isolated processes', () => {
   );
 
   test(
+    'a null that nobody caught is no end in order',
+    inNode(async (self) => {
+      const pid = await isolated(self, 'throwNull');
+      const ref = self.monitor(pid);
+      self.send(pid, 'now');
+      assert.ok(isTagged((await self.receive(isDown(ref), PATIENCE)).reason, atom('thread_exit'), 2));
+    }),
+  );
+
+  test(
     'kill stops one that never got to its first await',
     inNode(async (self) => {
       const pid = await isolated(self, 'loopAtOnce');

@@ -236,6 +236,20 @@ describe('a thread that dies', () => {
       start(self, 'exitThread', 2).catch(() => undefined);
     }, isThreadExit(/exit/i)));
 
+  test('also when a listener to that throws', () =>
+    expectLoss(
+      async (self) => self.send(await start(self, 'exitWithFailingListener', 2), 'now'),
+      isThreadExit(/exit/i),
+    ));
+
+  test('who starts a process there at once, as a supervisor does, waits for the next thread', () =>
+    node.run(async (self) => {
+      const ref = self.monitor(await start(self, 'waitFor', 2));
+      node.killThread(2);
+      await self.receive(isDown(ref), PATIENCE);
+      assert.equal(pidThread(await start(self, 'waitFor', 2)), 2);
+    }));
+
   test('by running out of memory: the reason says so', () =>
     expectLoss(
       async (self) => {

@@ -3,6 +3,8 @@ import type { Config, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { hasMember, hasRecord, memberNamed, resetsOf, vacantSeats } from '../config.ts';
 import {
+  awaitedSources,
+  bucketRunners,
   bucketThere,
   everyStateIsGone,
   isGone,
@@ -121,8 +123,12 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
     const own = newestOf(state.record.system);
     if (own === null) return explainCluster(state);
     const newest = newestOf(chainOf(state.record, bucket));
-    if (newest === null)
-      return `bucket ${bucket} is not founded: ${quorumSize(own.seats)} nodes of the cluster have to run it (a new one: see docs/deploy.md)`;
+    if (newest === null) {
+      const needed = quorumSize(own.seats);
+      return bucketRunners(state, own, bucket).length >= needed
+        ? `bucket ${bucket} is about to be founded`
+        : `bucket ${bucket} is not founded: ${needed} nodes of the cluster have to run it (a new one: see docs/deploy.md)`;
+    }
     const here = state.running.get(bucket);
     const refusal = here === undefined ? null : partitionsRefusal(newest, here.partitions);
     if (refusal !== null) return refusal;
@@ -174,7 +180,8 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
     return `bucket ${bucket} was lost by all its members: it begins anew, empty, when ${q} nodes run it${also}`;
   }
   const holders = stateHolders(state, own, bucket);
-  const away = holders.filter((name) => !present.some((m) => m.name === name));
+  const absent = holders.filter((name) => !present.some((m) => m.name === name));
+  const away = absent.length > 0 ? absent : awaitedSources(state, own, bucket, newest);
   const lost = `${list(forgot)} lost bucket ${bucket} (restarted, or was away for too long)`;
   if (away.length > 0) {
     return (

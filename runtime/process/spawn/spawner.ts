@@ -56,6 +56,10 @@ interface Nursery extends Ways, Refs {
   terminate(process: ProcessState, reason: unknown): void;
 }
 
+/** As long as a thread has to start. */
+const AWAY_MS_MAX = 30_000;
+const AWAY_LOOK_MS = 10;
+
 export class Spawner {
   readonly #scheduler: Nursery;
   readonly #modules: ModuleTable;
@@ -63,6 +67,8 @@ export class Spawner {
   readonly #requests: SpawnRequests;
   /** The thread for a placement; set by the node. */
   place: (placement: Placement | undefined) => number;
+  /** Is that thread being replaced? Set by the node. */
+  isAway: (thread: number) => boolean = () => false;
 
   constructor(scheduler: Nursery, modules: ModuleTable = {}, load: ModuleLoader = (specifier) => import(specifier)) {
     this.#scheduler = scheduler;
@@ -136,7 +142,10 @@ export class Spawner {
     const isolated = options.isolated === true;
     if (isolated) void copyTerm(args);
     const thread = isolated ? await scheduler.outside.isolate(options.memoryLimitMb) : this.place(options.thread);
-    if (thread !== scheduler.thread) return this.#requests.send(wanted, thread, module, exported, args, name);
+    if (thread !== scheduler.thread) {
+      const given = this.isAway(thread) ? await this.#whenBack(thread, wanted.process, copyTerm(args)) : args;
+      return this.#requests.send(wanted, thread, module, exported, given as unknown[], name);
+    }
     const copies = copyTerm(args) as unknown[];
     const fn = await this.loadFunction(module, exported, 'spawn');
     const { process, ref, link, monitor } = wanted;
@@ -148,6 +157,13 @@ export class Spawner {
     });
     if (link && !process.alive) scheduler.relations.onLinkExit(process.pid, pid, Exit.noproc);
     wanted.settle(pid);
+  }
+
+  /** A supervisor whose child died with its thread would use up its restarts in no time. */
+  async #whenBack<T>(thread: number, process: ProcessState, result: T): Promise<T> {
+    for (let leftMs = AWAY_MS_MAX; leftMs > 0 && process.alive && this.isAway(thread); leftMs -= AWAY_LOOK_MS)
+      await new Promise<void>((resolve) => this.#scheduler.env.setTimer(AWAY_LOOK_MS, resolve));
+    return result;
   }
 
   onReply(signal: SpawnReplySignal): void {
