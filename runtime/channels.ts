@@ -72,7 +72,7 @@ export interface TraceReport {
 
 export interface DistReport {
   readonly node: string;
-  /** The node that the other side says to be, else its address; the node itself when it is about all others; or a thread. */
+  /** The node that the other side says to be, else its address; this node if it is about all others; or a thread. */
   readonly peer: string;
   /** Such as `bad_cookie`. */
   readonly code: string;

@@ -60,7 +60,7 @@ export function createThreadEntry({ modules = {} }: ThreadEntryOptions = {}): (t
 
 async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof ENDED_IN_ORDER> {
   // a listener that throws would leave the thread half ended; the second exit calls none
-  process.prependListener('exit', (code) => queueMicrotask(() => process.exit(code)));
+  process.prependListener('exit', (code) => realEnv.defer(() => process.exit(code)));
   const nodeControl = wrapControl<NodeControl>(task.control);
   const { creation, systemThread, implicitSelf, tables, names, workers, placement, vitals, beatMs, isolated } = task;
   const thread = new NodeThread({
