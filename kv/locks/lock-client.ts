@@ -61,6 +61,8 @@ interface Known {
   readonly monitor: Ref | null;
   /** Gets to know when it is given back. */
   onReleased: () => void;
+  /** The same wish at the next server, when this one has ended while it waited. */
+  again: Asked | null;
 }
 
 const clients: WeakMap<Scheduler, LockClient> = new WeakMap();
@@ -106,6 +108,8 @@ function askWhenBack(of: string, at: Scheduler, wanted: Wanted): Asked {
 }
 
 const isAnyDown = isDown();
+/** `onReleased` while nobody has given it up. */
+const NOT_ASKED = (): void => undefined;
 
 /** How often a thread that has locks looks whether it stood still, and how late it may be. */
 const LOOK_MS = 50;
@@ -143,12 +147,14 @@ class LockClient implements Tidings {
     const pid = wanted.owner ?? this.#pid;
     const monitor = wanted.worker === undefined ? null : this.#process.monitor(wanted.worker);
     if (monitor !== null) this.#workers.set(monitor.key, id);
+    let known: Known;
     const hold = new Promise<TicketHold | null>((settle, fail) => {
-      this.#known.set(id, { wanted, pid, settle, fail, hold: null, monitor, onReleased: () => undefined });
+      known = { wanted, pid, settle, fail, hold: null, monitor, onReleased: NOT_ASKED, again: null };
+      this.#known.set(id, known);
     });
     const { permits, manner, isFenced } = wanted;
     this.#cast({ kind: 'acquire', client: this.#pid, id, pid, key, permits, manner, isFenced });
-    return { hold, cancel: () => void this.#release(id) };
+    return { hold, cancel: () => (known.again === null ? void this.#release(id) : known.again.cancel()) };
   }
 
   ageMs(): number {
@@ -187,7 +193,7 @@ class LockClient implements Tidings {
     const isGone = isDown(self.monitor(this.server));
     for (;;) {
       const message = await self.receive();
-      if (isGone(message)) return;
+      if (isGone(message)) return this.#askAgain();
       if (isAnyDown(message)) this.#onWorkerEnd(message);
       else if (isHoldTerm(message)) this.#onEvent(message[1], message[2]);
     }
@@ -265,6 +271,19 @@ class LockClient implements Tidings {
         return known.onReleased();
       default:
         return known.hold?.onEvent(event);
+    }
+  }
+
+  /** Who waits goes on with that if the server comes back with its thread. */
+  #askAgain(): void {
+    const at = this.#scheduler;
+    this.isClosed = true;
+    if (at.whereis(LOCK_STAND_IN) === undefined) return;
+    for (const [id, known] of this.#known) {
+      if (known.hold !== null || known.wanted.manner === 'ifAvailable' || known.onReleased !== NOT_ASKED) continue;
+      this.#known.delete(id);
+      known.again = askWhenBack('lock', at, known.wanted);
+      known.again.hold.then(known.settle, known.fail);
     }
   }
 

@@ -127,7 +127,7 @@ async function leave(self: Self, say?: (text: string) => void): Promise<void> {
       await ClusterServer.call(server, { kind: 'status' }, { self, timeoutMs: ROOT_MS });
   } catch {
     say?.(
-      `${self.node} stops without a hand-over, as its store does not answer: does the disk of its state folder hang, or its thread?`,
+      `${self.node} stops without a hand-over, as its store does not answer: does the disk of its state folder hang?`,
     );
   }
 }

@@ -2,7 +2,7 @@
  * Keeps the store of a node running, from the thread that started the node. A system thread that dies takes the tree
  * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
  */
-import { realEnv } from '../../runtime/env.ts';
+import { realEnv, repeat } from '../../runtime/env.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -21,6 +21,8 @@ const AGAIN_MS = 1000;
 /** A system thread that stands still for so long answers no request; and for so long, it will hardly go on. */
 const UNREADY_MS = 2000;
 const DEAD_MS = 30_000;
+/** A node that stops has half a minute for all of it. */
+const STOP_STUCK_MS = 10_000;
 
 export class StoreKeeper {
   /** Why there is no store now, after there was one. */
@@ -98,10 +100,24 @@ export class StoreKeeper {
     this.#isStopping = true;
     const root = this.#root;
     if (root === null) return;
-    // each waits for answers in a process of its own
-    const leaving = this.#tree.locks === null ? [] : [leaveNames, drainLocks];
-    await Promise.all(leaving.map((leave) => runShielded(this.#node.scheduler, leave)));
-    await runShielded(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#say));
+    const look = repeat(AGAIN_MS, () => this.#endIfStuck());
+    try {
+      // each waits for answers in a process of its own
+      const leaving = this.#tree.locks === null ? [] : [leaveNames, drainLocks];
+      await Promise.all(leaving.map((leave) => runShielded(this.#node.scheduler, leave)));
+      await runShielded(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#say));
+    } finally {
+      look.cancel();
+    }
+  }
+
+  /** Then nobody waits for it any more. */
+  #endIfStuck(): void {
+    const stuck = this.#stuckFor(STOP_STUCK_MS);
+    if (stuck === null) return;
+    this.#say(`${stuck}: it is ended, and this node stops without a hand-over`);
+    this.#stuck = null;
+    this.#node.killThread(this.#node.systemThread);
   }
 
   async #startRoot(tree: TreeOptions): Promise<void> {

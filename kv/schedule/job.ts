@@ -8,7 +8,7 @@ import type { Hold } from '../locks/hold.ts';
 import { runWithLocks } from '../locks/with-locks.ts';
 import { onAbort, pause, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import { end, giveBack, runOf, type Outcome, type Run, type ScheduleRecord } from './record.ts';
+import { begin, bury, end, giveBack, runOf, type Outcome, type Run, type ScheduleRecord } from './record.ts';
 import { changeRecord, COPY_MS, keepCopy, lockKeyOf, unlessOfStore } from './register.ts';
 
 /** What a job gets. */
@@ -62,7 +62,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
   try {
     await runWithLocks('Schedule', [lockKeyOf(name, run.lock)], {}, async (holds) => {
       // whoever had the lock before may have taken this run for dead
-      const record = await change((same) => same);
+      const record = await change((taken) => begin(taken, run));
       if (record === null || runOf(record, run) === undefined) return;
       // under the lock, for which a node that stops waits
       if (!(await isCopied(self, record, run))) return void (await change((taken) => giveBack(taken, run)));
@@ -147,7 +147,7 @@ export async function takeForDead(self: Self, name: string, run: Run): Promise<v
   const { env } = presentScheduler();
   try {
     await runWithLocks('Schedule', [lockKeyOf(name, run.lock)], {}, () =>
-      changeRecord(self, name, (record) => record && end(record, run, 'died', null, env.systemTime())),
+      changeRecord(self, name, (record) => record && bury(record, run, env.systemTime())),
     );
   } catch (error) {
     // this node stops: the others do it

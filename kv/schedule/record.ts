@@ -39,6 +39,8 @@ export interface Run extends Tick {
   readonly startedMs: number;
   /** The next one waits for its end. */
   readonly isReplaced: boolean;
+  /** Its job was not called yet, and is not before this is false: should its runner be lost, another may have it. */
+  readonly isPending?: boolean;
 }
 
 /** Which run of which instance. */
@@ -156,7 +158,19 @@ export function take(record: ScheduleRecord, who: Claim, nowMs: number): Schedul
   const { runner, claim } = who;
   const lock = record.plan.overlap === 'allow' ? next.id : record.name;
   const run: Run = { ...next, attempt: next.attempt + 1, runner, claim, lock, startedMs: nowMs, isReplaced: false };
-  return { ...record, due, running: [...record.running, run] };
+  return { ...record, due, running: [...record.running, { ...run, isPending: true }] };
+}
+
+/** Its job is about to be called. */
+export function begin(record: ScheduleRecord, who: Claim): ScheduleRecord {
+  const taken = runOf(record, who);
+  if (taken?.isPending !== true) return record;
+  return { ...record, running: record.running.map((run) => (run === taken ? { ...run, isPending: false } : run)) };
+}
+
+/** Its runner is lost. */
+export function bury(record: ScheduleRecord, who: Claim, nowMs: number): ScheduleRecord {
+  return runOf(record, who)?.isPending === true ? giveBack(record, who) : end(record, who, 'died', null, nowMs);
 }
 
 export function runOf({ running }: ScheduleRecord, { runner, claim }: Claim): Run | undefined {

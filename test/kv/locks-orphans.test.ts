@@ -55,7 +55,7 @@ for (const clusterSize of [1, 3]) {
     }));
 }
 
-test('the ticket of a process that waited when the system thread died is taken out', async (t) => {
+test('who waited when the system thread died waits on, and his former ticket is taken out', async (t) => {
   // the thread is back within the takeover time, also on a busy machine
   const locks = { ...LOCK_TIMES, fenceMs: 3500, takeoverMs: 4000 };
   const all = { cookie: 'secret', epmd: { port: await freePort() }, logger: false, stateDir: null, locks } as const;
@@ -67,16 +67,23 @@ test('the ticket of a process that waited when the system thread died is taken o
   };
   const a = await start({ name: 'a@127.0.0.1', bootstrap: 'new', threads: 0 });
   const b = await start({ name: 'b@127.0.0.1', bootstrap: 'join' });
+  const giveUp = new AbortController();
+  let waited: Promise<unknown> = Promise.resolve();
   await a.node.run(() =>
     Paxtor.withLock('job', async () => {
-      b.node.spawn(waitAndGoOn);
-      await until(async () => (await a.node.run(queues))['job']?.[1] === 1);
+      waited = b.node.run(() => Paxtor.withLock('job', { timeoutMs: 10 * locks.takeoverMs }, () => 'held'));
+      const givenUp = b.node.run(() => Paxtor.withLock('job', { signal: giveUp.signal }, () => assert.fail()));
+      await until(async () => (await a.node.run(queues))['job']?.[1] === 2);
+      const back = new Promise((resolve) => b.node.on('thread', (_, what) => what === 'replaced' && resolve(what)));
       b.node.killThread(b.node.systemThread);
-      await until(async () => 'another' in (await a.node.run(queues)));
+      await back;
+      await b.ready();
+      giveUp.abort();
+      await assert.rejects(givenUp, { code: 'aborted' });
     }),
   );
-  await a.node.run(() => Paxtor.withLock('job', { timeoutMs: 4 * locks.takeoverMs }, () => undefined));
-  assert.deepEqual(await a.node.run(queues), { another: [1, 0] });
+  assert.equal(await waited, 'held');
+  await until(async () => !('job' in (await a.node.run(queues))));
 });
 
 test('a ticket that an earlier version left on a disk, without its server, can be read', () => {

@@ -105,6 +105,18 @@ test('while it stands still the node is not ready, and then not live', async (t)
   await until(() => a.health().ready);
 });
 
+test('a stop does not wait for it for long, and says why', async (t) => {
+  const log: string[] = [];
+  const a = await start(t, { logger: (_level, text) => log.push(text) });
+  await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread: a.node.systemThread }));
+  await until(() => !a.health().ready);
+  t.mock.method(realEnv, 'now', () => performance.now() + 10_000);
+  const beganMs = performance.now();
+  await a.stop();
+  assert.match(log.join('\n'), /stands still.*it is ended/);
+  assert.ok(performance.now() - beganMs < 20_000);
+});
+
 const WITHOUT_HANDLES = `
   import { closeSync, openSync } from 'node:fs';
   import { startQuorate } from '${new URL('../../kv/index.js', import.meta.url).href}';
