@@ -139,6 +139,8 @@ export abstract class SimulatedWorld {
       resolve: (name) => ({ host: name.split('@')[0] as string, port: 1 }),
       logger: (level, text) => {
         if (!life.isOver) this.note(site.place, level, text);
+        // a real node gets over it, and a test must not
+        if (text.startsWith('internal_error: ')) this.fail(new Error(`${site.name}: ${text}`));
       },
       ...this.optionsOf(site),
     });

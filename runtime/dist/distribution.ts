@@ -138,7 +138,7 @@ class DistributionShell implements Distribution, SocketOwner {
 
   sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean {
     const established = this.#routes.get(node)?.established;
-    if (established !== undefined && established !== null) return established.outbox.sendEncoded(control, payload);
+    if (established !== undefined && established !== null) return established.sendEncoded(control, payload);
     if (this.#stopped) return true;
     const route = this.#routeTo(node);
     route.keepEncoded(control, payload);

@@ -55,7 +55,13 @@ export class Established implements SocketUser {
       onOverload: () => env.yieldTurn(() => socket.fail('overload', null)),
     };
     const onAnswer = (signal: Signal): void =>
-      env.defer(() => socket.ended || options.onSignal(info, { signal, payload: null }, null));
+      env.defer(() => {
+        try {
+          if (!socket.ended) options.onSignal(info, { signal, payload: null }, null);
+        } catch (error) {
+          socket.refuse(error);
+        }
+      });
     this.outbox = takesAllForms(info.flags) ? new Outbox(outbox) : new OlderOutbox(outbox, info.flags, onAnswer);
     this.#inbox = new Inbox(
       { node: info.node, fragments, bytesMax: limits.frameBytesMax, atoms: info.atoms },
@@ -67,6 +73,16 @@ export class Established implements SocketUser {
 
   onFrame(frame: Uint8Array): void {
     if (frame.length > 0) this.#inbox.take(frame);
+  }
+
+  /** Its sender is on another thread, and cannot be thrown at. */
+  sendEncoded(control: Uint8Array, payload: Uint8Array | null): boolean {
+    try {
+      return this.outbox.sendEncoded(control, payload);
+    } catch (error) {
+      this.socket.refuse(error);
+      return true;
+    }
   }
 
   onDrain(): void {

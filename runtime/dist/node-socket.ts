@@ -139,7 +139,6 @@ export class NodeSocket implements ConnectionEvents {
         if (this.#ended) return;
       }
     } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
       const isTls = this.receivedBytes === bytes.length && bytes[0] === TLS_HANDSHAKE && bytes[1] === TLS_VERSION;
       this.refuse(
         isTls ? new QuorateError('bad_frame', 'it speaks TLS: give tls to both nodes, or to neither') : error,
@@ -173,9 +172,14 @@ export class NodeSocket implements ConnectionEvents {
     this.#end(reason, error);
   }
 
-  /** Ends the socket because a frame is wrong. */
-  refuse(error: QuorateError): void {
-    this.fail('bad_frame', this.#error(error.code, error.message, error));
+  /**
+   * Ends the socket because a frame is wrong. What nobody foresaw costs no more: on this thread are the other
+   * connections, and what holds votes.
+   */
+  refuse(error: unknown): void {
+    if (error instanceof QuorateError) return this.fail('bad_frame', this.#error(error.code, error.message, error));
+    const found = `a fault of quorate, please report it: ${error instanceof Error ? error.stack : describeValue(error)}`;
+    this.fail('internal_error', this.#error('internal_error', found));
   }
 
   /** Ends the socket without calling the owner. `now`: what is not sent is lost. */

@@ -2,7 +2,7 @@
  * The outbox of a connection to a peer that has not offered all optional flags: every signal takes the form that this
  * one understands.
  */
-import { encodeSignal } from '../codec/control.ts';
+import { encodeSignal, withoutContext } from '../codec/control.ts';
 import { toOlderForm } from '../codec/older-forms.ts';
 import type { Signal } from '../term/signal.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
@@ -24,8 +24,8 @@ export class OlderOutbox extends Outbox {
   }
 
   override sendEncoded(control: Uint8Array, payload: Uint8Array | null): boolean {
-    const { message, answer } = toOlderForm(this.#flags, { control, payload });
+    const { message, answer } = toOlderForm(this.#flags, { control: withoutContext(control), payload });
     if (answer !== null) this.#onAnswer(answer);
-    return message === null || super.sendEncoded(message.control, message.payload);
+    return message === null || this.sendAs(control, message.control, message.payload);
   }
 }

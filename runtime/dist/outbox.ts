@@ -107,10 +107,14 @@ export class Outbox {
 
   /** The same for a signal that was encoded elsewhere; both parts without version byte. */
   sendEncoded(encoded: Uint8Array, payload: Uint8Array | null): boolean {
+    return this.sendAs(encoded, this.#options.contexts ? encoded : withoutContext(encoded), payload);
+  }
+
+  /** Only `original` is read: another form may have a term in it that is too deep there. */
+  protected sendAs(original: Uint8Array, control: Uint8Array, payload: Uint8Array | null): boolean {
     if (this.#closed) return true;
-    const control = this.#options.contexts ? encoded : withoutContext(encoded);
     if (!this.#mustQueue(control.length + (payload?.length ?? 0))) return this.#writeFrame(control, payload);
-    return this.#queue({ control, payload, sender: senderOf(readControl(new TermReader(control)).signal) });
+    return this.#queue({ control, payload, sender: senderOf(readControl(new TermReader(original)).signal) });
   }
 
   /** A sign of life; not needed while something waits to be sent. */

@@ -288,3 +288,14 @@ test('a connection on which nothing is sent gets a tick every quarter of the tic
   const ticks = peer.received.filter(({ length }) => length === 0).length;
   assert.ok(ticks >= 11 && ticks <= 12, `${ticks} ticks in three tick times`);
 });
+
+test('what nobody foresaw, in either direction, costs that connection and no more', async () => {
+  const world = new MemoryWorld();
+  const b = await node(world, 'b@h', { onSignal: () => assert.fail('not foreseen') });
+  const [first, second] = [await proved(world, b, 'x@h'), await proved(world, b, 'y@h')];
+  first.frame(frameOf({ kind: 'link', from: makePid(nameAtom('x@h'), 99, 0, 1), to: b.pid(1) }));
+  await world.env.advance(10);
+  assert.deepEqual([b.events.slice(2), second.closed], [['error internal_error', 'down x@h internal_error'], null]);
+  b.dist.sendEncoded(nameAtom('y@h'), new Uint8Array(3), new Uint8Array(100_000));
+  assert.equal(b.events.at(-1), 'down y@h bad_frame');
+});

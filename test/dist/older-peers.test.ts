@@ -4,10 +4,11 @@ import { test } from 'node:test';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { encodeSignal } from '../../runtime/codec/control.ts';
 import { flagBit, ourFlags } from '../../runtime/codec/flags.ts';
-import { atom, LocalNode } from '../../runtime/index.ts';
+import { atom, LocalNode, tuple } from '../../runtime/index.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { makePid } from '../../runtime/term/pid.ts';
 import { Ref } from '../../runtime/term/ref.ts';
+import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import type { Signal } from '../../runtime/term/signal.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { freePort } from '../kit/ports.ts';
@@ -21,6 +22,9 @@ const from = makePid(nameAtom('b@h'), 7, 0, 1);
 const ref = new Ref(nameAtom('b@h'), 7, [1, 2, 3]);
 const boom = atom('boom');
 const context = { traceparent: '00-1-2-01' };
+
+/** As deep as a term may be, and long enough to go in parts. */
+const deepest = Array.from({ length: DEPTH_MAX }).reduce((inner) => tuple(inner), 'x'.repeat(100_000));
 
 const exits: readonly Signal[] = [
   { kind: 'linkExit', from, to, reason: boom },
@@ -129,6 +133,20 @@ for (const hasFragments of [true, false]) {
     });
   }
 }
+
+test('a reason that is too deep to be read inside the older form is sent in it all the same', async () => {
+  const world = new MemoryWorld();
+  const b = await world.start('b@h');
+  const flags = ourFlags({ hidden: true }) & ~flagBit('EXIT_PAYLOAD');
+  const address = { host: '127.0.0.1', port: b.dist.port };
+  const peer = new RawPeer(world.network.transport(), address, (raw) => raw.name(PEER.name, flags));
+  await world.env.advance(10);
+  peer.reply('C');
+  await world.env.advance(10);
+  b.dist.send(PEER, { kind: 'down', from, to, ref, reason: deepest });
+  await world.env.advance(100);
+  assert.deepEqual([peer.closed, Buffer.concat(peer.received).length > 100_000], [null, true]);
+});
 
 /** Parts of one message after the other; nothing comes between them here. */
 function readFrames(frames: readonly Uint8Array[], hasFragments: boolean): (readonly [number, number, number])[] {
