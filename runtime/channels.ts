@@ -12,6 +12,7 @@
  * | `quorate:dist` | a connection was refused or closed for a reason of its own, or a thread was lost | `DistReport` |
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
+import { explainFault } from './errors.ts';
 import type { Atom } from './term/atom.ts';
 import type { Pid } from './term/pid.ts';
 import type { TupleOf } from './term/tuple.ts';
@@ -101,3 +102,8 @@ export const supervisorChannel: Channel<unknown, SupervisorReport> = createChann
 export const traceChannel: Channel<unknown, TraceReport> = createChannel('trace');
 export const distChannel: Channel<unknown, DistReport> = createChannel('dist');
 export const longScheduleChannel: Channel<unknown, LongScheduleReport> = createChannel('long-schedule');
+
+/** Of what went wrong with something that another node sent, although it was well formed. */
+export function reportFault(node: string, error: unknown): void {
+  distChannel.publish({ node, peer: node, code: 'internal_error', message: explainFault(error) });
+}

@@ -87,3 +87,8 @@ export function toPlainError(error: unknown): PlainError {
 export function fromPlainError({ code, message, details }: PlainError): QuorateError {
   return new QuorateError(code, message, { details });
 }
+
+/** For the log, of what nobody foresaw. */
+export function explainFault(error: unknown): string {
+  return `a fault of quorate, please report it: ${error instanceof Error ? error.stack : String(error)}`;
+}

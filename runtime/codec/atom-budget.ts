@@ -41,3 +41,6 @@ export class AtomBudget {
     return internedAtomCount() > before ? null : { value };
   }
 }
+
+/** For what the threads of a node send each other. */
+export const OWN_ATOMS: AtomBudget = new AtomBudget(Infinity);

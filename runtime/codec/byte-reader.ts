@@ -56,6 +56,8 @@ export abstract class ByteReader {
    */
   memoryLeft = 0;
   patternsLeft = 0;
+  /** @internal */
+  isInFun = false;
   #longKeys = 0;
   /** @internal */
   readonly pid: ((pid: Pid) => Pid) | undefined;
@@ -155,7 +157,7 @@ export abstract class ByteReader {
 
   /** @internal */
   tooDeep(): never {
-    this.fail(`more than ${this.depthMax} nested levels`);
+    this.fail(this.isInFun ? 'too many nested levels in a fun' : `more than ${this.depthMax} nested levels`);
   }
 
   /** @internal */

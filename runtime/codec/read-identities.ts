@@ -69,16 +69,37 @@ export function readExportFun(reader: ByteReader): ExportFun {
   return new ExportFun(module, fn, arity);
 }
 
+/** Levels of what a closure has captured. */
+const FUN_DEPTH_MAX = 256;
+
 /**
  * A closure: kept as bytes, but looked through first, since a malformed one that we handed on would cost the
  * connection to whoever gets it. Size (of all, itself included), arity, 16 bytes of identity, index, number of free
  * variables, then terms: module, old index, old identity, pid, the variables.
+ *
+ * Who writes it cannot know what is in it. So what was read once is read wherever it is put: its levels are counted for
+ * themselves, and from another thread it is not looked through again.
  */
 export function readFun(reader: ByteReader, left: number): Fun {
   const start = reader.position - 1;
   const size = reader.u32();
   const end = start + 1 + size;
-  if (end > reader.end || size < 29) reader.fail(`a fun of ${size} bytes does not fit`);
+  if (end > reader.end || (size < 29 && !reader.isOwnNode)) reader.fail(`a fun of ${size} bytes does not fit`);
+  if (reader.isOwnNode) reader.position = end;
+  else if (reader.isInFun) lookThrough(reader, end, left > 0 ? left - 1 : reader.tooDeep());
+  else {
+    reader.isInFun = true;
+    try {
+      lookThrough(reader, end, FUN_DEPTH_MAX);
+    } finally {
+      reader.isInFun = false;
+    }
+  }
+  reader.spend(size); // once more for each fun around it
+  return new Fun(copyBytes(reader.bytes, start, end - start));
+}
+
+function lookThrough(reader: ByteReader, end: number, left: number): void {
   reader.position += 1 + 16 + 4;
   const variables = reader.u32();
   readName(reader);
@@ -87,8 +108,6 @@ export function readFun(reader: ByteReader, left: number): Fun {
   if (!(reader.value(0) instanceof Pid)) reader.fail('the process of a fun is not a pid');
   for (let i = 0; i < variables && reader.position < end; i++) reader.value(left);
   if (reader.position !== end) reader.fail('a fun is not as long as it says');
-  reader.spend(size); // once more for each fun around it
-  return new Fun(copyBytes(reader.bytes, start, end - start));
 }
 
 /** By its tag: a float may look the same here, and does not to who gets the fun next. */

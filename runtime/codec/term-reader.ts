@@ -91,7 +91,7 @@ function readRare(reader: TermReader, tag: number, left: number): unknown {
     case Tag.V4_PORT:
       return readPort(reader, tag);
     case Tag.NEW_FUN:
-      return readFun(reader, enter(reader, left));
+      return readFun(reader, left);
     case Tag.GIVEN:
       return readGiven(reader);
     case Tag.EXPORT:

@@ -6,7 +6,7 @@
  * `net_setuptime`). Whatever is wrong ends this socket and nothing else.
  */
 import { FrameParser } from '../codec/frame.ts';
-import { QuorateError } from '../errors.ts';
+import { explainFault, QuorateError } from '../errors.ts';
 import { plainText } from '../plain-text.ts';
 import { joinBytes, withLength } from './byte-fields.ts';
 import { decideAcceptor, startAcceptor, startDialler, stepAcceptor, stepDialler } from './handshake.ts';
@@ -178,8 +178,7 @@ export class NodeSocket implements ConnectionEvents {
    */
   refuse(error: unknown): void {
     if (error instanceof QuorateError) return this.fail('bad_frame', this.#error(error.code, error.message, error));
-    const found = `a fault of quorate, please report it: ${error instanceof Error ? error.stack : describeValue(error)}`;
-    this.fail('internal_error', this.#error('internal_error', found));
+    this.fail('internal_error', this.#error('internal_error', explainFault(error)));
   }
 
   /** Ends the socket without calling the owner. `now`: what is not sent is lost. */

@@ -2,7 +2,7 @@
 import { crashChannel, type CrashReport } from '../channels.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { isTagged } from '../term/tuple.ts';
-import { isCrash, readable } from './exit.ts';
+import { isCrash, readable, stackLines } from './exit.ts';
 import type { Pid } from '../term/pid.ts';
 import type { ProcessInfo } from './self.ts';
 
@@ -59,7 +59,7 @@ function createCrashReport(process: Crashed, thread: number, thrown: unknown, re
     initialCall,
     reason,
     error: thrown,
-    stack: isCrash(thrown) ? stackLines(thrown) : [],
+    stack: isCrash(thrown) && thrown instanceof Error ? stackLines(thrown) : [],
     messages: messages.slice(0, MESSAGES_SHOWN_MAX),
     messageQueueLen,
     links,
@@ -68,10 +68,4 @@ function createCrashReport(process: Crashed, thread: number, thrown: unknown, re
     trapExit,
     server: server === null ? undefined : { lastMessage: server.lastMessage, state: server.state },
   };
-}
-
-function stackLines(thrown: unknown): string[] {
-  if (!(thrown instanceof Error)) return [];
-  const lines = (thrown.stack ?? '').split('\n').map((line) => line.trim());
-  return lines.filter((line) => line.startsWith('at '));
 }

@@ -70,10 +70,10 @@ export function readable(thrown: unknown): unknown {
 /** The exit reason of a process whose function threw `given`. Always a term that can be sent. */
 export function reasonOf(given: unknown): unknown {
   const thrown = readable(given);
-  if (thrown instanceof ProcessExit) return sendable(thrown.reason);
-  if (thrown instanceof ProcessError) return tuple2(sendable(thrown.reason), stackOf(thrown));
-  if (thrown instanceof Error) return tuple2(sendable(thrown), stackOf(thrown));
-  return tuple2(tuple2(NOCATCH, sendable(thrown)), [SOMEWHERE]);
+  if (thrown instanceof ProcessExit) return sendable(thrown.reason, (reason) => reason);
+  if (thrown instanceof ProcessError) return sendable(thrown.reason, (reason) => tuple2(reason, stackOf(thrown)));
+  if (thrown instanceof Error) return sendable(thrown, (error) => tuple2(error, stackOf(thrown)));
+  return sendable(thrown, (value) => tuple2(tuple2(NOCATCH, value), [SOMEWHERE]));
 }
 
 /** True when the reason came from an uncaught error and not from an exit: what a crash report is for. */
@@ -81,11 +81,12 @@ export function isCrash(thrown: unknown): boolean {
   return !(thrown instanceof ProcessExit);
 }
 
-function sendable(value: unknown): unknown {
+/** What can be sent by itself may be too deep inside of something. */
+function sendable(value: unknown, wrap: (value: unknown) => unknown): unknown {
   try {
-    return copyTerm(value, 'reason');
+    return copyTerm(wrap(value), 'reason');
   } catch {
-    return value instanceof Error ? withoutCause(value) : describeTerm(value);
+    return wrap(value instanceof Error ? withoutCause(value) : describeTerm(value));
   }
 }
 
@@ -99,12 +100,24 @@ function withoutCause(error: Error): unknown {
 }
 
 const FRAMES_MAX = 8;
-const FRAME = /^\s*at (?:(.*?) \()?(.*?):(\d+):\d+\)?$/;
+const FRAME = /^at (?:(.*?) \()?(.*?):(\d+):\d+\)?$/;
+
+/** A stack may have anything of a peer in it, and `FRAME` costs the square of a line. */
+const STACK_CHARACTERS_MAX = 20_000;
+const LINE_CHARACTERS_MAX = 500;
+
+/** Those that say where it was thrown. */
+export function stackLines({ stack = '', message }: Error): string[] {
+  const at = stack.slice(0, LINE_CHARACTERS_MAX).indexOf(message.slice(0, 100));
+  const start = at >= 0 && stack.startsWith(message, at) ? at + message.length : 0;
+  const lines = stack.slice(start, start + STACK_CHARACTERS_MAX).split('\n');
+  return lines.map((line) => line.trim().slice(0, LINE_CHARACTERS_MAX)).filter((line) => line.startsWith('at '));
+}
 
 /** `[{js, call, 0, [{function, F}, {file, File}, {line, Line}]}, ...]`, the shape of a stack trace of the BEAM. */
 function stackOf(error: Error): unknown[] {
   const frames: unknown[] = [];
-  for (const line of (error.stack ?? '').split('\n')) {
+  for (const line of stackLines(error)) {
     const found = FRAME.exec(line);
     if (found === null) continue;
     const where = [tuple2(FUNCTION, found[1] ?? ''), tuple2(FILE, found[2] ?? ''), tuple2(LINE, Number(found[3]))];

@@ -9,13 +9,14 @@
  * connection.
  */
 import { receiveMessageOnPort, type MessagePort } from 'node:worker_threads';
-import { AtomBudget, CONNECTION_ATOMS_MAX } from '../codec/atom-budget.ts';
+import { AtomBudget, CONNECTION_ATOMS_MAX, OWN_ATOMS } from '../codec/atom-budget.ts';
 import { completeSignal, readControl, readForeign, type PendingSignal } from '../codec/control.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
 import { readLatin1 } from '../codec/latin1.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
 import type { Env } from '../env.ts';
+import { reportFault } from '../channels.ts';
 import { hasCode } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import type { Scheduler } from '../process/scheduler.ts';
@@ -84,7 +85,6 @@ const BATCH_BYTES_MAX = 1 << 16;
 const BATCH_BYTES_COPIED = 1 << 18;
 
 /** Threads of one node do not count each other's atoms. */
-const trusted = new AtomBudget(Infinity);
 
 /** Up to this size a batch travels as a string, a character per byte: to make and to transfer a buffer costs more. */
 const TEXT_BYTES_MAX = 1024;
@@ -105,7 +105,7 @@ export class Mesh {
     pid: (pid) => this.#scheduler.canonical(pid),
     keepFloats: true,
     isOwnNode: true,
-    atoms: trusted,
+    atoms: OWN_ATOMS,
   };
   #armed = false;
 
@@ -330,10 +330,10 @@ export class Mesh {
     try {
       dispatchForeign(this.#scheduler, readForeign(readControl(reader), reader));
     } catch (error) {
-      if (!hasCode(error, 'bad_frame')) throw error;
+      if (!hasCode(error, 'bad_frame')) reportFault(this.#scheduler.nodeName.name, error);
       this.#events.onMalformed(connectionId);
     } finally {
-      reader.atoms = trusted;
+      reader.atoms = OWN_ATOMS;
       reader.trust(true);
       reader.end = batch.length;
     }

@@ -3,9 +3,11 @@
  * another subscriber sees every thread's. What in a report cannot be sent goes as its description.
  */
 import { crashChannel, distChannel, supervisorChannel, traceChannel } from '../channels.ts';
+import { OWN_ATOMS } from '../codec/atom-budget.ts';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
+import { isTuple } from '../term/tuple.ts';
 
 export type ReportKind = 'crash' | 'supervisor' | 'trace' | 'dist';
 
@@ -30,20 +32,28 @@ export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) =
 
 /** Publishes a report of another thread here. */
 export function publishReport(kind: ReportKind, report: Uint8Array): void {
-  CHANNELS[kind].publish(decodeTerm(report) as never);
+  CHANNELS[kind].publish(decodeTerm(report, { isOwnNode: true, atoms: OWN_ATOMS }) as never);
 }
+
+/** So far down in a report are its terms. */
+const LEVELS = 2;
 
 function encodeReport(report: object): Uint8Array {
-  return encodeTerm(sendable(report, 2));
+  return encodeTerm(sendable(report, 0));
 }
 
-/** The value itself, or the same with descriptions of those of its fields, `depth` levels down, that cannot be sent. */
-function sendable(value: unknown, depth: number): unknown {
+/** The value itself, or the same with descriptions of those of its fields that cannot be sent from where they stand. */
+function sendable(value: unknown, level: number): unknown {
   try {
-    return copyTerm(value);
+    const around = Array.from({ length: level });
+    const copy = copyTerm(around.reduce((inner) => [inner], value));
+    return around.reduce((outer) => (outer as unknown[])[0], copy);
   } catch {
+    if (level === LEVELS) return describeTerm(value);
+    // who reads a report counts on its lists
+    if (!isTuple(value) && Array.isArray(value)) return (value as unknown[]).map((item) => sendable(item, level + 1));
     const isPlain = typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
-    if (!isPlain || depth === 0) return describeTerm(value);
-    return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, sendable(field, depth - 1)]));
+    if (!isPlain) return describeTerm(value);
+    return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, sendable(field, level + 1)]));
   }
 }

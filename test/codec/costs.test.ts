@@ -210,7 +210,7 @@ const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
   'keys within keys': (part) =>
     nested(60, text(1_000_000 * part), (key) => [hex('74 00000002 6100 6100'), key, hex('6101')]),
   'funs within funs': (part) =>
-    nested(600 * part, text(1_000_000), (one) => [hex('70'), size32(4 + FUN_HEAD.length + one.length), FUN_HEAD, one]),
+    nested(250 * part, text(3_000_000), (one) => [hex('70'), size32(4 + FUN_HEAD.length + one.length), FUN_HEAD, one]),
   'numbers that hash alike': (part) =>
     Buffer.concat([hex('74'), size32(count * part), ...mapped.slice(0, count * part)]),
   'tails within tails': (part) =>

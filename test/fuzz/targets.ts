@@ -76,6 +76,8 @@ const terms: Target = {
     if (!isTerm) return false;
     const once = encodeTerm(term);
     assert.deepEqual(encodeTerm(decodeTerm(once, { keepFloats: true })), once);
+    // as the next thread reads it
+    assert.deepEqual(encodeTerm(decodeTerm(once, { keepFloats: true, isOwnNode: true })), once);
     return true;
   },
 };

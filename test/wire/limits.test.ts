@@ -1,0 +1,70 @@
+/** What a peer may only just send ends no thread, wherever the node itself wraps it, reports it, or hands it on. */
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { encodeTerm } from '../../runtime/codec/terms.ts';
+import { atom, isDown, isTuple, LocalNode, Pid, tuple } from '../../runtime/index.ts';
+import { Fun, ImproperList } from '../../runtime/term/opaque.ts';
+import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
+import { freePort } from '../kit/ports.ts';
+import { until } from '../kit/wait.ts';
+
+const placed = new URL('../fixtures/placed.js', import.meta.url).href;
+const PATIENCE = { timeoutMs: 20_000 };
+const bytesOf = (term: unknown): Uint8Array => encodeTerm(term).subarray(1);
+
+function nested(levels: number, inner: unknown = 1): unknown {
+  return Array.from({ length: levels }).reduce((one) => tuple(one), inner);
+}
+
+/** Which has captured the term that these bytes are. */
+function funOf(captured: Uint8Array): Fun {
+  const parts = [atom('m'), 0, 0, new Pid(atom('far@h'), 1, 0, 4)].map(bytesOf);
+  const bytes = Buffer.concat([new Uint8Array(30), ...parts, captured]);
+  bytes[0] = 112;
+  bytes.writeUInt32BE(bytes.length - 1, 1);
+  bytes.writeUInt32BE(1, 26);
+  return new Fun(bytes);
+}
+
+/** `{'$js', Kind, Content}`, which no encoder of ours writes so. */
+function form(kind: string, content: Uint8Array): Uint8Array {
+  return Buffer.concat([Buffer.from([104, 3]), bytesOf(atom('$js')), bytesOf(atom(kind)), content]);
+}
+
+const listBefore = bytesOf(new ImproperList([1], 2)).subarray(0, -2);
+
+const TERMS: Readonly<Record<string, unknown>> = {
+  'the deepest term': nested(DEPTH_MAX),
+  'one that is nearly as deep': nested(DEPTH_MAX - 1),
+  'a deep fun, far down': nested(DEPTH_MAX - 2, funOf(bytesOf(nested(250)))),
+  'a fun that would be read otherwise from a thread': funOf(
+    form('set', Buffer.concat([listBefore, form('local', bytesOf([]))])),
+  ),
+  'as much of a pattern as may come at once': new RegExp('x'.repeat(4000)),
+  'text like a very long line of a stack': `\n at ${' ('.repeat(300_000)}`,
+};
+
+const log: string[] = [];
+let node: LocalNode;
+let peer: LocalNode;
+
+before(async () => {
+  const all = { cookie: 'C', epmd: { port: await freePort() } };
+  node = await LocalNode.start({ ...all, name: 'a@127.0.0.1', threads: 2, logger: (_level, text) => log.push(text) });
+  peer = await LocalNode.start({ ...all, name: 'b@127.0.0.1', threads: 0, logger: false });
+});
+after(() => Promise.all([node.stop(), peer.stop()]));
+
+for (const [what, term] of Object.entries(TERMS)) {
+  test(`${what} is thrown on a worker thread, reported, and told to another thread`, () =>
+    node.run(async (self) => {
+      log.length = 0;
+      const pid = await self.spawn(placed, 'throwMessage', [], { thread: 2 });
+      const ref = self.monitor(pid);
+      await peer.run((far) => [term, term, 'now'].forEach((message) => far.send(pid, message)));
+      const { reason } = await self.receive(isDown(ref), PATIENCE);
+      assert.ok(isTuple(reason) && reason[0] !== atom('thread_exit'), log.join());
+      await until(() => log.length > 0);
+      assert.match(log.filter((line) => !line.startsWith('thread ')).join(), /crashed[^]*1 messages in its mailbox/);
+    }));
+}
