@@ -12,7 +12,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { drainLocks } from '../locks/lock-server.ts';
-import { LOCK_STAND_IN } from '../locks/messages.ts';
+import { LOCK_STAND_IN, STOPPING } from '../locks/messages.ts';
 import { guard, runShielded } from '../server/gate.ts';
 import { leaveNames } from '../singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
@@ -100,6 +100,7 @@ export class StoreKeeper {
     this.#isStopping = true;
     const root = this.#root;
     if (root === null) return;
+    if (!this.#node.isStopping) this.#node.spawn(standIn, { name: STOPPING });
     const look = repeat(AGAIN_MS, () => this.#endIfStuck());
     try {
       // each waits for answers in a process of its own

@@ -11,7 +11,7 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import { samePid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { StoreError } from '../errors.ts';
-import { LOCK_BUCKET } from '../locks/messages.ts';
+import { LOCK_BUCKET, STOPPING } from '../locks/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { onAbort, pause } from '../operations/run-request.ts';
 import { guard, shielded } from '../server/gate.ts';
@@ -181,6 +181,8 @@ export class Instance {
   /** For the next tick, if no other instance has it. */
   async #ask(): Promise<void> {
     if (this.#isAsking || this.#self.signal.aborted || this.#wanted.stop.aborted) return;
+    // it would take what it cannot begin, and the next tick be skipped for that
+    if (this.#at.whereis(STOPPING) !== undefined) return;
     this.#isAsking = true;
     const { name, job } = this.#wanted;
     const nowMs = this.#at.env.systemTime();

@@ -28,6 +28,7 @@ import { Mesh } from './mesh.ts';
 import type { Network } from './network.ts';
 import { failedAnswer, readOffloadAnswer, type OffloadAnswer } from './offload-answer.ts';
 import { answerTo, ask, OpenQuestions, type Answers } from './questions.ts';
+import { sendable } from './reports.ts';
 import { SharedNames } from './shared-names.ts';
 import { Placer } from './vitals.ts';
 
@@ -328,7 +329,7 @@ export class NodeThread implements Outside {
 
   #createAnswers(): Answers {
     return {
-      info: (pid) => this.scheduler.find(pid)?.info(),
+      info: (pid) => sendable(this.scheduler.find(pid)?.info()),
       connect: (node) => this.network?.connect(node) ?? Promise.resolve(false),
       disconnect: (node) => this.network?.disconnect(node) ?? false,
       setCookie: (node, cookie) => this.network?.setCookie(node, cookie),

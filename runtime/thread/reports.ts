@@ -21,7 +21,7 @@ const CHANNELS = {
 /** Hands every report that is published on this thread to `forward`, until the returned function is called. */
 export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) => void): () => void {
   const stops = (Object.keys(CHANNELS) as ReportKind[]).map((kind) => {
-    const onReport = (report: unknown): void => forward(kind, encodeReport(report as object));
+    const onReport = (report: unknown): void => forward(kind, encodeTerm(sendable(report)));
     CHANNELS[kind].subscribe(onReport);
     return () => CHANNELS[kind].unsubscribe(onReport);
   });
@@ -35,15 +35,11 @@ export function publishReport(kind: ReportKind, report: Uint8Array): void {
   CHANNELS[kind].publish(decodeTerm(report, { isOwnNode: true, atoms: OWN_ATOMS }) as never);
 }
 
-/** So far down in a report are its terms. */
+/** So far down in a report, and in what is said of a process, are the terms. */
 const LEVELS = 2;
 
-function encodeReport(report: object): Uint8Array {
-  return encodeTerm(sendable(report, 0));
-}
-
 /** The value itself, or the same with descriptions of those of its fields that cannot be sent from where they stand. */
-function sendable(value: unknown, level: number): unknown {
+export function sendable(value: unknown, level: number = 0): unknown {
   try {
     const around = Array.from({ length: level });
     const copy = copyTerm(around.reduce((inner) => [inner], value));

@@ -1,11 +1,17 @@
 /** A node that stops just when a tick comes may have taken it, and not begin it: another one does. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Schedule } from '../../kv/index.ts';
+import { Paxtor, Schedule } from '../../kv/index.ts';
+import { lockKeyOf } from '../../kv/schedule/register.ts';
 import { simulate } from '../../kv/testing/index.ts';
 
 const EVERY_MS = 2000;
 const NAMES = ['a', 'b', 'c', 'd'];
+
+function assertEach(ticks: readonly number[]): void {
+  const gaps = ticks.toSorted((a, b) => a - b).map((ms, i, all) => ms - (all[i - 1] ?? ms - EVERY_MS));
+  assert.deepEqual(new Set(gaps), new Set([EVERY_MS]));
+}
 
 test('a rolling restart in the worst moments loses no tick, and runs none twice', () => {
   const ran = new Map(NAMES.map((name) => [name, [] as number[]]));
@@ -21,9 +27,42 @@ test('a rolling restart in the worst moments loses no tick, and runs none twice'
       await cluster.restart(node);
     }
     await cluster.advance(5 * EVERY_MS);
-    for (const ticks of ran.values()) {
-      const gaps = ticks.toSorted((a, b) => a - b).map((ms, i, all) => ms - (all[i - 1] ?? ms - EVERY_MS));
-      assert.deepEqual(new Set(gaps), new Set([EVERY_MS]));
-    }
+    for (const ticks of ran.values()) assertEach(ticks);
   });
 });
+
+test('a node that takes seconds to stop takes no tick meanwhile, so that none is skipped', () =>
+  simulate({ nodes: 3 }, async (cluster) => {
+    const ticks: number[] = [];
+    const node = cluster.node('n1');
+    const start = (): void => void Schedule.start('job', EVERY_MS, ({ plannedAt }) => ticks.push(plannedAt.getTime()));
+    await node.run(start);
+    await node.run(() => void Paxtor.withLock('slow', () => new Promise(() => undefined)).catch(() => undefined));
+    await cluster.advance(2.5 * EVERY_MS);
+    await cluster.stop(node);
+    await cluster.node('n2').run(start);
+    await cluster.advance(2 * EVERY_MS);
+    assertEach(ticks);
+  }));
+
+test('a tick whose node is lost before it has begun is run by another one', () =>
+  simulate({ nodes: 3 }, async (cluster) => {
+    const ran: string[] = [];
+    const start = (): void => void Schedule.start('job', 60_000, ({ tick }) => ran.push(tick));
+    const other = cluster.node('n2');
+    await cluster.node('n1').run(start);
+    let taken: string | undefined;
+    await other.run((self) =>
+      // no run begins without this lock
+      Paxtor.withLock(lockKeyOf('job', 'job'), async () => {
+        while (taken === undefined) {
+          await self.receive({ timeoutMs: 1000, otherwise: null });
+          taken = (await Schedule.list())[0]?.running[0]?.tick;
+        }
+        start();
+        cluster.crash('n1');
+      }),
+    );
+    await cluster.advance(30_000);
+    assert.deepEqual(ran, [taken]);
+  }));

@@ -56,12 +56,14 @@ before(async () => {
 after(() => Promise.all([node.stop(), peer.stop()]));
 
 for (const [what, term] of Object.entries(TERMS)) {
-  test(`${what} is thrown on a worker thread, reported, and told to another thread`, () =>
+  test(`${what} is looked at in a mailbox, thrown on a worker thread, reported, and told to another thread`, () =>
     node.run(async (self) => {
       log.length = 0;
       const pid = await self.spawn(placed, 'throwMessage', [], { thread: 2 });
       const ref = self.monitor(pid);
-      await peer.run((far) => [term, term, 'now'].forEach((message) => far.send(pid, message)));
+      await peer.run((far) => [term, term].forEach((message) => far.send(pid, message)));
+      await until(async () => (await self.processInfo(pid))?.messages.length === 1);
+      self.send(pid, 'now');
       const { reason } = await self.receive(isDown(ref), PATIENCE);
       assert.ok(isTuple(reason) && reason[0] !== atom('thread_exit'), log.join());
       await until(() => log.length > 0);
