@@ -19,6 +19,7 @@ const mapAtom = nameAtom('map');
 const tupleAtom = nameAtom('tuple');
 const localAtom = nameAtom('local');
 const setAtom = nameAtom('set');
+const dateAtom = nameAtom('date');
 
 /** `left` is -1 where one level too many begins: only a form that is no container may stand there. */
 export function readTuple(reader: ByteReader, tag: number, left: number): unknown {
@@ -67,10 +68,13 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
   elements[1] = kind;
   // The list of a set is the second level itself.
   const isSet = kind === setAtom && size === 3 && (next === Tag.LIST || next === Tag.NIL || next === Tag.STRING);
+  // A date is no level, and an invalid one has the form of NaN in it.
+  const hasPair = kind === dateAtom && next === Tag.SMALL_TUPLE && reader.bytes[reader.position + 1] === 2;
+  const inner = isSet ? left : hasPair && size === 3 ? Math.max(deeper, 0) : deeper;
   let lastTag = next;
   for (let i = 2; i < size; i++) {
     lastTag = reader.bytes[reader.position];
-    elements[i] = reader.value(isSet ? left : deeper);
+    elements[i] = reader.value(inner);
   }
   if (kind === localAtom && size === 3) return reader.isOwnNode ? new NodeLocal(elements[2]) : elements[2];
   const value = kind instanceof Atom ? buildJsValue(reader, kind.name, elements, lastTag) : NOT_A_FORM;

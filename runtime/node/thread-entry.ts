@@ -86,7 +86,7 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof
     for (const [other, port] of task.ports) thread.mesh.attach(other, port);
     return failed;
   });
-  const stopForwarding = forwardReports((kind, report) => void nodeControl.report(kind, report));
+  const stopForwarding = forwardReports((kind, report) => void nodeControl.report(kind, report).catch(() => undefined));
   const stopped = new AbortController();
   if (isolated) endWithProcesses(scheduler, stopped);
   const stopBeating = startBeating(realEnv, vitals, task.thread, beatMs, () => scheduler.processCount);

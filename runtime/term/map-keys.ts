@@ -110,10 +110,14 @@ function atomKey(name: string): string {
   return `a${name.length}:${name}`;
 }
 
+/** Joined by so many: a text that is put together part by part takes ten times its length. */
+const PARTS_MAX = 4096;
+
 function listKey(mark: string, items: Iterable<unknown>, tail = ''): string {
   let keys = mark;
-  for (const item of items) keys += `${termKey(item)},`;
-  return `${keys}${tail})`;
+  const parts: string[] = [];
+  for (const item of items) if (parts.push(termKey(item)) === PARTS_MAX) keys += `${parts.splice(0).join()},`;
+  return `${keys}${parts.join()}${tail})`;
 }
 
 function pairsKey(mark: string, pairs: Iterable<readonly [string, unknown]>): string {

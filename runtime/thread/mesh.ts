@@ -10,7 +10,7 @@
  */
 import { receiveMessageOnPort, type MessagePort } from 'node:worker_threads';
 import { AtomBudget, CONNECTION_ATOMS_MAX, OWN_ATOMS } from '../codec/atom-budget.ts';
-import { completeSignal, readControl, readForeign, type PendingSignal } from '../codec/control.ts';
+import { readControl, readForeign, type PendingSignal } from '../codec/control.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
 import { readLatin1 } from '../codec/latin1.ts';
 import { TermReader } from '../codec/term-reader.ts';
@@ -25,9 +25,12 @@ import type { Signal } from '../term/signal.ts';
 import {
   SIGNAL,
   FORWARD,
+  UNREADABLE,
   WATCH,
   NODE_UP,
   NODE_LOST,
+  readSignal,
+  readSized,
   REMOTE,
   MALFORMED,
   MESSAGE,
@@ -93,6 +96,7 @@ type Batch = ArrayBuffer | Uint8Array | string;
 
 export class Mesh {
   readonly #scheduler: Scheduler;
+  readonly #node: string;
   readonly #env: Env;
   readonly #events: MeshEvents;
   readonly #connections = new Map<number, Connection>();
@@ -111,6 +115,7 @@ export class Mesh {
 
   constructor(scheduler: Scheduler, env: Env, events: MeshEvents, atomsMax?: number) {
     this.#scheduler = scheduler;
+    this.#node = scheduler.nodeName.name;
     this.#env = env;
     this.#events = events;
     this.#atomsMax = atomsMax;
@@ -283,16 +288,19 @@ export class Mesh {
     if (kind === MESSAGE) {
       const id = reader.u32();
       const serial = reader.u32();
-      this.#scheduler.deliverTo(id, serial, reader.term());
+      const message = readSized(reader, this.#node);
+      if (message !== UNREADABLE) this.#scheduler.deliverTo(id, serial, message);
       return;
     }
     if (kind === ALIAS) {
       const alias = this.#scheduler.refOf(reader.u32(), reader.u32(), reader.u32());
-      this.#scheduler.relations.sendAlias(alias, reader.term());
+      const message = readSized(reader, this.#node);
+      if (message !== UNREADABLE) this.#scheduler.relations.sendAlias(alias, message);
       return;
     }
     if (kind === SIGNAL) {
-      this.#scheduler.onSignal(completed(readControl(reader), reader));
+      const signal = readSignal(reader, this.#node);
+      if (signal !== null) this.#scheduler.onSignal(signal);
       return;
     }
     if (kind === REMOTE || kind === REMOTE_FLOATS) {
@@ -330,7 +338,7 @@ export class Mesh {
     try {
       dispatchForeign(this.#scheduler, readForeign(readControl(reader), reader));
     } catch (error) {
-      if (!hasCode(error, 'bad_frame')) reportFault(this.#scheduler.nodeName.name, error);
+      if (!hasCode(error, 'bad_frame')) reportFault(this.#node, error);
       this.#events.onMalformed(connectionId);
     } finally {
       reader.atoms = OWN_ATOMS;
@@ -349,7 +357,8 @@ export class Mesh {
 
   #onNumbered(thread: number, kind: number, reader: TermReader): void {
     const id = reader.u32();
-    const term = reader.term();
+    const read = readSized(reader, this.#node);
+    const term = read === UNREADABLE ? undefined : read;
     if (kind === QUESTION) this.#events.onQuestion(thread, id, term);
     else this.#events.onAnswer(id, term);
   }
@@ -368,10 +377,6 @@ export class Mesh {
 function bytesOf(batch: Batch): Uint8Array {
   if (typeof batch === 'string') return Buffer.from(batch, 'latin1');
   return batch instanceof Uint8Array ? batch : new Uint8Array(batch);
-}
-
-function completed(pending: PendingSignal, reader: TermReader): Signal {
-  return pending.payload === null ? pending.signal : completeSignal(pending, reader.term());
 }
 
 function viewOf(bytes: Uint8Array): DataView {

@@ -18,8 +18,12 @@
  *   ended (32 bits);
  * - MALFORMED (to the system thread): number of the connection (32 bits);
  * - QUESTION, ANSWER: number of the question (32 bits), then a term.
+ *
+ * Messages, payloads of SIGNAL, questions and answers have their length before them (32 bits): see `readSized`.
  */
-import { signalPayload, writeControl, type PendingSignal } from '../codec/control.ts';
+import { reportFault } from '../channels.ts';
+import { completeSignal, readControl, signalPayload, writeControl, type PendingSignal } from '../codec/control.ts';
+import type { TermReader } from '../codec/term-reader.ts';
 import type { TermWriter } from '../codec/term-writer.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
@@ -41,24 +45,59 @@ export const ACCEPTED_LARGE = 14;
 
 export function writeSignal(writer: TermWriter, signal: Signal): void {
   writer.toOwnNode = true;
-  if ('context' in signal) {
-    writer.u8(SIGNAL);
-    writeWhole(writer, signal);
-  } else if (signal.kind === 'send' && signal.to.giver === null) {
+  const isPlain = !('context' in signal);
+  if (isPlain && signal.kind === 'send' && signal.to.giver === null) {
     writer.u8(MESSAGE);
     writer.u32(signal.to.id);
     writer.u32(signal.to.serial);
-    writer.term(signal.message);
-  } else if (signal.kind === 'sendAlias' && signal.alias.giver === null) {
+    writeSized(writer, signal.message);
+  } else if (isPlain && signal.kind === 'sendAlias' && signal.alias.giver === null) {
     writer.u8(ALIAS);
     writer.u32(signal.alias.word0);
     writer.u32(signal.alias.word1);
     writer.u32(signal.alias.word2);
-    writer.term(signal.message);
+    writeSized(writer, signal.message);
   } else {
     writer.u8(SIGNAL);
-    writeWhole(writer, signal);
+    writeControl(writer, signal);
+    const payload = signalPayload(signal);
+    if (payload !== null) writeSized(writer, payload.value);
   }
+}
+
+function writeSized(writer: TermWriter, term: unknown): void {
+  writer.u32(0);
+  const start = writer.position;
+  writer.term(term);
+  writer.putU32(start - 4, writer.position - start);
+}
+
+export const UNREADABLE: unique symbol = Symbol('unreadable');
+
+/**
+ * What one thread writes the next can read, unless the codec has a fault. Peers choose the terms, so such a fault must
+ * cost the term, and not the thread with all that is on it.
+ */
+export function readSized(reader: TermReader, node: string): unknown {
+  const end = reader.u32() + reader.position;
+  try {
+    return reader.term();
+  } catch (error) {
+    reportFault(node, error);
+    return UNREADABLE;
+  } finally {
+    reader.position = end;
+  }
+}
+
+/** Null: it is dropped. An end is told, and a spawn answered, whatever came with them. */
+export function readSignal(reader: TermReader, node: string): Signal | null {
+  const pending = readControl(reader);
+  if (pending.payload === null) return pending.signal;
+  const payload = readSized(reader, node);
+  if (payload !== UNREADABLE) return completeSignal(pending, payload);
+  if (pending.payload === 'message') return null;
+  return completeSignal(pending, pending.payload === 'args' ? [] : 'a reason that could not be read');
 }
 
 /** The control tuple and its payload; returns where the payload begins. */
@@ -133,12 +172,12 @@ export function writeQuestion(writer: TermWriter, id: number, question: unknown)
   writer.toOwnNode = true;
   writer.u8(QUESTION);
   writer.u32(id);
-  writer.term(question);
+  writeSized(writer, question);
 }
 
 export function writeAnswer(writer: TermWriter, id: number, answer: unknown): void {
   writer.toOwnNode = true;
   writer.u8(ANSWER);
   writer.u32(id);
-  writer.term(answer);
+  writeSized(writer, answer);
 }

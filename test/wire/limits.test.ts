@@ -1,8 +1,11 @@
 /** What a peer may only just send ends no thread, wherever the node itself wraps it, reports it, or hands it on. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
+import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { atom, isDown, isTuple, LocalNode, Pid, tuple } from '../../runtime/index.ts';
+import { KEY_DEPTH_MAX } from '../../runtime/term/map-keys.ts';
 import { Fun, ImproperList } from '../../runtime/term/opaque.ts';
 import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { freePort } from '../kit/ports.ts';
@@ -40,6 +43,7 @@ const TERMS: Readonly<Record<string, unknown>> = {
   'a fun that would be read otherwise from a thread': funOf(
     form('set', Buffer.concat([listBefore, form('local', bytesOf([]))])),
   ),
+  'an invalid date, at the bottom of a key': new Map([[nested(KEY_DEPTH_MAX, new Date(NaN)), 1]]),
   'as much of a pattern as may come at once': new RegExp('x'.repeat(4000)),
   'text like a very long line of a stack': `\n at ${' ('.repeat(300_000)}`,
 };
@@ -70,3 +74,26 @@ for (const [what, term] of Object.entries(TERMS)) {
       assert.match(log.filter((line) => !line.startsWith('thread ')).join(), /crashed[^]*1 messages in its mailbox/);
     }));
 }
+
+test('a term that one thread wrote and the next cannot read costs that term, and is logged', (t) =>
+  node.run(async (self) => {
+    const pid = await self.spawn(placed, 'echo', [self.pid], { thread: 2 });
+    const ended = await self.spawn(placed, 'exitWith', [], { thread: 2 });
+    const ref = self.monitor(ended);
+    const read = Reflect.get(TermReader.prototype, 'term') as (this: TermReader) => unknown;
+    t.mock.method(TermReader.prototype, 'term', function (this: TermReader) {
+      const term = read.call(this);
+      return isTuple(term) && term.includes('spoilt') ? assert.fail('a fault of the codec') : term;
+    });
+    for (const message of ['spoilt', 'whole']) self.send(pid, message);
+    assert.deepEqual(await self.receive(PATIENCE), tuple(pid, 'whole'));
+    self.send(ended, tuple('spoilt'));
+    assert.match(String((await self.receive(isDown(ref), PATIENCE)).reason), /could not be read/);
+    assert.match(log.join(), /internal_error.*a fault of the codec/);
+  }));
+
+test('the key of a term of millions of parts fits a small heap', () => {
+  const keys = new URL('../../runtime/term/map-keys.js', import.meta.url).href;
+  const code = `import { termKey } from '${keys}'; termKey(Array(100).fill(Array(50_000).fill(200)));`;
+  execFileSync(process.execPath, ['--max-old-space-size=100', '--input-type=module', '-e', code], { stdio: 'ignore' });
+});
