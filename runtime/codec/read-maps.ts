@@ -13,14 +13,23 @@ import { KEY_COST, type ByteReader } from './byte-reader.ts';
 
 /** Of each byte of a key inside of a key: it is gone through once more for each map around it. */
 const INNER_KEY_COST = 256;
+/** Of each byte of a map inside of a key, values too: to compare such keys each map in them is sorted and copied. */
+const INNER_MAP_COST = 8;
 /** To compare a key of many parts takes so many times what it takes to read it. */
 const LARGE_KEY_TIMES = 16;
 const LARGE_KEY_BYTES = 256;
 
 /** `asMap`: a Map whatever its keys are. */
 export function readMap(reader: ByteReader, left: number, asMap: boolean): object {
+  const { position } = reader;
   const size = reader.count(2);
   reader.spend(KEY_COST * size);
+  const map = readPairs(reader, size, left, asMap);
+  if (left < KEY_DEPTH_MAX && size > 1) reader.spend(INNER_MAP_COST * (reader.position - position));
+  return map;
+}
+
+function readPairs(reader: ByteReader, size: number, left: number, asMap: boolean): object {
   if (size === 0) return asMap ? new Map() : {};
   const tag = reader.bytes[reader.position];
   if (!asMap && tag === Tag.BINARY) return readObject(reader, size, left);

@@ -209,6 +209,8 @@ const FUN_HEAD = hex(
 const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
   'keys within keys': (part) =>
     nested(60, text(1_000_000 * part), (key) => [hex('74 00000002 6100 6100'), key, hex('6101')]),
+  'maps within a key': (part) =>
+    keyed(nested(60, text(2_000_000 * part), (value) => [hex('74 00000002 6100 6100 6101'), value])).subarray(1),
   'funs within funs': (part) =>
     nested(250 * part, text(3_000_000), (one) => [hex('70'), size32(4 + FUN_HEAD.length + one.length), FUN_HEAD, one]),
   'numbers that hash alike': (part) =>
