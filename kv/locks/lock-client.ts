@@ -59,8 +59,8 @@ interface Known {
   hold: TicketHold | null;
   /** Of its worker. */
   readonly monitor: Ref | null;
-  /** Gets to know when it is given back. */
-  onReleased: () => void;
+  /** Gets to know when it is given back; null while nobody has given it up. */
+  onReleased: (() => void) | null;
   /** The same wish at the next server, when this one has ended while it waited. */
   again: Asked | null;
 }
@@ -108,8 +108,6 @@ function askWhenBack(of: string, at: Scheduler, wanted: Wanted): Asked {
 }
 
 const isAnyDown = isDown();
-/** `onReleased` while nobody has given it up. */
-const NOT_ASKED = (): void => undefined;
 
 /** How often a thread that has locks looks whether it stood still, and how late it may be. */
 const LOOK_MS = 50;
@@ -149,7 +147,7 @@ class LockClient implements Tidings {
     if (monitor !== null) this.#workers.set(monitor.key, id);
     let known: Known;
     const hold = new Promise<TicketHold | null>((settle, fail) => {
-      known = { wanted, pid, settle, fail, hold: null, monitor, onReleased: NOT_ASKED, again: null };
+      known = { wanted, pid, settle, fail, hold: null, monitor, onReleased: null, again: null };
       this.#known.set(id, known);
     });
     const { permits, manner, isFenced } = wanted;
@@ -268,7 +266,7 @@ class LockClient implements Tidings {
         this.#forget(id);
         // without its asking for that: the node stops
         if (known.hold === null) known.fail(stopped(LOCK_BUCKET, 'not-applied'));
-        return known.onReleased();
+        return known.onReleased?.();
       default:
         return known.hold?.onEvent(event);
     }
@@ -280,7 +278,7 @@ class LockClient implements Tidings {
     this.isClosed = true;
     if (at.whereis(LOCK_STAND_IN) === undefined) return;
     for (const [id, known] of this.#known) {
-      if (known.hold !== null || known.wanted.manner === 'ifAvailable' || known.onReleased !== NOT_ASKED) continue;
+      if (known.hold !== null || known.wanted.manner === 'ifAvailable' || known.onReleased !== null) continue;
       this.#known.delete(id);
       known.again = askWhenBack('lock', at, known.wanted);
       known.again.hold.then(known.settle, known.fail);
@@ -295,7 +293,7 @@ class LockClient implements Tidings {
     for (const { hold, fail, onReleased } of this.#known.values()) {
       if (hold === null) fail(stopped(LOCK_BUCKET, 'not-applied'));
       else hold.onEvent({ kind: 'lost', reason: 'stopped' });
-      onReleased();
+      onReleased?.();
     }
     this.#known.clear();
   }

@@ -312,24 +312,13 @@ export class Scheduler {
     try {
       result = process.implicit ? runAs(process, process.start) : process.start(process);
     } catch (thrown) {
-      this.#failed(process, thrown);
-      return;
+      return onThrow.call(process, thrown);
     } finally {
       this.#table.showStarting(null);
     }
-    if (isThenable(result)) {
-      result.then(
-        () => this.terminate(process, Exit.normal),
-        (thrown: unknown) => this.#failed(process, thrown),
-      );
-    } else this.terminate(process, Exit.normal);
-  }
-
-  #failed(process: Resident, thrown: unknown): void {
-    if (!process.alive) return;
-    const reason = reasonOf(thrown);
-    reportCrash(process, this.thread, thrown, reason);
-    this.terminate(process, reason);
+    // bound, they take less room than closures and their scope
+    if (isThenable(result)) result.then(onReturn.bind(process), onThrow.bind(process));
+    else this.terminate(process, Exit.normal);
   }
 
   /** Ends a process. Ends that follow from it, through links, are worked off one after the other. */
@@ -397,4 +386,15 @@ export class Scheduler {
     for (const process of [...this.#table.values()]) this.terminate(process, reason);
     this.timers.stop();
   }
+}
+
+function onReturn(this: Resident): void {
+  (this.scheduler as Scheduler).terminate(this, Exit.normal);
+}
+
+function onThrow(this: Resident, thrown: unknown): void {
+  if (!this.alive) return;
+  const reason = reasonOf(thrown);
+  reportCrash(this, pidThread(this.pid), thrown, reason);
+  (this.scheduler as Scheduler).terminate(this, reason);
 }

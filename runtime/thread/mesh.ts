@@ -87,8 +87,6 @@ const BATCH_BYTES_MAX = 1 << 16;
  */
 const BATCH_BYTES_COPIED = 1 << 18;
 
-/** Threads of one node do not count each other's atoms. */
-
 /** Up to this size a batch travels as a string, a character per byte: to make and to transfer a buffer costs more. */
 const TEXT_BYTES_MAX = 1024;
 

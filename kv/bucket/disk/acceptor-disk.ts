@@ -211,7 +211,7 @@ export class AcceptorDisk {
   }
 
   async #writeBatch(log: OwnLog): Promise<void> {
-    if (this.#writer.position > 0) this.#writer.bytes(this.#hints.take());
+    if (this.#writer.position > 0) this.#writer.bytes(this.#hints.borrow());
     const content = this.#writer.take();
     const waiting = this.#waiting;
     this.#waiting = [];
