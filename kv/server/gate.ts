@@ -3,7 +3,7 @@
  * cookie could otherwise end what holds votes with one wrong message. What is refused is counted, and logged at the
  * 1st, 10th, 100th ... time; a call gets an error.
  */
-import { ANY_MESSAGE } from '../../runtime/process/gate.ts';
+import { onlyAsked } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -40,19 +40,19 @@ export function guard(self: Self, what: string, { calls = NOTHING, messages = NO
       const isCaller = isAnswerable(caller);
       if (isCaller && calls(message[2])) return true;
       if (isCaller) replyTo(self, caller as unknown as From, REFUSED);
-    } else if (from !== null && messages(message, from.name)) return true;
-    refused.add(from?.name ?? 'an old node');
+    } else if (messages(message, from.name)) return true;
+    refused.add(from.name);
     return false;
   };
 }
 
 /**
- * For a helper of the store, which only waits for answers and takes any: pids are easy to guess, and whoever ended it
- * would end a start, a stop or a write.
+ * For a helper of the store, which only waits for answers: whoever ended it, or answered in the place of another, would
+ * end a start, a stop or a write.
  */
 export function shielded<T>(fn: (self: Self) => T): (self: Self) => T {
   return (self) => {
-    innerOf(self).gate = ANY_MESSAGE;
+    innerOf(self).gate = onlyAsked(innerOf(self));
     return fn(self);
   };
 }

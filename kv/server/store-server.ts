@@ -4,6 +4,7 @@
  * them.
  */
 import { hasCode } from '../../runtime/errors.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
@@ -79,5 +80,5 @@ function refuseStart(error: unknown): InitResult<never> {
 }
 
 function nameOf(self: Self): string | undefined {
-  return self.processInfo().registeredName?.name;
+  return innerOf(self).registeredName?.name;
 }

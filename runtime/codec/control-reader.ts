@@ -9,9 +9,8 @@ import { WireError } from '../errors.ts';
 import { textOf } from '../term/describe-value.ts';
 import { Pid } from '../term/pid.ts';
 import { Ref } from '../term/ref.ts';
-import { senderNode, type MessageSignal, type Signal } from '../term/signal.ts';
+import type { MessageSignal, Signal } from '../term/signal.ts';
 import { Tuple } from '../term/tuple.ts';
-import { SOMEBODY } from './byte-reader.ts';
 import * as Op from './control-ops.ts';
 import * as Tag from './tags.ts';
 import type { TermReader } from './term-reader.ts';
@@ -82,10 +81,10 @@ function readMessage(reader: TermReader, op: number, size: number): PendingSigna
   return null;
 }
 
-/** The whole signal of another node; its payload, if it has one, comes next. */
-export function readForeign(pending: PendingSignal, reader: TermReader): Signal {
+/** The whole signal of that other node; its payload, if it has one, comes next. */
+export function readForeign(pending: PendingSignal, reader: TermReader, node: Atom): Signal {
   if (pending.payload === null) return pending.signal;
-  reader.giver = senderNode(pending.signal) ?? SOMEBODY;
+  reader.giver = node;
   try {
     return completeSignal(pending, reader.term());
   } finally {

@@ -46,3 +46,9 @@ const OWN_HALF = 0x9a7e;
 export function asOwnChallenge(challenge: number): number {
   return OWN_HALF * 2 ** 16 + (challenge % 2 ** 16);
 }
+
+/** Would OTP's proof for it open a node of ours? Also one whose cookie lacks the digits in which this one ends. */
+export function opensOurKind(cookie: string, challenge: number): boolean {
+  const last = Number(`${cookie}${challenge}`.slice(-String(asOwnChallenge(0)).length));
+  return last === asOwnChallenge(last);
+}

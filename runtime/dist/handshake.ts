@@ -18,7 +18,7 @@
  * four bytes; it may have come in the same segment.
  */
 import { flagBit } from '../codec/flags.ts';
-import { asOwnChallenge, boundDigest, challengeDigest, type Exchange } from './digest.ts';
+import { asOwnChallenge, boundDigest, challengeDigest, opensOurKind, type Exchange } from './digest.ts';
 import {
   encodeAck,
   encodeChallenge,
@@ -209,7 +209,7 @@ function takeChallenge(
   if (missing.length > 0) return failed('missing_flags', `${dialled} lacks ${missing.join(', ')}`);
   if (isOtherVersion(claim)) return otherVersion(dialled);
   if (local.isReserved(dialled, 'isDialled') && !isOurKind(claim)) return reservedName(dialled);
-  if (!isOurKind(claim) && claim.challenge === asOwnChallenge(claim.challenge)) return reflected(dialled);
+  if (!isOurKind(claim) && opensOurKind(local.cookieOf(dialled), claim.challenge)) return reflected(dialled);
   const digests = digestsOf(local, claim, {
     dialler: local.name,
     acceptor: dialled,

@@ -78,8 +78,8 @@ export class Inbox {
     if (!isKnownByOwnRef(signal, this.#options.node)) {
       throw new WireError(`a ${signal.kind} with a reference that is not of ${this.#options.node.name}`, start);
     }
-    if (signal.kind === 'send') this.#sends.keep(bytes, start, pending);
-    pending.control ??= bytes.subarray(start, reader.position);
+    if (signal.kind === 'send') this.#sends.keep(bytes, start, signal);
+    pending.control = bytes.subarray(start, reader.position);
     this.#deliver(pending, bytes, reader.position, versioned);
   }
 

@@ -3,9 +3,10 @@
  * repeats the same control message with every payload, and decoding it costs as much as a small payload does.
  *
  * Direct-mapped by the numbers of the two pids, verified byte by byte: a flood of pids costs speed, never memory.
- * Signals are read-only, so one may stand for many messages.
+ * Only the pids are kept: a signal gets its message later, and would keep that alive.
  */
 import type { PendingSignal } from '../codec/control.ts';
+import type { SendSignal } from '../term/signal.ts';
 
 const SLOTS = 512;
 const SMALL_TUPLE = 104;
@@ -16,9 +17,8 @@ const SMALL_ATOM = 119;
 /** Id, serial and creation behind the node's name. */
 const PID_NUMBERS_BYTES = 12;
 
-interface Kept {
+interface Kept extends Pick<SendSignal, 'from' | 'to'> {
   readonly bytes: Uint8Array;
-  readonly pending: PendingSignal;
 }
 
 export class SendCache {
@@ -35,16 +35,16 @@ export class SendCache {
     const known = kept.bytes;
     for (let i = 0; i < known.length; i++) if (known[i] !== bytes[start + i]) return null;
     this.end = end;
-    return kept.pending;
+    const signal = { kind: 'send', from: kept.from, to: kept.to, message: undefined } as const;
+    return { signal, payload: 'message', control: known };
   }
 
   /** Keeps what was decoded from `start`, when it is an ordinary send. */
-  keep(bytes: Uint8Array, start: number, pending: PendingSignal): void {
+  keep(bytes: Uint8Array, start: number, { from, to }: SendSignal): void {
     const end = sendEnd(bytes, start);
     if (end < 0) return;
     // A Buffer like the frames, lest the comparison meets two kinds of arrays.
-    pending.control = Buffer.from(bytes.subarray(start, end));
-    this.#slots[slotOf(bytes, start, end)] = { bytes: pending.control, pending };
+    this.#slots[slotOf(bytes, start, end)] = { bytes: Buffer.from(bytes.subarray(start, end)), from, to };
   }
 }
 

@@ -147,8 +147,8 @@ function onSignal(
     thread.deliver(place, peer, pending, payload, decode);
     return;
   }
-  if (payload === null) dispatchForeign(scheduler, signal);
-  else dispatchForeign(scheduler, readForeign(pending, new TermReader(payload, 0, payload.length, decode)));
+  const reader = payload && new TermReader(payload, 0, payload.length, decode);
+  dispatchForeign(scheduler, reader === null ? signal : readForeign(pending, reader, peer.node), peer.node);
 }
 
 /**

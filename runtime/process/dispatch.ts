@@ -1,5 +1,6 @@
 /** What each kind of signal that arrives from another thread or node does here. */
-import { senderNode, type Signal } from '../term/signal.ts';
+import type { Atom } from '../term/atom.ts';
+import type { Signal } from '../term/signal.ts';
 import { giverOf, isLetIn, type Guarded } from './gate.ts';
 import type { Spawner } from './spawn/spawner.ts';
 
@@ -57,15 +58,16 @@ function dispatchSignal(scheduler: Dispatcher, signal: Signal): void {
       void scheduler.spawner.onRequest(signal);
       return;
     case 'spawnReply':
-      scheduler.spawner.onReply(signal);
+      scheduler.spawner.onReply(signal, null);
       return;
     case 'groupLeader':
       return;
   }
 }
 
-/** The same for a signal that came over a connection from another node, whatever pids it names. */
-export function dispatchForeign(scheduler: Dispatcher, signal: Signal): void {
+/** The same for a signal that came over the connection of that other node, whatever pids it names. */
+export function dispatchForeign(scheduler: Dispatcher, signal: Signal, node: Atom): void {
   if (signal.kind === 'spawnRequest') scheduler.spawner.onForeignRequest(signal);
-  else if (isLetIn(scheduler, signal, senderNode(signal))) dispatchSignal(scheduler, signal);
+  else if (signal.kind === 'spawnReply') scheduler.spawner.onReply(signal, node);
+  else if (isLetIn(scheduler, signal, node)) dispatchSignal(scheduler, signal);
 }

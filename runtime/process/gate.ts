@@ -12,6 +12,7 @@ import { Exit } from '../term/exit-reason.ts';
 import { Pid } from '../term/pid.ts';
 import type { DownSignal, Signal } from '../term/signal.ts';
 import type { Places, Refs, Ways } from './home.ts';
+import type { Gate, HeldMonitor, ProcessState } from './process-state.ts';
 import type { Relations } from './relations/relations.ts';
 
 /** What a signal that arrives finds here. */
@@ -19,8 +20,16 @@ export interface Guarded extends Places, Refs, Pick<Ways, 'route'> {
   readonly relations: Relations;
 }
 
-/** The gate of a helper: it takes any answer, and no other node can end it. */
-export const ANY_MESSAGE = (): boolean => true;
+/**
+ * The gate of a helper, which waits for answers: it hears only nodes on which it monitors a process, as it does the one
+ * that it calls. Pids and references are easy to guess.
+ */
+export function onlyAsked(helper: Pick<ProcessState, 'monitors'>): Gate {
+  return (_message, from) => {
+    for (const held of helper.monitors?.values() ?? []) if (isAt(held, from)) return true;
+    return false;
+  };
+}
 
 /** The other node by whose pid or alias a signal of this one finds its receiver. */
 export function giverOf(signal: Signal): Atom | null {
@@ -28,8 +37,8 @@ export function giverOf(signal: Signal): Atom | null {
   return 'to' in signal && signal.to instanceof Pid ? signal.to.giver : null;
 }
 
-/** Whether a signal from `node`, or in its name, may act here. Null: a peer of old that does not say who sends. */
-export function isLetIn(scheduler: Guarded, signal: Signal, node: Atom | null): boolean {
+/** Whether a signal from `node`, or in its name, may act here. */
+export function isLetIn(scheduler: Guarded, signal: Signal, node: Atom): boolean {
   switch (signal.kind) {
     case 'send': {
       const gate = scheduler.find(signal.to)?.gate ?? null;
@@ -54,14 +63,18 @@ export function isLetIn(scheduler: Guarded, signal: Signal, node: Atom | null): 
       return false;
     }
     case 'down':
-      return isOfWatched(scheduler, signal);
+      return isOfWatched(scheduler, signal, node);
     default:
       return true;
   }
 }
 
 /** Only the node of a process can say that it ended. */
-function isOfWatched(scheduler: Guarded, { from, to, ref }: DownSignal): boolean {
-  const target = scheduler.find(to)?.monitors?.get(scheduler.countOf(ref))?.target ?? null;
-  return target === null || (from instanceof Pid && from.nodeAtom === target.nodeAtom);
+function isOfWatched(scheduler: Guarded, { to, ref }: DownSignal, node: Atom): boolean {
+  const held = scheduler.find(to)?.monitors?.get(scheduler.countOf(ref));
+  return held !== undefined && isAt(held, node);
+}
+
+function isAt(held: HeldMonitor, node: Atom): boolean {
+  return (held.target?.nodeAtom ?? held.node) === node;
 }

@@ -1,10 +1,11 @@
 /**
  * What behaviours, and the runtime itself, use of a process besides `Self`, which is for programs. Every `self` has it.
  */
+import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import type { ServerFace } from './crash.ts';
-import type { Gate } from './process-state.ts';
+import type { Gate, HeldMonitor } from './process-state.ts';
 import type { MailMark } from './receiver.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Matcher, Predicate, Self } from './self.ts';
@@ -14,6 +15,9 @@ export interface InnerSelf extends Self {
   server: ServerFace | null;
   gate: Gate | null;
   isServant: boolean;
+  readonly monitors: Map<number, HeldMonitor> | null;
+  /** As in `processInfo`, which costs as much as the mailbox and the links are long. */
+  readonly registeredName: Atom | undefined;
   /** Ends the process with that reason, whatever it does, and whether it traps exits or not. */
   end(reason: unknown): void;
   takeNext<T>(match: Matcher<T>): T | null;

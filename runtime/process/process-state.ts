@@ -49,8 +49,8 @@ export class LocalCall {
   }
 }
 
-/** Is a message from that node let in? Null: a peer of old that does not say who sends. */
-export type Gate = (message: unknown, from: Atom | null) => boolean;
+/** Is a message from that node let in? */
+export type Gate = (message: unknown, from: Atom) => boolean;
 
 export abstract class ProcessState extends Receiver {
   readonly count: number;

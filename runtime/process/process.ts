@@ -45,6 +45,10 @@ export class Process extends ProcessState implements InnerSelf {
     return this.scheduler.nodeName;
   }
 
+  get registeredName(): Atom | undefined {
+    return this.scheduler.names.nameOf(this.pid);
+  }
+
   get signal(): AbortSignal {
     if (this.abort === null) {
       this.abort = new AbortController();
@@ -260,7 +264,7 @@ export class Process extends ProcessState implements InnerSelf {
     for (let mail = this.mailFirst; mail !== null; mail = mail.next) messages.push(mail.message);
     return {
       pid: this.pid,
-      registeredName: this.scheduler.names.nameOf(this.pid),
+      registeredName: this.registeredName,
       links: [...(this.links?.values() ?? [])].filter((link) => link.active).map((link) => link.pid),
       monitors: [...(this.monitors?.values() ?? [])]
         .map((monitor) => monitor.object)

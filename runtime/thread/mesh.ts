@@ -21,7 +21,7 @@ import { hasCode } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Atom } from '../term/atom.ts';
-import type { Signal } from '../term/signal.ts';
+import { senderNode, type Signal } from '../term/signal.ts';
 import {
   SIGNAL,
   FORWARD,
@@ -49,6 +49,7 @@ import {
   writeMalformed,
   writeQuestion,
   writeAnswer,
+  type Origin,
 } from './records.ts';
 
 /** What the mesh brings that is not for a process of this thread. */
@@ -158,12 +159,12 @@ export class Mesh {
   /** A signal that came from another node for a process of that thread, its payload still encoded. */
   passOn(
     thread: number,
-    connectionId: number,
+    origin: Origin,
     pending: PendingSignal,
     payload: Uint8Array | null,
     keepFloats: boolean,
   ): boolean {
-    return this.#write(thread, keepFloats ? writeRemoteFloats : writeRemote, connectionId, pending, payload) > 0;
+    return this.#write(thread, keepFloats ? writeRemoteFloats : writeRemote, origin, pending, payload) > 0;
   }
 
   /** How many bytes the record takes; 0 when there is no such thread. @throws `not_sendable` */
@@ -329,12 +330,15 @@ export class Mesh {
     const length = reader.u32();
     const connectionId = reader.u32();
     const end = reader.position + length;
+    const named = reader.u8() === 0 ? null : (reader.term() as Atom);
     // A term that is cut off must not go on with the bytes of the next record.
     reader.end = end;
     reader.atoms = this.#atomsOf(connectionId);
     reader.trust(false);
     try {
-      dispatchForeign(this.#scheduler, readForeign(readControl(reader), reader));
+      const pending = readControl(reader);
+      const node = named ?? (senderNode(pending.signal) as Atom);
+      dispatchForeign(this.#scheduler, readForeign(pending, reader, node), node);
     } catch (error) {
       if (!hasCode(error, 'bad_frame')) reportFault(this.#node, error);
       this.#events.onMalformed(connectionId);

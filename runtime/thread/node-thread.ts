@@ -28,6 +28,7 @@ import { Mesh } from './mesh.ts';
 import type { Network } from './network.ts';
 import { failedAnswer, readOffloadAnswer, type OffloadAnswer } from './offload-answer.ts';
 import { answerTo, ask, OpenQuestions, type Answers } from './questions.ts';
+import type { Origin } from './records.ts';
 import { sendable } from './reports.ts';
 import { SharedNames } from './shared-names.ts';
 import { Placer } from './vitals.ts';
@@ -280,20 +281,19 @@ export class NodeThread implements Outside {
   /** Gives a signal from another node to the thread it is for. The payload is decoded there. */
   deliver(
     thread: number,
-    { node, connectionId }: { readonly node: Atom; readonly connectionId: number },
+    origin: Origin,
     pending: PendingSignal,
     payload: Uint8Array | null,
     decode: DecodeOptions,
   ): void {
-    if (!this.mesh.passOn(thread, connectionId, pending, payload, decode.keepFloats === true)) {
+    if (!this.mesh.passOn(thread, origin, pending, payload, decode.keepFloats === true)) {
       answerForDead(this.scheduler, pending.signal);
       return;
     }
     // The thread that started the node ends with it.
-    if (thread !== 0) this.#farRelations.onIncoming(thread, node, pending.signal);
+    if (thread !== 0) this.#farRelations.onIncoming(thread, origin.node, pending.signal);
     if (this.#isIsolated(thread) && pending.signal.kind === 'exit') {
-      const reason =
-        payload === null ? pending.signal.reason : new TermReader(payload, 0, payload.length, decode).term();
+      const reason = payload ? new TermReader(payload, 0, payload.length, decode).term() : pending.signal.reason;
       if (reason === Exit.kill) this.#enforceKill(pending.signal.to);
     }
   }

@@ -7,8 +7,8 @@
  *   whoever sent does not matter to the receiver;
  * - SIGNAL, for all other signals, and for messages with which something goes along (process/follower.ts): the control
  *   tuple, and its payload if it has one;
- * - REMOTE (from the system thread, of another node): length and number of the connection (32 bits each), then as
- *   SIGNAL; its payload has not been looked at by anybody yet;
+ * - REMOTE (from the system thread, of another node): length and number of the connection (32 bits each), 0, or 1
+ *   and the name of that node, then as SIGNAL; its payload has not been looked at by anybody yet;
  * - REMOTE_FLOATS: the same from a node where whole floats are marked (`keepFloats`);
  * - FORWARD (to the system thread, for another node): node name as a term, lengths of control and payload (32 bits
  *   each), the bytes of both;
@@ -26,7 +26,7 @@ import { completeSignal, readControl, signalPayload, writeControl, type PendingS
 import type { TermReader } from '../codec/term-reader.ts';
 import type { TermWriter } from '../codec/term-writer.ts';
 import type { Atom } from '../term/atom.ts';
-import type { Signal } from '../term/signal.ts';
+import { senderNode, type Signal } from '../term/signal.ts';
 
 export const SIGNAL = 1;
 export const FORWARD = 2;
@@ -109,13 +109,19 @@ function writeWhole(writer: TermWriter, signal: Signal): number {
   return middle;
 }
 
+/** The connection that a signal came over. */
+export interface Origin {
+  readonly node: Atom;
+  readonly connectionId: number;
+}
+
 /**
  * The control message goes on as it came. Only older forms of exits and DOWNs have their reason in it: there that is
  * written behind, where the newer ones have it.
  */
 export function writeRemote(
   writer: TermWriter,
-  connectionId: number,
+  { node, connectionId }: Origin,
   { signal, control }: PendingSignal,
   payload: Uint8Array | null,
 ): void {
@@ -124,6 +130,12 @@ export function writeRemote(
   writer.u32(0);
   writer.u32(connectionId);
   const start = writer.position;
+  // nearly all name their sender, which the connection has checked
+  if (senderNode(signal) === node) writer.u8(0);
+  else {
+    writer.u8(1);
+    writer.term(node);
+  }
   if (control === undefined || (payload === null && 'reason' in signal)) writeWhole(writer, signal);
   else writer.bytes(control);
   if (payload !== null) writer.bytes(payload);
@@ -132,12 +144,12 @@ export function writeRemote(
 
 export function writeRemoteFloats(
   writer: TermWriter,
-  connectionId: number,
+  origin: Origin,
   pending: PendingSignal,
   payload: Uint8Array | null,
 ): void {
   const start = writer.position;
-  writeRemote(writer, connectionId, pending, payload);
+  writeRemote(writer, origin, pending, payload);
   writer.buffer[start] = REMOTE_FLOATS;
 }
 

@@ -2,13 +2,10 @@
  * The members of process groups, as one scope sees them: a pure table of who joined what how often, by the scope that
  * told of it.
  */
-import { createHash } from 'node:crypto';
-import { canonicalKey } from '../../runtime/codec/canonical.ts';
+import { canonicalId } from '../../runtime/codec/canonical.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { PidTable, type PidEntry } from './pid-table.ts';
-
-const ID_CHARACTERS_MAX = 256;
 
 interface Membership extends PidEntry {
   readonly group: unknown;
@@ -18,17 +15,17 @@ export class Groups {
   readonly #table = new PidTable<Membership>();
 
   members(group: unknown): Pid[] {
-    return pidsOf(this.#table.under(idOf(group)));
+    return pidsOf(this.#table.under(canonicalId(group)));
   }
 
   add(group: unknown, pids: readonly Pid[]): void {
-    const id = idOf(group);
+    const id = canonicalId(group);
     for (const pid of pids) this.#table.add({ id, pid, group });
   }
 
   /** Takes each out once; gives those that were in. */
   remove(group: unknown, pids: readonly Pid[]): Pid[] {
-    const id = idOf(group);
+    const id = canonicalId(group);
     // the way to the first of a Set leads over all that were deleted before it
     const rests = new Map(pids.map((pid) => [pid.key, this.#table.ofUnder(pid, id)]));
     return pids.filter((pid) => {
@@ -68,10 +65,4 @@ export class Groups {
 
 function pidsOf(members: ReadonlySet<Membership>): Pid[] {
   return Array.from(members, ({ pid }) => pid);
-}
-
-/** An id is compared once for each member. */
-function idOf(group: unknown): string {
-  const key = canonicalKey(group);
-  return key.length <= ID_CHARACTERS_MAX ? key : `#${createHash('sha256').update(key, 'latin1').digest('hex')}`;
 }

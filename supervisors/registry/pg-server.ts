@@ -3,7 +3,7 @@
  * Groups}`; after that each tells the others `{join, Scope, Group, Pids}` and `{leave, Scope, Pids, Groups}`, and
  * monitors them: with a scope or its node go its members.
  */
-import { canonicalKey } from '../../runtime/codec/canonical.ts';
+import { canonicalId } from '../../runtime/codec/canonical.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown, type Down } from '../../runtime/process/message.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';
@@ -96,7 +96,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
       case 'get_local_members':
         return this.#local.members(subject);
       case 'monitor':
-        return tuple2(this.#watch(caller, canonicalKey(subject)), this.#all.members(subject));
+        return tuple2(this.#watch(caller, canonicalId(subject)), this.#all.members(subject));
       case 'demonitor':
         return this.#unwatch(subject);
       default:
@@ -248,7 +248,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #tell(what: Atom, group: unknown, pids: readonly Pid[]): void {
     if (pids.length === 0) return;
-    for (const id of [ALL_GROUPS, canonicalKey(group)]) {
+    for (const id of [ALL_GROUPS, canonicalId(group)]) {
       for (const { ref, pid } of this.#watchers.under(id)) this.self.send(pid, tuple(ref, what, group, [...pids]));
     }
   }

@@ -5,7 +5,7 @@
 import type { Pid } from '../../runtime/term/pid.ts';
 
 export interface PidEntry {
-  /** A canonical key. */
+  /** Of the key: its `canonicalId`. */
   readonly id: string;
   readonly pid: Pid;
 }

@@ -4,7 +4,7 @@
  */
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
-import { canonicalKey } from '../../runtime/codec/canonical.ts';
+import { canonicalId } from '../../runtime/codec/canonical.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isExit } from '../../runtime/process/message.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -125,11 +125,11 @@ export class RegistryServer extends GenServer<
   /** The holder of a unique key. A process that has ended has none, also before its registry knows. */
   whereis(key: unknown): Pid | undefined {
     if (!this.#unique) throw notUnique();
-    return this.#living(this.#entries.under(canonicalKey(key)))[0]?.pid;
+    return this.#living(this.#entries.under(canonicalId(key)))[0]?.pid;
   }
 
   lookup(key: unknown): RegistryEntry[] {
-    return this.#living(this.#entries.under(canonicalKey(key))).map(({ pid, value }) => ({ pid, value }));
+    return this.#living(this.#entries.under(canonicalId(key))).map(({ pid, value }) => ({ pid, value }));
   }
 
   keysOf(pid: Pid): unknown[] {
@@ -149,7 +149,7 @@ export class RegistryServer extends GenServer<
 
   #register(key: unknown, pid: Pid, value: unknown): unknown {
     if (pid.nodeAtom !== this.self.nodeAtom) return tuple2(ERROR, tuple2(NOT_LOCAL, pid));
-    const id = canonicalKey(key);
+    const id = canonicalId(key);
     if (this.#unique) {
       const [holder] = this.#entries.under(id);
       if (holder !== undefined) {
@@ -167,7 +167,7 @@ export class RegistryServer extends GenServer<
   }
 
   #unregister(key: unknown, pid: Pid): unknown {
-    const found = [...this.#entries.ofUnder(pid, canonicalKey(key))];
+    const found = [...this.#entries.ofUnder(pid, canonicalId(key))];
     this.#drop(found);
     const isLast = found.length > 0 && this.#entries.of(pid).size === 0;
     if (isLast && !this.#parents.some((one) => samePid(one, pid))) this.self.unlink(pid);
@@ -175,7 +175,7 @@ export class RegistryServer extends GenServer<
   }
 
   #update(key: unknown, pid: Pid, value: unknown): unknown {
-    for (const entry of this.#entries.ofUnder(pid, canonicalKey(key))) entry.value = value;
+    for (const entry of this.#entries.ofUnder(pid, canonicalId(key))) entry.value = value;
     return OK;
   }
 

@@ -354,7 +354,7 @@ class ServerProcess implements ServerFace, SystemTarget {
   #trace(event: TraceReport['event'], message: unknown, to?: Pid): void {
     if (!traceChannel.hasSubscribers) return;
     const { self, state } = this;
-    const { registeredName } = self.processInfo();
+    const { registeredName } = innerOf(self);
     traceChannel.publish({
       pid: self.pid,
       registeredName,

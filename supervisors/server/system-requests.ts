@@ -1,4 +1,5 @@
 /** What a server answers to `{system, From, Request}`, in the terms of OTP's `sys`: an Erlang node can ask too. */
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
@@ -71,7 +72,7 @@ function statusTerm({ self, name, parent, state, isSuspended, isTraced }: System
   const details = [
     tuple2('Status', running),
     tuple2('Parent', parent),
-    tuple2('Name', self.processInfo().registeredName ?? self.pid),
+    tuple2('Name', innerOf(self).registeredName ?? self.pid),
   ];
   const misc = [tuple2(HEADER, `Status for ${name}`), tuple2(DATA, details), tuple2(DATA, [tuple2('State', state)])];
   const debug = isTraced ? [tuple2(TRACE, true)] : [];

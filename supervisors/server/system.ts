@@ -6,7 +6,7 @@ import { textOf } from '../../runtime/term/describe-value.ts';
 import { givenReason } from '../../runtime/term/exit-reason.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
-import { ANY_MESSAGE } from '../../runtime/process/gate.ts';
+import { onlyAsked } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -210,7 +210,7 @@ export async function stopServer(
   const reason = givenReason(given);
   const [helper, monitor] = self.spawnMonitor((own) => {
     // of a process that other nodes cannot end
-    if (innerOf(self).gate !== null) innerOf(own).gate = ANY_MESSAGE;
+    if (innerOf(self).gate !== null) innerOf(own).gate = onlyAsked(innerOf(own));
     return askToStop(own, server, reason);
   });
   const down = await self.receive(isDown(monitor), { timeoutMs, otherwise: null });

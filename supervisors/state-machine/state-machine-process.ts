@@ -7,14 +7,14 @@
  * the postponed ones, oldest first, then what was queued, then timeouts of 0. An event timeout of 0 comes only when
  * nothing is queued. A change of state cancels the state timeout, any event the event timeout.
  */
-import { canonicalKey } from '../../runtime/codec/canonical.ts';
+import { canonicalId } from '../../runtime/codec/canonical.ts';
+import { Fifo } from '../../runtime/fifo.ts';
 import { ProcessError } from '../../runtime/process/exit.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
-import { isRef, sameRef } from '../../runtime/term/ref.ts';
-import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { replyTo } from '../server/call.ts';
 import { Next, type CallResult, type CastResult, type From, type InitResult } from '../server/gen-server-types.ts';
 import type { ServerCallbacks } from '../server/server-process.ts';
@@ -33,6 +33,7 @@ export interface MachineCallbacks {
 
 /** A timeout that runs, or, without a timer, one of 0 that waits in the queue. */
 class Timeout {
+  readonly key: string;
   readonly of: TimeoutKind;
   readonly name: unknown;
   content: unknown;
@@ -41,6 +42,7 @@ class Timeout {
   token: Ref | null = null;
 
   constructor(of: TimeoutKind, name: unknown, content: unknown) {
+    this.key = timeoutKey(of, name);
     this.of = of;
     this.name = name;
     this.content = content;
@@ -55,6 +57,7 @@ type MaybeLater<T> = T | Promise<T>;
 
 const TIMER: Atom = nameAtom('$state_machine_timer');
 const BEGIN: unique symbol = Symbol('begin');
+const REPEAT: unique symbol = Symbol('repeat');
 const BAD_RETURN: Atom = nameAtom('bad_return_from_state_function');
 const BAD_ENTER_RETURN: Atom = nameAtom('bad_state_enter_return_from_state_function');
 const BAD_ACTION: Atom = nameAtom('bad_action_from_state_function');
@@ -68,9 +71,10 @@ export class StateMachineProcess implements ServerCallbacks {
   #data: unknown;
   /** `{State, Data}` as the server loop has it; another one means that somebody replaced it. */
   #pair: unknown = null;
-  #queue: (AnyEvent | Timeout)[] = [];
-  /** Timeouts of 0 of the transition that is under way. */
-  #late: Timeout[] = [];
+  /** The next one is the last: whatever is added comes first. */
+  readonly #events: AnyEvent[] = [];
+  /** Timeouts of 0, which come after these; also some that were cancelled since. */
+  readonly #late: Fifo<Timeout> = new Fifo();
   #postponed: AnyEvent[] = [];
   #firstActions: readonly MachineAction[] = [];
   readonly #timeouts = new Map<string, Timeout>();
@@ -102,7 +106,7 @@ export class StateMachineProcess implements ServerCallbacks {
   handleContinue(): MaybeLater<Outcome> {
     const actions = this.#firstActions;
     this.#firstActions = [];
-    const added = this.#carryOut(actions, null);
+    const added = this.#carryOut(actions);
     return this.#then(this.#enter(this.#state), (end) => {
       if (end !== null) return end;
       this.#enqueue(added);
@@ -119,13 +123,10 @@ export class StateMachineProcess implements ServerCallbacks {
   }
 
   handleInfo(message: unknown, pair: unknown): MaybeLater<Outcome> {
-    if (!isTagged(message, TIMER, 2)) return this.#handle({ kind: 'info', message }, pair);
-    for (const [key, timeout] of this.#timeouts) {
-      if (timeout.token === null || !isRef(message[1]) || !sameRef(timeout.token, message[1])) continue;
-      this.#timeouts.delete(key);
-      return this.#handle(timeoutEvent(timeout), pair);
-    }
-    return Next.noreply(pair);
+    if (!isTagged(message, TIMER, 3)) return this.#handle({ kind: 'info', message }, pair);
+    const timeout = this.#timeouts.get(message[1] as string);
+    if (timeout?.token?.equals(message[2]) !== true) return Next.noreply(pair);
+    return this.#handle(this.#expire(timeout), pair);
   }
 
   terminate(reason: unknown, pair: unknown): unknown {
@@ -146,22 +147,27 @@ export class StateMachineProcess implements ServerCallbacks {
 
   #handle(event: AnyEvent, pair: unknown): MaybeLater<Outcome> {
     this.#adopt(pair);
-    this.#queue.push(event);
+    this.#events.push(event);
     return this.#drain();
   }
 
   /** Handles what is queued until nothing is, without a promise where no callback makes one. */
   #drain(): MaybeLater<Outcome> {
     for (;;) {
-      const next = this.#queue.shift();
-      if (next === undefined) return Next.noreply(this.#makePair());
-      const event = next instanceof Timeout ? this.#expire(next) : next;
+      const event = this.#events.pop() ?? this.#nextLate();
+      if (event === undefined) return Next.noreply(this.#makePair());
       this.#cancel('eventTimeout');
       const step = settle(() => this.#machine.onEvent(event, this.#state, this.#data));
       const end = this.#then(step, (found) => this.#apply(event, found));
       if (end instanceof Promise) return end.then((found) => found ?? this.#drain());
       if (end !== null) return end;
     }
+  }
+
+  #nextLate(): AnyEvent | undefined {
+    for (let late = this.#late.shift(); late !== undefined; late = this.#late.shift())
+      if (this.#timeouts.get(late.key) === late) return this.#expire(late);
+    return undefined;
   }
 
   #then<A, B>(value: MaybeLater<A>, next: (value: A) => MaybeLater<B>): MaybeLater<B> {
@@ -195,11 +201,11 @@ export class StateMachineProcess implements ServerCallbacks {
     const postponed = step.actions.some((action) => action.kind === 'postpone');
     if (postponed) this.#postponed.push(event);
     if (changed) {
-      this.#queue = [...this.#postponed, ...this.#queue];
+      this.#putFirst(this.#postponed);
       this.#postponed = [];
       this.#cancel('stateTimeout');
     }
-    const added = this.#carryOut(step.actions, event);
+    const added = this.#carryOut(step.actions);
     if (!changed && step.kind !== 'repeat' && step.kind !== 'repeatAll') {
       this.#enqueue(added);
       return null;
@@ -222,29 +228,35 @@ export class StateMachineProcess implements ServerCallbacks {
   #enter(oldState: unknown): MaybeLater<Outcome | null> {
     const { onEnter } = this.#machine;
     if (onEnter === null) return null;
-    const step = settle(() => onEnter(oldState, this.#state, this.#data));
-    return this.#then(step, (found) => {
-      if (!(found instanceof Step)) throw new ProcessError(tuple2(BAD_ENTER_RETURN, found));
-      if (found.kind === 'stop') return this.#stop(found);
-      if (found.kind !== 'keep' && found.kind !== 'keepAll')
-        throw new ProcessError(tuple2(BAD_ENTER_RETURN, found.kind));
-      if (found.hasData) this.#data = found.data;
-      for (const { kind } of found.actions) {
-        if (kind === 'postpone' || kind === 'nextEvent') throw new ProcessError(tuple2(BAD_ENTER_ACTION, kind));
-      }
-      this.#carryOut(found.actions, null);
-      return null;
-    });
+    for (;;) {
+      const step = settle(() => onEnter(oldState, this.#state, this.#data));
+      const end = this.#then(step, (found) => this.#applyEnter(found));
+      if (end instanceof Promise) return end.then((found) => (found === REPEAT ? this.#enter(oldState) : found));
+      if (end !== REPEAT) return end;
+    }
   }
 
-  /** Does what can be done at once, and gives the events that come next. `event` null: there is none to postpone. */
-  #carryOut(actions: readonly MachineAction[], event: AnyEvent | null): AnyEvent[] {
+  #applyEnter(step: unknown): Outcome | null | typeof REPEAT {
+    if (!(step instanceof Step)) throw new ProcessError(tuple2(BAD_ENTER_RETURN, step));
+    if (step.kind === 'stop') return this.#stop(step);
+    const repeats = step.kind === 'repeat' || step.kind === 'repeatAll';
+    const keeps = step.kind === 'keep' || step.kind === 'keepAll';
+    if (!repeats && !keeps && !(step.kind === 'next' && equalTerms(step.state, this.#state)))
+      throw new ProcessError(tuple2(BAD_ENTER_RETURN, step.kind));
+    if (step.hasData) this.#data = step.data;
+    for (const { kind } of step.actions) {
+      if (kind === 'postpone' || kind === 'nextEvent') throw new ProcessError(tuple2(BAD_ENTER_ACTION, kind));
+    }
+    this.#carryOut(step.actions);
+    return repeats ? REPEAT : null;
+  }
+
+  /** Does what can be done at once, and gives the events that come next. */
+  #carryOut(actions: readonly MachineAction[]): AnyEvent[] {
     const first: AnyEvent[] = [];
     for (const action of actions) {
       switch (action.kind) {
         case 'postpone':
-          if (event === null) throw new ProcessError(tuple2(BAD_ACTION, action.kind));
-          break;
         case 'hibernate':
           break;
         case 'reply':
@@ -271,9 +283,11 @@ export class StateMachineProcess implements ServerCallbacks {
       else this.#updateTimeout(action);
     }
     this.#wanted.clear();
-    // nearly always there is nothing to add, and the queue may be long
-    if (first.length > 0) this.#queue = [...first, ...this.#queue];
-    if (this.#late.length > 0) this.#queue.push(...this.#late.splice(0));
+    this.#putFirst(first);
+  }
+
+  #putFirst(events: readonly AnyEvent[]): void {
+    for (let i = events.length - 1; i >= 0; i--) this.#events.push(events[i] as AnyEvent);
   }
 
   /**
@@ -301,7 +315,7 @@ export class StateMachineProcess implements ServerCallbacks {
       return;
     }
     timeout.token = this.#self.makeRef();
-    timeout.timer = this.#self.sendAfter(timeoutMs, this.#self.pid, tuple2(TIMER, timeout.token));
+    timeout.timer = this.#self.sendAfter(timeoutMs, this.#self.pid, tuple3(TIMER, key, timeout.token));
   }
 
   #updateTimeout({ of, name, content }: Extract<MachineAction, { kind: 'updateTimeout' }>): void {
@@ -316,17 +330,12 @@ export class StateMachineProcess implements ServerCallbacks {
     if (timeout === undefined) return key;
     this.#timeouts.delete(key);
     if (timeout.timer !== null) this.#self.cancelTimer(timeout.timer);
-    else {
-      this.#queue = this.#queue.filter((one) => one !== timeout);
-      this.#late = this.#late.filter((one) => one !== timeout);
-    }
     return key;
   }
 
-  /** A timeout of 0 has its turn. */
-  #expire(timeout: Timeout): AnyEvent {
-    this.#timeouts.delete(timeoutKey(timeout.of, timeout.name));
-    return timeoutEvent(timeout);
+  #expire({ key, of, name, content }: Timeout): AnyEvent {
+    this.#timeouts.delete(key);
+    return of === 'timeout' ? { kind: 'timeout', name, content } : { kind: of, content };
   }
 }
 
@@ -345,9 +354,5 @@ function settle(callback: () => unknown): MaybeLater<unknown> {
 }
 
 function timeoutKey(of: TimeoutKind, name: unknown): string {
-  return of === 'timeout' ? `timeout ${canonicalKey(name)}` : of;
-}
-
-function timeoutEvent({ of, name, content }: Timeout): AnyEvent {
-  return of === 'timeout' ? { kind: 'timeout', name, content } : { kind: of, content };
+  return of === 'timeout' ? `timeout ${canonicalId(name)}` : of;
 }

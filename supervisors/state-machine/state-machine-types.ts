@@ -49,7 +49,7 @@ function setTimeoutOf(of: TimeoutKind, name: unknown, timeoutMs: number, content
 }
 
 export const Action: {
-  /** Handles this event again after the next change of state. */
+  /** Handles this event again after the next change of state. From `init` it does nothing. */
   postpone(): MachineAction;
   /** Accepted and without effect: there is nothing to save here. */
   hibernate(): MachineAction;
@@ -123,8 +123,7 @@ export type StepResult<State, Data> =
   | Step<'stop', undefined, Data | undefined>;
 
 /** From entering a state: the state stays. */
-export type EnterResult<Data> =
-  Step<'keep', undefined, Data> | Step<'keepAll', undefined, undefined> | Step<'stop', undefined, Data | undefined>;
+export type EnterResult<Data> = Exclude<StepResult<never, Data>, { readonly kind: 'next' }>;
 
 export const Transition: {
   /** From `init`: the machine runs from that state on. */

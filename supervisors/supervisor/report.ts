@@ -1,6 +1,7 @@
 /** Supervisor reports: what happened with a child, on `quorate:supervisor`. */
 import { supervisorChannel, type SupervisorReport } from '../../runtime/channels.ts';
 import { isCleanExit } from '../../runtime/process/crash.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -14,7 +15,7 @@ export function reportChild(
   pid: Pid | undefined,
 ): void {
   if (!supervisorChannel.hasSubscribers) return;
-  const { registeredName } = self.processInfo();
+  const { registeredName } = innerOf(self);
   supervisorChannel.publish({ supervisor: self.pid, registeredName, context, reason, child: { id, pid } });
 }
 

@@ -4,6 +4,7 @@
  * running, so that a slow consumer is never flooded.
  */
 import { availableParallelism } from 'node:os';
+import { Fifo } from '../../runtime/fifo.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { isDown } from '../../runtime/process/message.ts';
@@ -15,7 +16,7 @@ import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { CallError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
-import { isResultOf, readOutcome, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';
+import { readOutcome, refOfResult, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';
 
 export interface StreamOptions {
   /** Default: the number of processors. */
@@ -89,9 +90,14 @@ class Stream<Item, Result> {
   readonly #options: RunOptions;
   readonly #owner: Self | undefined;
   #process: Self | null = null;
-  /** Started and not yet given to the consumer, in the order of the items. */
-  #entries: Entry<Result>[] = [];
-  #finished: Entry<Result>[] = [];
+  /** By their references. */
+  readonly #running: Map<string, Entry<Result>> = new Map();
+  /** Those that run, and some that have ended, in the order of their deadlines. */
+  readonly #started: Fifo<Entry<Result>> = new Fifo();
+  /** In the order in which the consumer gets them. */
+  readonly #due: Fifo<Entry<Result>> = new Fifo();
+  /** Started and not yet given to the consumer. */
+  #openCount = 0;
   readonly #items: Item[] = [];
   #pulling = false;
   #exhausted = false;
@@ -163,26 +169,33 @@ class Stream<Item, Result> {
     } finally {
       this.#over = true;
       this.#deliver();
-      for (const { task, outcome } of this.#entries) if (outcome === null) self.exit(task.pid, Exit.kill);
+      for (const { task } of this.#running.values()) self.exit(task.pid, Exit.kill);
       await this.#iterator.return?.();
     }
   }
 
   #patience(self: Self): number {
-    const now = nowOf(self);
-    let endsAt = Infinity;
-    for (const entry of this.#entries) if (entry.outcome === null) endsAt = Math.min(endsAt, entry.endsAt);
-    return Math.max(0, endsAt - now);
+    return Math.max(0, (this.#oldest()?.endsAt ?? Infinity) - nowOf(self));
+  }
+
+  /** Of those that run. */
+  #oldest(): Entry<Result> | undefined {
+    while (this.#started.first?.outcome != null) this.#started.shift();
+    return this.#started.first;
   }
 
   /** Pulls items while there is room; of a slow source one at a time, without waiting for it. */
   async #startMore(self: Self): Promise<void> {
-    while (!this.#exhausted && this.#failure === null && this.#entries.length < this.#maxConcurrency) {
+    while (!this.#exhausted && this.#failure === null && this.#openCount < this.#maxConcurrency) {
       if (this.#items.length === 0) this.#pull();
       if (this.#items.length === 0) return;
       const item = this.#items.shift() as Item;
       const task = await this.#start(self, (own) => this.#fn(item, own));
-      this.#entries.push({ task, endsAt: nowOf(self) + this.#timeoutMs, outcome: null });
+      const entry: Entry<Result> = { task, endsAt: nowOf(self) + this.#timeoutMs, outcome: null };
+      this.#openCount += 1;
+      this.#running.set(task.ref.key, entry);
+      this.#started.push(entry);
+      if (this.#ordered) this.#due.push(entry);
     }
   }
 
@@ -208,7 +221,7 @@ class Stream<Item, Result> {
   }
 
   #take(self: Self, message: unknown): void {
-    const entry = this.#entries.find(({ task, outcome }) => outcome === null && isResultOf(task.ref, message));
+    const entry = this.#running.get(refOfResult(message)?.key ?? '');
     if (entry === undefined) return;
     this.#finish(entry, readOutcome(entry.task, message as readonly unknown[]));
     const outcome = entry.outcome as TaskOutcome<Result> | null;
@@ -218,13 +231,13 @@ class Stream<Item, Result> {
 
   #finish(entry: Entry<Result>, outcome: TaskOutcome<Result>): void {
     entry.outcome = outcome;
-    this.#finished.push(entry);
+    this.#running.delete(entry.task.ref.key);
+    if (!this.#ordered) this.#due.push(entry);
   }
 
   #expire(self: Self): void {
     const now = nowOf(self);
-    for (const entry of this.#entries) {
-      if (entry.outcome !== null || entry.endsAt > now) continue;
+    for (let entry = this.#oldest(); entry !== undefined && entry.endsAt <= now; entry = this.#oldest()) {
       if (this.#options.onTimeout !== 'killTask') throw createStreamTimeout(this.#timeoutMs);
       self.demonitor(entry.task.ref, { flush: true });
       self.exit(entry.task.pid, Exit.kill);
@@ -239,17 +252,17 @@ class Stream<Item, Result> {
   #deliver(): void {
     const consumer = this.#consumer;
     if (consumer === null) return;
-    const entry = this.#ordered ? this.#entries[0] : this.#finished[0];
+    const entry = this.#due.first;
     if (entry !== undefined && entry.outcome !== null) {
-      this.#entries = this.#entries.filter((one) => one !== entry);
-      this.#finished = this.#finished.filter((one) => one !== entry);
+      this.#due.shift();
+      this.#openCount -= 1;
       this.#consumer = null;
       consumer.resolve(entry.outcome);
       this.#wake();
     } else if (this.#failure !== null) {
       this.#consumer = null;
       consumer.reject(this.#failure.error);
-    } else if (this.#exhausted && this.#entries.length === 0) {
+    } else if (this.#exhausted && this.#openCount === 0) {
       this.#consumer = null;
       consumer.resolve(null);
     }

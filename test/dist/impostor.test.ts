@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { FrameParser } from '../../runtime/codec/frame.ts';
 import { ourFlags } from '../../runtime/codec/flags.ts';
 import { joinBytes, withLength16 } from '../../runtime/dist/byte-fields.ts';
-import { challengeDigest } from '../../runtime/dist/digest.ts';
+import { asOwnChallenge, challengeDigest } from '../../runtime/dist/digest.ts';
 import {
   encodeChallenge,
   encodeReply,
@@ -105,6 +105,18 @@ test('nor is it answered for a name that an Erlang node may have, although any o
   void a.dist.connect(nameAtom(HELD));
   await world.env.advance(10);
   assert.deepEqual(digests[0], challengeDigest('C', 7));
+});
+
+test('nor is the rest of it by a node whose cookie is longer by its first digits', async () => {
+  const whole = String(asOwnChallenge(12_345));
+  for (const digits of [1, 2, 5]) {
+    const world = new MemoryWorld();
+    const a = await world.start('a@h', { cookie: `C${whole.slice(0, digits)}` });
+    const digests = await holdName(world, () => Number(whole.slice(digits)), NO_HELLO);
+    void a.dist.connect(nameAtom(HELD));
+    await world.env.advance(10);
+    assert.deepEqual(digests, [null]);
+  }
 });
 
 test('reserving a name ends the connection of who uses it without proof, and leaves nodes of ours alone', async () => {

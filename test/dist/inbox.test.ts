@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { signalPayload, writeControl } from '../../runtime/codec/control.ts';
+import { completeSignal, signalPayload, writeControl } from '../../runtime/codec/control.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
@@ -119,4 +119,16 @@ test('a node speaks for its own processes only, whatever it sends', () => {
       signal.kind,
     );
   }
+});
+
+test('a control message that comes again is a signal of its own: none is kept with its message in it', () => {
+  const signals: Signal[] = [];
+  const options = { node: X, fragments: true, bytesMax: 1e6, atoms: new AtomBudget() };
+  const inbox = new Inbox(options, (pending) => {
+    assert.deepEqual(pending.signal, send);
+    signals.push(completeSignal(pending, 'large'));
+  });
+  const send = { kind: 'send', from: makePid(X, 9, 0, 1), to: makePid(X, 9, 0, 2), message: undefined } as const;
+  for (let i = 0; i < 3; i++) inbox.take(sendFrame([131, 68, 0], send.from, send.to, i));
+  assert.equal(new Set(signals).size, 3);
 });

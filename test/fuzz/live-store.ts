@@ -96,7 +96,8 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
         const { name, process, given } = servers[first % servers.length] as (typeof servers)[0];
         const message = readOrNull(input.subarray(1));
         if (message === undefined) return false;
-        if (first < 128) dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message });
+        if (first < 128)
+          dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message }, peer.nodeAtom);
         else node.scheduler.send(process.pid, given, message);
         return true;
       },
@@ -112,7 +113,7 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
         for (const spoilt of allSpoilt(term, added)) {
           const message = readOrNull(encodeTerm(spoilt).subarray(1));
           for (const { name } of servers)
-            dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message });
+            dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message }, peer.nodeAtom);
         }
         await new Promise((resolve) => setImmediate(resolve));
       }

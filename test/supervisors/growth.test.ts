@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { supervisorChannel } from '../../runtime/channels.ts';
 import { atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -12,10 +13,8 @@ import { isExit } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import {
-  Action,
   DynamicSupervisor,
   GenServer,
-  GenStateMachine,
   Next,
   Pg,
   Registry,
@@ -24,52 +23,15 @@ import {
   Supervisor,
   suspend,
   Task,
-  Transition,
-  type Call,
   type From,
   type RequestId,
   type InitResult,
-  type MachineEvent,
-  type MachineInit,
-  type StepResult,
 } from '../../supervisors/index.ts';
 import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
+import { assertLinear, assertLinearFar } from './linear.ts';
 
 const node = createTestNode();
-
-const ROUNDS = 5;
-/** Twice when linear, four times and more when quadratic. */
-const RATIO_MAX = 3.5;
-
-/** By processor time, which a busy machine does not lengthen much: the shortest of so many rounds as it takes. */
-async function assertLinear(count: number, work: (count: number) => Promise<void>): Promise<void> {
-  let [once, twice] = [Infinity, Infinity];
-  for (let round = 0; round < ROUNDS; round++) {
-    once = Math.min(once, await timeOf(() => work(count)));
-    twice = Math.min(twice, await timeOf(() => work(2 * count)));
-    if (twice < RATIO_MAX * once) return;
-  }
-  assert.fail(`${count} take ${once} ms, twice as many ${twice} ms`);
-}
-
-/** For work that costs much besides, where twice as much would not tell: eight times when linear, up to 64 when not. */
-async function assertLinearFar(count: number, work: (count: number) => Promise<void>): Promise<void> {
-  let [few, many] = [Infinity, Infinity];
-  for (let round = 0; round < 3; round++) {
-    for (let i = 0; i < 2; i++) few = Math.min(few, await timeOf(() => work(count)));
-    many = Math.min(many, await timeOf(() => work(8 * count)));
-    if (many < 18 * few) return;
-  }
-  assert.fail(`${count} take ${few} ms, eight times as many ${many} ms`);
-}
-
-async function timeOf(work: () => Promise<void>): Promise<number> {
-  const start = process.cpuUsage();
-  await work();
-  const { user, system } = process.cpuUsage(start);
-  return (user + system) / 1000;
-}
 
 const waiting = (self: Self, count: number): Pid[] =>
   Array.from({ length: count }, () => self.spawn((own) => own.receive()));
@@ -227,6 +189,43 @@ test('tasks are awaited in another order than that in which they end, by one tha
     }),
   ));
 
+test('a stream has many tasks at once, in their order and as they come', () =>
+  assertLinearFar(1500, (count) =>
+    node.run(async () => {
+      for (const ordered of [true, false]) {
+        let left = count;
+        const options = { maxConcurrency: count, ordered, timeoutMs: 600_000 };
+        for await (const { kind } of Task.asyncStream(upTo(count), (i) => i, options)) left -= Number(kind === 'ok');
+        assert.equal(left, 0);
+      }
+    }),
+  ));
+
+test('a supervisor whose children are all killed at once reports each', (t) => {
+  const onReport = (): void => undefined;
+  supervisorChannel.subscribe(onReport);
+  t.after(() => supervisorChannel.unsubscribe(onReport));
+  return assertLinearFar(1500, (count) =>
+    node.run(async (self) => {
+      const supervisor = await DynamicSupervisor.startLink({}, { self });
+      const child = Idle.childSpec(false, { restart: 'temporary' });
+      const pids: Pid[] = [];
+      while (pids.length < count) pids.push((await DynamicSupervisor.startChild(supervisor, child)) as Pid);
+      endAll(self, pids);
+      await Supervisor.stop(supervisor);
+    }),
+  );
+});
+
+test('a process registers under long keys that differ at their ends', () =>
+  assertLinearFar(100, (count) =>
+    node.run(async (self) => {
+      await Registry.startLink({ name: 'long', keys: 'unique' });
+      for (const i of upTo(count)) await Registry.register('long', String(i).padStart(17_000), i, { self });
+      await Registry.stop('long');
+    }),
+  ));
+
 test('the requests of a collection are not all looked at for each answer', () =>
   node.run(async (self) => {
     const server = self.spawn(async (own) => {
@@ -241,33 +240,6 @@ test('the requests of a collection are not all looked at for each answer', () =>
     for (const i of upTo(MANY).reverse()) assert.equal((await requests.next(self, Infinity))?.label, i);
     assert.ok(looks < 10 * MANY, `${looks} looks`);
   }));
-
-/** Postpones what is for later until it works. */
-class Postponing extends GenStateMachine<'waits' | 'works', number, Call<'count', number>, 'later' | 'go'> {
-  override init(): MachineInit<'waits' | 'works', number> {
-    return Transition.start('waits', 0);
-  }
-  override handleEvent(
-    event: MachineEvent<Call<'count', number>, 'later' | 'go'>,
-    state: 'waits' | 'works',
-    count: number,
-  ): StepResult<'waits' | 'works', number> {
-    if (event.kind === 'call') return Transition.keep(count, [Action.reply(event.from, count)]);
-    if (event.kind === 'cast' && event.message === 'go') return Transition.next('works', count);
-    return state === 'waits' ? Transition.keepAll([Action.postpone()]) : Transition.keep(count + 1);
-  }
-}
-
-test('what a state machine postponed is handled in its next state', () =>
-  assertLinear(5000, (count) =>
-    node.run(async () => {
-      const machine = await Postponing.startLink();
-      for (let i = 0; i < count; i++) Postponing.cast(machine, 'later');
-      Postponing.cast(machine, 'go');
-      assert.equal(await Postponing.call(machine, 'count'), count);
-      await Postponing.stop(machine);
-    }),
-  ));
 
 test('another scope says much in one message, and the same group again and again', () =>
   assertLinear(1500, (count) =>

@@ -219,6 +219,24 @@ test('states are entered at the start, at each change and on repeat, not when th
     ]);
   }));
 
+test('entering a state may be repeated, or name that state as the next; init may postpone, which does nothing', () =>
+  node.run(async () => {
+    const log = createLog();
+    const steps = [
+      Transition.keepAll(),
+      Transition.repeat(1),
+      Promise.resolve(Transition.repeat(2)),
+      Transition.next('b', 3),
+    ];
+    const probe = await EnteringProbe.startLink({
+      actions: [Action.postpone()],
+      enter: (oldState, state, data) => (log.add(`${oldState} -> ${state} ${data}`), steps.shift()),
+      handle: (_event, state, data) => (log.add(`${state} ${data}`), Transition.next('b', data)),
+    });
+    for (const what of ['go', 'stay']) GenStateMachine.cast(probe, what);
+    assert.deepEqual(await log.until(6), ['a -> a 0', 'a 0', 'a -> b 0', 'a -> b 1', 'a -> b 2', 'b 3']);
+  }));
+
 test('entering a state may not go elsewhere: the machine ends with the reason of OTP', () =>
   node.run(async (self) => {
     const enter = (): unknown => Transition.next('c', 0);

@@ -97,12 +97,13 @@ export class SpawnRequests {
     }
   }
 
-  onReply(reply: SpawnReplySignal): void {
+  /** `from`: the other node that answers; null: this one does, also for a place that cannot. */
+  onReply(reply: SpawnReplySignal, from: Atom | null): void {
     const { ref, result } = reply;
     const pending = this.#pending.get(this.#scheduler.countOf(ref));
     // Whoever asked was on the thread that this one replaces, or has been told that the spawn failed; or nobody asked
     // there.
-    if (pending === undefined || !isOf(pending.place, result)) return disown(this.#scheduler, reply);
+    if (pending === undefined || (from !== null && from !== pending.place)) return disown(this.#scheduler, reply);
     this.#pending.delete(this.#scheduler.countOf(ref));
     if (!pending.process.alive) disown(this.#scheduler, reply);
     else if (result instanceof Pid) this.#relate(pending, result);
@@ -129,11 +130,6 @@ export class SpawnRequests {
       pending.settle(Exit.noconnection);
     }
   }
-}
-
-/** Only who was asked can say that it started a process. */
-function isOf(place: number | Atom, result: Pid | Atom): boolean {
-  return !(result instanceof Pid) || typeof place === 'number' || result.nodeAtom === place;
 }
 
 /** The child is linked to, or monitored by, nobody: it is told as it would have been had the other side died later. */

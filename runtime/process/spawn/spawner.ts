@@ -166,8 +166,8 @@ export class Spawner {
     return result;
   }
 
-  onReply(signal: SpawnReplySignal): void {
-    this.#requests.onReply(signal);
+  onReply(signal: SpawnReplySignal, from: Atom | null): void {
+    this.#requests.onReply(signal, from);
   }
 
   explainRefusal(ref: Ref, error: PlainError): void {
