@@ -10,6 +10,7 @@ import { createEpmd } from '../../runtime/node/open-directory.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { tuple2, type TupleOf } from '../../runtime/term/tuple.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
+import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import { randomId } from '../cluster/random-id.ts';
 import type { Request } from '../cluster/state.ts';
@@ -34,14 +35,15 @@ export interface Asking {
 
 /** Rejects with `state` without a cookie, `wrongCookie`, `unreachable`. */
 export async function startAsking(asked: AskedNode): Promise<Asking> {
-  const folder = stateFolder(asked.stateDir);
-  const cookie = givenCookie(asked) ?? keptCookie(folder);
-  const local = rememberedNodes(folder).filter((name) => name.includes('@'));
-  const names = asked.name === undefined ? local : [asked.name];
+  // who names the node and the cookie needs no folder
+  const folder = (): string => stateFolder(asked.stateDir);
+  const cookie = givenCookie(asked) ?? keptCookie(folder());
+  const names =
+    asked.name === undefined ? rememberedNodes(folder()).filter((name) => name.includes('@')) : [asked.name];
   if (cookie === null) {
     if (names.length === 0) throw nobody(names);
     const remedy = 'give theirs by QUORATE_COOKIE or --cookie-file, or their --state-dir';
-    throw new CommandError('state', `${folder} holds no cookie to ask ${names.join(', ')} with: ${remedy}`);
+    throw new CommandError('state', `${folder()} holds no cookie to ask ${names.join(', ')} with: ${remedy}`);
   }
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
   const node = await LocalNode.start({
@@ -120,7 +122,7 @@ async function calling<T>(name: string, ask: () => Promise<T>): Promise<T> {
   try {
     return await ask();
   } catch (error) {
-    if (!(error instanceof QuorateError)) throw error;
+    if (!(error instanceof CallError || error instanceof QuorateError)) throw error;
     throw new CommandError(
       'unreachable',
       `${name} runs, but its cluster service does not answer: ${error.message}`,

@@ -39,8 +39,8 @@ export function givenCookie(given: GivenCookie, environment: NodeJS.ProcessEnv =
 }
 
 /**
- * May be a link, and readable by others, as secrets that are mounted into containers are; who can write it decides who
- * gets in.
+ * May be a pipe, a link, and readable by others, as secrets that are mounted into containers are; who can write it
+ * decides who gets in.
  */
 function readGivenFile(file: string): string {
   return readCookie(file, 0, (mode) =>
@@ -52,7 +52,8 @@ function readGivenFile(file: string): string {
 export function keptCookie(folder: string): string | null {
   const file = join(folder, COOKIE_FILE);
   try {
-    return readCookie(file, constants.O_NOFOLLOW, (mode, uid) => {
+    // a pipe in its place would hold up the opening for ever
+    return readCookie(file, constants.O_NOFOLLOW | constants.O_NONBLOCK, (mode, uid) => {
       const remedy = 'give the cookie with --cookie-file, or another --state-dir';
       if (uid !== process.getuid?.()) return `${file} is another user's: ${remedy}`;
       return (mode & 0o077) === 0
@@ -69,8 +70,7 @@ export function keptCookie(folder: string): string | null {
 function readCookie(file: string, flags: number, refusal: (mode: number, uid: number) => string | null): string {
   let text: string;
   try {
-    // a pipe in its place would hold up the opening for ever
-    const handle = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK | flags);
+    const handle = openSync(file, constants.O_RDONLY | flags);
     try {
       const { mode, uid } = fstatSync(handle);
       const reason = refusal(mode, uid);

@@ -2,7 +2,7 @@
  * How the command ends. Every foreseeable failure has an exit code of its own and one line that says what was found and
  * what to do; anything else is a bug and shows its stack.
  */
-import { QuorateError } from '../../runtime/errors.ts';
+import { hasCode, QuorateError } from '../../runtime/errors.ts';
 
 export const EXIT_CODES = {
   ok: { code: 0, meaning: 'all went well' },
@@ -36,7 +36,9 @@ export class CommandError extends QuorateError {
 export async function endWith(work: () => number | Promise<number>): Promise<number> {
   try {
     return await work();
-  } catch (error) {
+  } catch (thrown) {
+    // of what it reads as a program does: variables of the environment
+    const error = hasCode(thrown, 'badarg') ? new CommandError('usage', (thrown as Error).message) : thrown;
     const isForeseen = error instanceof CommandError && error.exit !== 'bug';
     process.stderr.write(`quorate: ${isForeseen ? error.message : describeBug(error)}\n`);
     return isForeseen ? EXIT_CODES[error.exit].code : EXIT_CODES.bug.code;

@@ -31,6 +31,9 @@ const NUMBER_MAX = 999;
 /** How long a start waits to learn whether the others take its cookie. */
 const PROBE_MS = 2_000;
 
+/** Of programs: here their options are always given. */
+const UNREAD = ['NAME', 'CLUSTER_SIZE', 'JOIN', 'LISTEN', 'STATE_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
+
 /** Which exit belongs to what a start rejects with. */
 const EXITS: Readonly<Record<string, ExitName>> = {
   badarg: 'usage',
@@ -49,6 +52,8 @@ const EXITS: Readonly<Record<string, ExitName>> = {
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
   const folder = stateFolder(command.stateDir);
   await openStateFolder(folder);
+  const unread = UNREAD.filter((name) => process.env[name] || process.env[`${name}_FILE`]);
+  if (unread.length > 0) events.onNews(`this command goes by its arguments (see --help), not by ${unread.join(', ')}`);
   const cookie = givenCookie(command) ?? keepCookie(folder, realEnv);
   const quorate = await startFirstFree(command, folder, cookie, events);
   try {

@@ -4,14 +4,19 @@
  */
 import { accessSync, constants, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/errors.ts';
 import { userStateFolder } from '../cluster/record/state-folder.ts';
 import { makeFolder } from '../../runtime/files.ts';
 import { CommandError } from './exit-codes.ts';
 
-/** The folder of all local nodes: the given one, or the user's. */
+/** The folder of all local nodes: the given one, or the user's. Throws `state` when there is none. */
 export function stateFolder(given: string | undefined): string {
-  return given ?? userStateFolder();
+  try {
+    return given ?? userStateFolder();
+  } catch (error) {
+    throw new CommandError('state', (error as Error).message, error);
+  }
 }
 
 export function nodeFolder(folder: string, nodeName: string): string {
@@ -34,10 +39,11 @@ export function rememberedNodes(folder: string): string[] {
   try {
     return readdirSync(folder, { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
-      .map((entry) => decodeURIComponent(entry.name))
+      .map((entry) => unescape(entry.name))
       .sort();
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return [];
-    throw error;
+    const found = (error as Error).message;
+    throw new CommandError('state', `cannot read ${folder} (${found}): give another with --state-dir`, error);
   }
 }

@@ -1,5 +1,6 @@
 /** `quorate reset`: removes what stopped local nodes remember of their cluster, and says what that gives up. */
 import { hasCode } from '../../runtime/errors.ts';
+import { readVariable } from '../node/settings.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { nodeFolder, rememberedNodes, stateFolder } from './local-state.ts';
 import type { ResetCommand } from './commands.ts';
@@ -10,12 +11,13 @@ import type { ResetCommand } from './commands.ts';
 export type RemoveRecord = (folder: string) => Promise<boolean>;
 
 export async function runResetCommand(command: ResetCommand, removeRecord: RemoveRecord): Promise<number> {
-  const folder = stateFolder(command.stateDir);
+  // who has set the variable means that node, and not those in the user's folder
+  const folder = stateFolder(command.stateDir ?? readVariable('QUORATE_STATE_DIR', process.env) ?? undefined);
   const running: string[] = [];
   let removed = 0;
-  const forget = async (name: string): Promise<void> => {
+  const forget = async (name: string, own: string): Promise<void> => {
     try {
-      if (!(await removeRecord(nodeFolder(folder, name)))) return;
+      if (!(await removeRecord(own))) return;
       removed += 1;
       process.stdout.write(`${name} is forgotten\n`);
     } catch (error) {
@@ -23,7 +25,11 @@ export async function runResetCommand(command: ResetCommand, removeRecord: Remov
       else throw new CommandError('state', (error as Error).message, error);
     }
   };
-  await Promise.all(rememberedNodes(folder).map(forget));
+  const below = rememberedNodes(folder).filter((name) => name.includes('@'));
+  await Promise.all([
+    forget(`the node in ${folder}`, folder),
+    ...below.map((name) => forget(name, nodeFolder(folder, name))),
+  ]);
   if (removed > 0) {
     process.stdout.write(
       'A node that is forgotten comes back as a new one. Where a majority of the founders is, another cluster may be founded.\n',

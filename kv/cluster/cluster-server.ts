@@ -32,7 +32,7 @@ import type { BucketUp, ClusterCall } from './calls.ts';
 import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
 import { Subscribers } from './subscribers.ts';
-import { explainStorages, explainStuck } from './words/explain.ts';
+import { explainOutOfHandles, explainStorages, explainStuck } from './words/explain.ts';
 import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
 import { lastingNames } from './peers.ts';
@@ -330,7 +330,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const status = statusOf(this.#state);
     if (status === this.#status) return;
     this.#status = status;
-    for (const text of explainStorages(this.#state)) this.#logSparingly(text);
+    for (const text of [...explainStorages(this.#state), ...explainOutOfHandles(this.#state)]) this.#logSparingly(text);
     this.#subscribers.tellViews(this.#state);
     this.#tellStatus(status);
   }

@@ -71,7 +71,8 @@ export function tlsOf(environment: NodeJS.ProcessEnv): Pick<Settings, 'tls'> {
   return {};
 }
 
-function readVariable(name: string, environment: NodeJS.ProcessEnv): string | null {
+/** Null: it is not set. @throws `badarg` */
+export function readVariable(name: string, environment: NodeJS.ProcessEnv): string | null {
   const text = environment[name] ?? '';
   const file = environment[`${name}_FILE`] ?? '';
   if (text !== '' && file !== '')

@@ -36,7 +36,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
     const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(PROBE_MS, deadline - env.now());
     if (state.isReady && (await isAnswered(name, state.partitions, probeMs, signal))) return;
     if (env.now() >= deadline) {
-      const why = state.waits ?? 'a quorum of its members is not connected';
+      const why = state.waits ?? 'no quorum of its members answers';
       throw new StoreError('timeout', 'not-applied', `bucket ${name} was not up in time: ${why}`);
     }
     await pause(env, pauseMs, signal);

@@ -2,7 +2,6 @@
  * One string per term, for use as a key of Maps and for comparing bytes: terms that are equal at a BEAM node (`=:=`)
  * have the same.
  */
-import { createHash } from 'node:crypto';
 import { SOMEBODY, type DecodeOptions } from './byte-reader.ts';
 import { readLatin1 } from './latin1.ts';
 import { TermReader } from './term-reader.ts';
@@ -31,14 +30,6 @@ export function canonicalKey(value: unknown, asKey = false): string {
   const key = readLatin1(writer.buffer, 0, writer.position);
   if (writer.buffer.length <= BYTES_KEPT_MAX) scratch = writer;
   return key;
-}
-
-const ID_CHARACTERS_MAX = 256;
-
-/** As `canonicalKey`, but short, and not to be decoded: long texts in one Map cost their square. */
-export function canonicalId(value: unknown): string {
-  const key = canonicalKey(value);
-  return key.length <= ID_CHARACTERS_MAX ? key : `#${createHash('sha256').update(key, 'latin1').digest('hex')}`;
 }
 
 /** The term that a canonical key stands for. Nobody knows any more who gave the pids in it. */

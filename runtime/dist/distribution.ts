@@ -17,7 +17,7 @@ import type { Signal } from '../term/signal.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import type { Connection, ConnectionEvents, Listener, Transport } from '../transport/transport.ts';
 import { ByteFields } from './byte-fields.ts';
-import type { Registration } from './node-directory.ts';
+import { findAddress, type Registration } from './node-directory.ts';
 import type { Distribution, DistributionOptions, PeerInfo } from './distribution-types.ts';
 import { Established, type EstablishedLimits } from './established.ts';
 import { listenAfterFormer } from './former-life.ts';
@@ -323,9 +323,9 @@ class DistributionShell implements Distribution, SocketOwner {
   async #dial(node: string, id: number): Promise<void> {
     const socket = new NodeSocket(id, node, this);
     this.#sockets.set(id, socket);
-    const address = await this.#options.directory.lookup(nameAtom(node)).catch(() => null);
+    const address = await findAddress(this.#options.directory, nameAtom(node));
     if (socket.ended) return;
-    if (address === null) return socket.fail('unknown_node', null);
+    if (typeof address === 'string') return socket.fail(address, null);
     if (socket.dial(this.#transport, address)) this.#open.add(socket);
   }
 

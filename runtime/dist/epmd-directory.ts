@@ -54,11 +54,13 @@ export function createEpmdDirectory(options: EpmdDirectoryOptions): EpmdDirector
       return keeper.serving;
     },
     register: (name, nodePort, hidden) => registerName(keeper, name, nodePort, hidden),
-    async lookup(node) {
+    async lookup(node, onFailed) {
       const parts = parseNodeName(node.name);
       if (parts === null) return null;
-      const found = await askPort(askAt(parts.host), parts.short).catch(() => null);
-      return found === null ? null : { host: parts.host, port: found.port };
+      const found = await askPort(askAt(parts.host), parts.short).catch((error: QuorateError) =>
+        onFailed?.(String(error.details?.['reason'])),
+      );
+      return found ? { host: parts.host, port: found.port } : null;
     },
     names: (host) => askNames(askAt(host)).catch(() => []),
     close: () => keeper.close(),

@@ -3,7 +3,7 @@
  * the user's. The other implementation is EPMD (epmd-directory.ts).
  */
 import { parseNodeName } from './node-name.ts';
-import type { Address } from '../transport/transport.ts';
+import { isOutOfHandles, type Address, type CloseReason } from '../transport/transport.ts';
 import type { Atom } from '../term/atom.ts';
 import type { EpmdName } from './epmd-messages.ts';
 
@@ -23,8 +23,9 @@ export interface NodeDirectory {
   register(name: string, port: number, hidden: boolean): Promise<Registration>;
   /**
    * Where a node listens, or null when it is not known. Never throws: a directory that cannot be asked knows nobody.
+   * `onFailed` hears why it could not.
    */
-  lookup(node: Atom): Promise<Address | null>;
+  lookup(node: Atom, onFailed?: (reason: CloseReason) => void): Promise<Address | null>;
   /** The nodes that a host's directory knows. */
   names(host: string): Promise<readonly EpmdName[]>;
   /** Stops what it does by itself. Registrations are closed by their owners. */
@@ -51,4 +52,11 @@ export function createResolveDirectory(resolve: ResolveNode): NodeDirectory {
     names: () => Promise.resolve([]),
     close: () => Promise.resolve(),
   };
+}
+
+/** Where to dial, or why that is not known. */
+export async function findAddress(directory: NodeDirectory, node: Atom): Promise<Address | CloseReason> {
+  let why = 'unknown_node';
+  const onFailed = (reason: CloseReason): void => void (isOutOfHandles(reason) && (why = reason));
+  return (await directory.lookup(node, onFailed).catch(() => null)) ?? why;
 }

@@ -22,6 +22,7 @@ import { describeValue } from '../term/describe-value.ts';
 import { explainReason, isThrown, nameOf } from '../term/explain.ts';
 import type { Pid } from '../term/pid.ts';
 import { isTagged } from '../term/tuple.ts';
+import { Exit } from '../term/exit-reason.ts';
 import { LogLimit } from './log-limit.ts';
 import { GEN_CALL, GEN_CAST } from '../process/message.ts';
 
@@ -50,7 +51,8 @@ export function logReports(node: Atom, creation: number, logger: Logger, now: ()
   };
   const onSupervisor = (message: unknown): void => {
     const report = message as SupervisorReport;
-    if (isOurs(report.supervisor) && !crashes.isOf(report)) log('warn', report, describeSupervisorReport(report));
+    if (!isOurs(report.supervisor) || crashes.isOf(report)) return;
+    log(isPlanned(report) ? 'info' : 'warn', report, describeSupervisorReport(report));
   };
   const onTrace = (message: unknown): void => {
     const report = message as TraceReport;
@@ -101,6 +103,11 @@ class KnownCrashes {
     const { root } = explainReason(reason);
     return isThrown(root) || this.#seen.has(child.pid?.toString() ?? describeValue(root));
   }
+}
+
+/** The child ended by `{shutdown, Text}`: it has said why, in words. */
+function isPlanned({ context, reason }: SupervisorReport): boolean {
+  return context === 'child_terminated' && isTagged(reason, Exit.shutdown, 2) && typeof reason[1] === 'string';
 }
 
 /** Several lines: what and why, then what it was doing, then where. */

@@ -5,6 +5,7 @@
  */
 import { nameAtom, type Atom } from './atom.ts';
 import { describeValue } from './describe-value.ts';
+import { Exit } from './exit-reason.ts';
 import { isTagged, isTuple } from './tuple.ts';
 
 export interface Explained {
@@ -38,6 +39,7 @@ export function explainReason(reason: unknown, levels = 10): Explained {
     const said = explanation(reason, explain);
     if (said !== undefined) return typeof said === 'string' ? found(said) : said;
   }
+  if (isTagged(reason, Exit.shutdown, 2) && typeof reason[1] === 'string') return found(`shutdown: ${reason[1]}`);
   if (isTagged(reason, NOCATCH, 2)) return found(`it threw ${describeValue(reason[1])}`);
   if (isTagged(reason, EXIT, 2)) return { ...explain(reason[1]), root: reason };
   if (isThrown(reason)) return { ...explain((reason as readonly unknown[])[0]), root: reason };

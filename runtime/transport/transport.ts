@@ -23,6 +23,11 @@ export interface Address {
  */
 export type CloseReason = string;
 
+/** A dial that fails so says nothing of the other side. */
+export function isOutOfHandles(reason: CloseReason): boolean {
+  return reason === 'emfile' || reason === 'enfile';
+}
+
 export interface ConnectionEvents {
   /** A dialled connection is there. Not called for accepted ones. */
   onOpen(): void;

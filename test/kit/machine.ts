@@ -56,6 +56,9 @@ export interface Drive {
   readonly folder: string;
   /** What the system had only in its cache is lost. Nothing may be open there. */
   losePower(): void;
+  /** Whoever writes there waits, until it is thawed. */
+  freeze(): void;
+  thaw(): void;
   remove(): void;
 }
 
@@ -76,7 +79,10 @@ export function mountDrive(size: string): Drive {
       renameSync(copy, image);
       plugIn();
     },
+    freeze: () => run('fsfreeze', '--freeze', folder),
+    thaw: () => run('fsfreeze', '--unfreeze', folder),
     remove() {
+      spawnSync('fsfreeze', ['--unfreeze', folder]);
       spawnSync('umount', ['--lazy', folder]);
       rmSync(place, { recursive: true });
     },

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { mountDisk, skipWithoutMounts } from '../kit/machine.ts';
+import { mountDisk, mountDrive, skipWithoutDrives, skipWithoutMounts } from '../kit/machine.ts';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
 import { unlessThorough } from '../kit/thorough.ts';
@@ -85,6 +85,59 @@ test('no file handles', { skip: unlessThorough || process.platform !== 'linux' }
     words: /cannot save the boot record \S+record\.json \(EMFILE.*ulimit -n/,
   });
 });
+
+test(
+  'a node without file handles says that it cannot dial the one that is away',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const cluster = await ClusterProgram.create(
+      {},
+      { execPath: 'prlimit', execArgv: ['--nofile=300', process.execPath] },
+    );
+    t.after(() => cluster.end());
+    const [first, second] = await Promise.all([cluster.start(1), cluster.start(2)]);
+    await first.ask('ready', PATIENCE_MS);
+    await second.kill();
+    const words = /n2@\S+ cannot be dialled: this process has too many files open/;
+    await until(async () => (await first.ask('openAll'), words.test(first.stderr)), 'the log to say so', PATIENCE_MS);
+    assert.match((await first.status()).waits.join(), words);
+  },
+);
+
+for (const storage of ['memory', 'disk'] as const) {
+  const skip = unlessThorough || skipWithoutDrives();
+
+  test(`a member whose disk hangs says so, and votes on when it answers; values: ${storage}`, { skip }, async (t) => {
+    const drive = mountDrive('64m');
+    t.after(() => drive.remove());
+    const cluster = await ClusterProgram.create({ storage });
+    t.after(() => cluster.end());
+    const hanging = { stateDir: join(drive.folder, '1') };
+    const [first, second, third] = await Promise.all([cluster.start(1, hanging), cluster.start(2), cluster.start(3)]);
+    await Promise.all([first, second, third].map((node) => node.ask('wholeReady', PATIENCE_MS)));
+    drive.freeze();
+    assert.deepEqual(await second.ask('put', 'key', 1), { ok: true, value: 1 });
+    const says = (node: NodeProgram, words: RegExp): Promise<void> => {
+      const isSaid = async (): Promise<boolean> =>
+        words.test((await node.status().catch(() => null))?.waits.join() ?? 'no answer');
+      return until(isSaid, String(words), PATIENCE_MS);
+    };
+    if (storage === 'disk')
+      await says(second, /n1@\S+ cannot write to the disk there.* none of n2@\S+ and n3@\S+ may be lost/);
+    else {
+      // its seat changes hands, which the others write into their boot records
+      await third.kill();
+      await (await cluster.start(3)).ask('wholeReady', PATIENCE_MS);
+    }
+    const words = new RegExp(`${drive.folder}.* \\(the disk has not answered for 10 s\\)`);
+    await says(first, words);
+    assert.match(first.stderr, words);
+    drive.thaw();
+    await says(first, /^$/);
+    await second.kill();
+    assert.deepEqual(await first.ask('get', 'key'), { ok: true, value: 1 });
+  });
+}
 
 test('a start on a full disk names it', { skip: unlessThorough || skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('1m');

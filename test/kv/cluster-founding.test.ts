@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createRecord } from '../../kv/cluster/record/record.ts';
+import { statusOf } from '../../kv/cluster/status.ts';
 import { World } from './kit/cluster-world.ts';
 import { times } from '../kit/thorough.ts';
 
@@ -115,6 +116,26 @@ test('one member that restarted takes its seat again as the new boot', () => {
   assert.equal(world.config('n2', BUCKET)?.epoch, 2);
   assert.equal(world.config('n1', BUCKET)?.members.find((m) => m.name === 'n2')?.boot, 2);
   assert.equal(world.config('n1')?.epoch, 1, 'on the chain of the cluster a restart changes nothing');
+});
+
+test('while two nodes found a bucket, and one restarts, the status says what is about to happen', () => {
+  const world = new World({ seed: 4, clusterSize: 2, founders: () => ['n1', 'n2'] });
+  const said = new Set<string>();
+  const listen = (): void => {
+    for (let ms = 0; ms < 5000; ms++) {
+      world.run(1);
+      const state = world.nodes.get('n1')?.state;
+      for (const text of state ? statusOf(state).waits : []) said.add(text);
+    }
+  };
+  for (const name of ['n1', 'n2']) world.start(name, BUCKET);
+  listen();
+  assert.ok(said.has(`bucket ${BUCKET} is about to be founded`), [...said].join('\n'));
+  world.crash('n1');
+  world.start('n1', BUCKET);
+  listen();
+  assert.match([...said].join('\n'), /the seat of n1 is about to be taken again/);
+  assert.doesNotMatch([...said].join('\n'), /start n1/);
 });
 
 /** Starts, crashes and cuts at random, then says what became of it. */

@@ -54,7 +54,10 @@ test('a start whose boot record is never read or saved rejects, and says what it
   env = new VirtualEnv();
   const save: RecordStorage['save'] = (record) => (record.boots === 0 ? memory.save(record) : never());
   const noSave = await outcomeOf(env, start(env, { ...memory, save }));
-  assert.match(String(noSave), /bucket PaxosKV cannot start: the cluster service .* has not answered within 20000 ms/);
+  assert.match(
+    String(noSave),
+    /bucket PaxosKV has waited 20000 ms to start: .*the disk has not answered.*start again then$/,
+  );
 });
 
 test('a stop ends although the boot record is never released', async () => {

@@ -65,6 +65,14 @@ test('a folder in use is refused, by open and by reset, and free after release',
   });
 });
 
+test('files of the application in the folder stay, whatever they are called', () =>
+  inFolder(async (folder) => {
+    await mkdir(join(folder, 'lock-data'), { recursive: true });
+    await writeFile(join(folder, 'lock-owners.json'), '{}');
+    await (await openRecordFile(folder)).release();
+    assert.deepEqual((await readdir(folder)).sort(), ['lock-data', 'lock-owners.json']);
+  }));
+
 test('who finds a folder that is about to be free waits for it', async () => {
   await inFolder(async (folder) => {
     const storage = await openRecordFile(folder);
@@ -106,7 +114,7 @@ test('the folder of a process that was killed is free', async (t) => {
 test('a process that ends while it is asked has the folder no more', async (t) => {
   await inFolder(async (folder) => {
     await mkdir(folder);
-    const other = net.createServer().listen(join(folder, 'lock-1-other'));
+    const other = net.createServer().listen(join(folder, 'lock-1-0123456789abcdef'));
     await once(other, 'listening');
     const connect = net.connect;
     const asked = t.mock.method(net, 'connect', (path: string) => {

@@ -10,6 +10,7 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isExit } from '../../runtime/process/message.ts';
+import type { ProcessState } from '../../runtime/process/process-state.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import {
@@ -201,21 +202,20 @@ test('a stream has many tasks at once, in their order and as they come', () =>
     }),
   ));
 
-test('a supervisor whose children are all killed at once reports each', (t) => {
-  const onReport = (): void => undefined;
-  supervisorChannel.subscribe(onReport);
-  t.after(() => supervisorChannel.unsubscribe(onReport));
-  return assertLinearFar(1500, (count) =>
-    node.run(async (self) => {
-      const supervisor = await DynamicSupervisor.startLink({}, { self });
-      const child = Idle.childSpec(false, { restart: 'temporary' });
-      const pids: Pid[] = [];
-      while (pids.length < count) pids.push((await DynamicSupervisor.startChild(supervisor, child)) as Pid);
-      endAll(self, pids);
-      await Supervisor.stop(supervisor);
-    }),
-  );
-});
+test('a supervisor that reports the end of a child does not copy its mailbox and its links for that', (t) =>
+  node.run(async (self) => {
+    const onReport = t.mock.fn();
+    supervisorChannel.subscribe(onReport);
+    t.after(() => supervisorChannel.unsubscribe(onReport));
+    const supervisor = await Supervisor.startLink({ children: [Idle.childSpec(false)] }, { self });
+    const info = t.mock.method(innerOf(self).scheduler.find(supervisor) as ProcessState, 'info');
+    endAll(
+      self,
+      (await Supervisor.whichChildren(supervisor)).map(({ pid }) => pid as Pid),
+    );
+    await Supervisor.stop(supervisor);
+    assert.deepEqual([onReport.mock.callCount(), info.mock.callCount()], [1, 0]);
+  }));
 
 test('a process registers under long keys that differ at their ends', () =>
   assertLinearFar(100, (count) =>

@@ -218,6 +218,19 @@ test('the logger of the node gets every report of its threads as text', () =>
     );
   }));
 
+test('a child that ends by a shutdown and says why is no warning', () =>
+  node.run(async (self) => {
+    const start = (own: Self): Pid => own.spawnLink((child) => child.receive());
+    const supervisor = await Supervisor.startLink({ children: [{ id: 'planned', start }] }, { self });
+    const [child] = await Supervisor.whichChildren(supervisor);
+    self.exit(child?.pid as Pid, tuple(atom('shutdown'), 'its time has come'));
+    await Supervisor.stop(supervisor);
+    assert.match(
+      logged.lines.at(-1) ?? '',
+      /^info supervisor .* child planned .* terminated: shutdown: its time has come$/,
+    );
+  }));
+
 test('without a logger of its own a node writes to stderr, with time and level, what its processes report', async (t) => {
   const program = startProgram(t, process.execPath, [fileURLToPath(new URL('./crashing-program.js', import.meta.url))]);
   assert.equal(await program.ended(), 0);

@@ -62,7 +62,7 @@ test('what was postponed is handled in the next state, and each inserts an event
 
 for (const timeoutMs of [0, 1]) {
   test(`timeouts of ${timeoutMs} ms come while as many others run, and each cancels one more`, () =>
-    assertLinearFar(1000, (count) =>
+    assertLinearFar(timeoutMs === 0 ? 1000 : 4000, (count) =>
       runUntil(count, (done) => ({
         first: [
           ...many(count, (i) => Action.timeout(['long', i], 600_000)),

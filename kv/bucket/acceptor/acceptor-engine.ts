@@ -228,6 +228,7 @@ export class AcceptorEngine implements LocalAcceptor {
   sweep(): void {
     if (this.#view !== null) this.#joining?.ask(this.#view, true);
     if (this.#joining !== null) this.tellActive(); // and how far it is
+    this.#shared.table.disk?.look();
     this.#tellActive(); // a disk that can be written again, or not any more
     this.#lifetimes.sweep(this.#shared.proposer?.core.connected ?? 0);
     this.#tickets.sweep(this.upkeep);

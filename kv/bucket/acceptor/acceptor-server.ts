@@ -23,6 +23,7 @@ import { StoreServer } from '../../server/store-server.ts';
 import { AcceptorEngine } from './acceptor-engine.ts';
 import { Attachment } from '../attach.ts';
 import { castTo, CLUSTER, takeOrDrop } from '../../server/cast.ts';
+import { LOOK_MS } from '../../cluster/record/hang.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { isBeatTerm, readBeat } from '../beats.ts';
 import { gatherPart, writePart } from '../listing.ts';
@@ -42,7 +43,7 @@ import { SHARDS } from '../memory/sealed-table.ts';
 import { GEN_CAST } from '../../../runtime/process/message.ts';
 
 const SWEEP: Atom = nameAtom('$sweep');
-const SWEEP_MS = 2000;
+const SWEEP_MS = LOOK_MS;
 /** As many are told in one answer, about: it takes milliseconds. */
 const PART_ENTRIES = 2000;
 

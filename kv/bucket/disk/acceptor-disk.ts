@@ -21,6 +21,7 @@ import { firstBatch, LACKING, numberOf, type Former } from './log-files.ts';
 import { Mark, NO_LOG, type LogEnd } from './mark.ts';
 import { OwnLog, type Share } from './own-log.ts';
 import { writeRecord, type DiskRecord } from './records.ts';
+import { Standstill } from './standstill.ts';
 
 /**
  * The files are replaced by a checkpoint when they hold so much more than is live, and not for less than a megabyte:
@@ -83,8 +84,8 @@ export class AcceptorDisk {
   #writtenBytes = 0;
   #isClosed = false;
   #failures = 0;
-  /** Why nothing can be promised now. */
-  trouble: string | null = null;
+  #failure: string | null = null;
+  readonly #standstill: Standstill;
 
   constructor({ folder, share, env, kept, number, onTrouble, logBytesLeast = LOG_BYTES_LEAST }: DiskParts) {
     this.#share = share;
@@ -94,19 +95,31 @@ export class AcceptorDisk {
     this.#mark = new Mark(folder, env, async () => this.#log?.write());
     this.#number = number;
     this.#onTrouble = onTrouble;
+    this.#standstill = new Standstill(folder.place, (why) => this.#failure ?? onTrouble(why));
     this.#logBytesLeast = logBytesLeast;
+  }
+
+  /** Why nothing can be promised now. */
+  get trouble(): string | null {
+    return this.#failure ?? this.#standstill.why;
+  }
+
+  /** Every `LOOK_MS`: does the disk hang? */
+  look(): void {
+    const isAwaited = this.#writing !== null || this.#isRenewing || this.#waiting.length > 0;
+    this.#standstill.look(isAwaited ? [this.#last.log, this.#last.batches, this.#writtenBytes].join() : null);
   }
 
   /** Notes a record for the next batch. */
   record(record: DiskRecord): void {
-    if (this.trouble !== null && !this.#isRenewing && !this.#isWhole) return; // it goes into the next checkpoint
+    if (this.#failure !== null && !this.#isRenewing && !this.#isWhole) return; // it goes into the next checkpoint
     writeRecord(this.#writer, record);
     this.#arm();
   }
 
   /** Notes what may be lost: it goes with the next batch, and waits for none. */
   hint(record: DiskRecord): void {
-    if (this.trouble === null || this.#isRenewing) writeRecord(this.#hints, record);
+    if (this.#failure === null || this.#isRenewing) writeRecord(this.#hints, record);
   }
 
   /** Runs `then` when all that was recorded is safe: at once if it is. */
@@ -173,7 +186,7 @@ export class AcceptorDisk {
   }
 
   #recovered(): void {
-    if (this.trouble !== null) this.#onTrouble((this.trouble = null));
+    if (this.#failure !== null) this.#onTrouble((this.#failure = null));
     this.#failures = 0;
     this.#arm();
   }
@@ -360,14 +373,14 @@ export class AcceptorDisk {
     const room = bytes > 0 ? `${Math.ceil(bytes / 1024)} KB` : 'room for another file';
     const needs = isFull(error) ? `it needs ${room} there, ` : '';
     const why = `cannot write to ${this.#folder.place} (${(error as Error).message})`;
-    this.trouble = `${why}: ${needs}${remedyOf(error)}it is tried again`;
-    this.#onTrouble(this.trouble);
+    this.#failure = `${why}: ${needs}${remedyOf(error)}it is tried again`;
+    this.#onTrouble(this.#failure);
     const afterMs = Math.min(AGAIN_MAX_MS, AGAIN_MS * 2 ** this.#failures++);
     this.#env.setTimer(afterMs, () => this.#tryAgain(), true);
   }
 
   #tryAgain(): void {
-    if (this.#isClosed || this.#isRenewing || this.trouble === null) return;
+    if (this.#isClosed || this.#isRenewing || this.#failure === null) return;
     if (!this.#isWhole) return void this.#renew();
     this.#writing = (this.#writing ?? Promise.resolve())
       .then(() => this.#goOn())

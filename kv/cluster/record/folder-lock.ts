@@ -16,6 +16,8 @@ import { hasCode } from '../../../runtime/errors.ts';
 import { randomId } from '../random-id.ts';
 
 const SHOWN = 'lock-';
+/** Nothing else is removed: the folder may have the application's files too. */
+const SHOWN_NAME = /^lock-\d+-[\da-f]{16}$/;
 /** A process that was killed is gone in a moment; one that has much memory, or a busy machine, takes longer. */
 const PATIENCE_MS = 4000;
 const AGAIN_MS = 50;
@@ -96,7 +98,7 @@ function listen(server: Server, path: string): Promise<void> {
 /** The name of another's socket that answers. */
 async function findOther(folder: string, own: string | null): Promise<string | null> {
   for (const name of await readdir(folder)) {
-    if (!name.startsWith(SHOWN) || name === own) continue;
+    if (!SHOWN_NAME.test(name) || name === own) continue;
     if (await atAddress(folder, name, answers)) return name;
     await rm(join(folder, name), { force: true });
   }

@@ -1,5 +1,6 @@
-/** Saves the boot record of a node that goes on when that fails: it is tried again, less and less often. */
-import type { Env } from '../../../runtime/env.ts';
+/** Saves the boot record of a node that goes on when that fails or hangs: it is tried again, less and less often. */
+import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import { HANGS, LOOK_MS, LOOKS_MAX } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
 
@@ -13,6 +14,7 @@ export class RecordKeeper {
   readonly #env: Env;
   #failures = 0;
   #dueAt = 0;
+  #isSaving = false;
 
   constructor(storage: RecordStorage, saved: BootRecord, env: Env) {
     this.#storage = storage;
@@ -22,14 +24,14 @@ export class RecordKeeper {
 
   /** After a failure: may it be tried again? */
   isDue(): boolean {
-    return this.#env.now() >= this.#dueAt;
+    return !this.#isSaving && this.#env.now() >= this.#dueAt;
   }
 
   /** Null when it is durable; else why not, in words. */
   async save(record: BootRecord): Promise<string | null> {
     const isNew = record !== this.saved;
     try {
-      await this.#storage.save(record);
+      await this.#saveInTime(record);
     } catch (error) {
       this.#dueAt = this.#env.now() + Math.min(AGAIN_MAX_MS, AGAIN_MS * 2 ** this.#failures);
       this.#failures += 1;
@@ -39,5 +41,28 @@ export class RecordKeeper {
     // an old record may fit where a new one does not: that is no reason to be quick again
     if (isNew) this.#failures = 0;
     return null;
+  }
+
+  /** One that is given up may still be written, as may one that fails: the storage holds this record or the former. */
+  #saveInTime(record: BootRecord): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let timer: TimerHandle | undefined;
+      const look = (left: number): void => {
+        if (left > 0) timer = this.#env.setTimer(LOOK_MS, () => look(left - 1), true);
+        else
+          reject(
+            new Error(
+              `cannot save the boot record in ${this.#storage.place} (${HANGS}): see to that disk; it is tried again`,
+            ),
+          );
+      };
+      const saving = this.#storage.save(record).then(resolve, reject);
+      this.#isSaving = true;
+      look(LOOKS_MAX);
+      void saving.then(() => {
+        this.#isSaving = false;
+        timer?.cancel();
+      });
+    });
   }
 }

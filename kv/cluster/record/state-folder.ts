@@ -1,11 +1,25 @@
 /** Where nodes keep what they remember. */
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
+import { StateError } from '../../errors.ts';
 
-/** `$XDG_STATE_HOME/quorate`, or `~/.local/state/quorate`; what is empty or relative counts as not set. */
+/**
+ * `$XDG_STATE_HOME/quorate`, or `~/.local/state/quorate`; what is empty or relative counts as not set.
+ *
+ * @throws `state_unusable` for a user without a home
+ */
 export function userStateFolder(environment: NodeJS.ProcessEnv = process.env): string {
   const given = environment['XDG_STATE_HOME'] ?? '';
-  return join(isAbsolute(given) ? given : join(homedir(), '.local', 'state'), 'quorate');
+  return join(isAbsolute(given) ? given : join(home(), '.local', 'state'), 'quorate');
+}
+
+function home(): string {
+  try {
+    return homedir();
+  } catch (cause) {
+    const remedy = 'give one by stateDir or QUORATE_STATE_DIR, to the command by --state-dir, or set XDG_STATE_HOME';
+    throw new StateError('state_unusable', `this user has no home for a state folder: ${remedy}`, { cause });
+  }
 }
 
 /**

@@ -1,4 +1,5 @@
 /** What the cluster and its buckets wait for, in words for a person: names, and what would help. */
+import { isOutOfHandles } from '../../../runtime/transport/transport.ts';
 import type { Config, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { hasMember, hasRecord, memberNamed, resetsOf, vacantSeats } from '../config.ts';
@@ -113,8 +114,17 @@ function unreachableText(state: ClusterState, name: NodeName): string | null {
   const reason = state.unreachable.get(name) ?? '';
   if (reason === 'bad_cookie') return `${name} runs with another cookie: start all nodes with the same one`;
   if (reason === 'reserved_name') return `what runs as ${name} is no node of quorate: end it, or give it another name`;
+  if (isOutOfHandles(reason)) return explainHandles(name);
   if (reason.startsWith('tls_')) return `there is no TLS connection to ${name} (${reason}): the log says what is wrong`;
   return null;
+}
+
+const explainHandles = (name: NodeName): string =>
+  `${name} cannot be dialled: this process has too many files open, see ulimit -n`;
+
+/** For the log: no connection fails that could say so. */
+export function explainOutOfHandles({ unreachable }: ClusterState): string[] {
+  return [...unreachable].filter(([, reason]) => isOutOfHandles(reason)).map(([name]) => explainHandles(name));
 }
 
 /** What a bucket waits for on this node; null when it works and all who have a seat vote. */
@@ -173,7 +183,10 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
       .filter((m) => !present.includes(m))
       .map((m) => m.name)
       .sort();
-    return `bucket ${bucket} has no quorum: ${present.length} of ${newest.seats}; start ${list(missing)}`;
+    const runners = [state.record.name, ...bucketRunners(state, own, bucket).map((m) => m.name)];
+    const down = missing.filter((name) => !runners.includes(name));
+    const remedy = down.length > 0 ? `start ${list(down)}` : `the seat of ${list(missing)} is about to be taken again`;
+    return `bucket ${bucket} has no quorum: ${present.length} of ${newest.seats}; ${remedy}`;
   }
   if (everyStateIsGone(state, own, bucket)) {
     const also = bucket === state.settings.locks?.bucket ? ' and whoever had a lock must have stopped' : '';

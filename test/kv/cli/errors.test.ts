@@ -14,7 +14,10 @@ import { withLength16 } from '../../../runtime/dist/byte-fields.ts';
 import { createEpmdDirectory } from '../../../runtime/dist/epmd-directory.ts';
 import { encodeChallenge, encodeStatus } from '../../../runtime/dist/handshake-messages.ts';
 import { realEnv } from '../../../runtime/env.ts';
+import { LocalNode } from '../../../runtime/index.ts';
 import { tcpTransport } from '../../../runtime/transport/tcp.ts';
+import { skipWithoutMounts } from '../../kit/machine.ts';
+import { COMMAND } from '../../kit/package.ts';
 import { Machine } from './command.ts';
 import type { Ended } from './command.ts';
 
@@ -128,6 +131,69 @@ test('reset forgets stopped nodes, refuses running ones, and has nothing to do i
   const done = await machine.run(['reset', '--state-dir', folder]);
   assert.equal(done.status, 0);
   assert.match(done.stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
+});
+
+/** `QUORATE` in the line stands for the command. */
+function inShell(machine: Machine, line: string): Promise<Ended> {
+  return machine.startShell(line.replace(/\bQUORATE\b/, `'${process.execPath}' '${COMMAND}'`)).ended;
+}
+
+test("reset forgets a program's own folder, by the option or the variable, and no other node then", async (context) => {
+  const machine = await Machine.create(context);
+  const folder = join(machine.folder, 'own');
+  const own = nodeFolder(folder, 'n1@127.0.0.1');
+  const start = (...more: string[]): Promise<Ended> =>
+    machine.run(['node', '1', '--eval', '1', '--wait', '0', ...more]);
+  await start();
+  mkdirSync(join(machine.folder, 'state', 'quorate', '100%@'));
+  for (const line of [`QUORATE reset --state-dir '${own}'`, `QUORATE_STATE_DIR='${own}' QUORATE reset`]) {
+    await start('--state-dir', folder);
+    const { stdout } = await inShell(machine, line);
+    assert.equal(stdout.split('\n')[0], `the node in ${own} is forgotten`);
+  }
+  assert.match((await machine.run(['reset'])).stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
+});
+
+test('variables that the command does not go by are named, and wrong ones are no bug', async (context) => {
+  const machine = await Machine.create(context);
+  const { stderr } = await inShell(machine, 'QUORATE_STORAGE=disk QUORATE node 1 --eval 1 --wait 0');
+  assert.match(stderr, /goes by its arguments .* not by QUORATE_STORAGE/);
+  assertFailure(await inShell(machine, 'QUORATE_TLS_CA=x QUORATE status --cookie c'), 'usage', /belong together/);
+});
+
+test('a cookie may come through a pipe whose writer is slow', async (context) => {
+  const machine = await Machine.create(context);
+  const pipe = join(machine.folder, 'pipe');
+  // the writer opens it when the command has, and says nothing for a moment
+  const writer = `mkfifo -m 600 '${pipe}'; (sleep 0.2; echo secret) > '${pipe}' &`;
+  assertFailure(
+    await inShell(machine, `${writer} QUORATE status --cookie-file '${pipe}'`),
+    'unreachable',
+    /no running node/,
+  );
+});
+
+test(
+  'a user without a home is told what to give, where a folder is needed',
+  { skip: skipWithoutMounts() },
+  async (context) => {
+    const machine = await Machine.create(context);
+    const homeless = 'env -u HOME -u XDG_STATE_HOME unshare --map-user=54321 QUORATE';
+    assertFailure(await inShell(machine, `${homeless} node 1 --eval 1`), 'state', /no home .* --state-dir/);
+    assertFailure(
+      await inShell(machine, `${homeless} status --name n1@127.0.0.1 --cookie c`),
+      'unreachable',
+      /tried n1@/,
+    );
+  },
+);
+
+test('a node whose cluster service does not answer ends the question with 7', async (context) => {
+  const machine = await Machine.create(context);
+  const options = { name: 'plain@127.0.0.1', cookie: 'c', threads: 0, epmd: { port: machine.epmdPort } };
+  const node = await LocalNode.start(options);
+  context.after(() => node.stop());
+  assertFailure(await machine.run(['status', '--name', node.name, '--cookie', 'c']), 'unreachable', /does not answer/);
 });
 
 test('a node that was on disk and is started without, or cannot read its record, ends with 6', async (context) => {

@@ -1,0 +1,11 @@
+/** A short text for a term, as a key of Maps: long ones in one Map cost their square. */
+import { createHash } from 'node:crypto';
+import { canonicalKey } from '../../runtime/codec/canonical.ts';
+
+const CHARACTERS_MAX = 256;
+
+/** The same for terms that are equal. @throws `not_sendable` */
+export function canonicalId(value: unknown): string {
+  const key = canonicalKey(value);
+  return key.length <= CHARACTERS_MAX ? key : `#${createHash('sha256').update(key, 'latin1').digest('hex')}`;
+}
