@@ -28,6 +28,8 @@ export interface Machine {
   readonly folders: Map<string, FaultyDisk>;
   /** How many faults keep it full. */
   fullDisk: number;
+  /** Until then it hangs: what it is asked for is done afterwards. */
+  diskBackMs: number;
   /** Of the system's clock against true time. */
   skewMs: number;
   /** How fast the machine's clocks run. */
@@ -146,7 +148,13 @@ export class Life {
     const { folders } = this.machine;
     const disk = folders.get(path) ?? new FaultyDisk(this.#random);
     folders.set(path, disk);
-    return disk.open(() => new Promise<void>((resolve) => this.after(this.#options.saveMs() / 4, '', resolve)));
+    return disk.open(
+      () => new Promise<void>((resolve) => this.after(this.#hangMs() + this.#options.saveMs() / 4, '', resolve)),
+    );
+  }
+
+  #hangMs(): number {
+    return Math.max(0, this.machine.diskBackMs - this.#options.clockwork.nowMs);
   }
 
   #now(): number {
@@ -196,7 +204,7 @@ export class Life {
       load: () => Promise.resolve(machine.disk),
       save: (record) =>
         new Promise((resolve, reject) => {
-          this.after(saveMs(), machine.fullDisk > 0 ? 'disk full' : 'saved', () => {
+          this.after(this.#hangMs() + saveMs(), machine.fullDisk > 0 ? 'disk full' : 'saved', () => {
             if (machine.fullDisk > 0) return reject(new Error(`${machine.name} has no space left`));
             machine.disk = record;
             onSaved(record);

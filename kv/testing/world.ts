@@ -13,7 +13,7 @@ import { Life, type Machine } from './life.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
 import { Random } from './random.ts';
 
-/** After that long a program is started again that could not start because the disk was full. */
+/** After that long a program is started again that could not start because the disk was full, or hung. */
 const START_AGAIN_MS = 300;
 
 /** A machine with the program that runs on it now. */
@@ -87,6 +87,7 @@ export abstract class SimulatedWorld {
       disk: null,
       folders: new Map(),
       fullDisk: 0,
+      diskBackMs: 0,
       ...clock,
       life: null,
       quorate: null,
@@ -128,6 +129,7 @@ export abstract class SimulatedWorld {
       onSaved: (record) => this.hooks.onSaved(site, record),
     });
     site.life = life;
+    const startedMs = this.nowMs;
     const started = this.#options.system.startQuorate({
       name: site.name,
       cookie: 'simulated',
@@ -148,7 +150,7 @@ export abstract class SimulatedWorld {
       (quorate) => this.#onStarted(site, life, quorate),
       (error: unknown) => {
         if (life.isOver) return;
-        if (site.fullDisk === 0)
+        if (site.fullDisk === 0 && site.diskBackMs <= startedMs)
           return this.fail(new Error(`${site.name} did not start: ${String(error)}`, { cause: error }));
         this.note(site.place, 'cannot start', String(error));
         this.#over(site, life);

@@ -107,7 +107,8 @@ export class AcceptorDisk {
   /** Every `LOOK_MS`: does the disk hang? */
   look(): void {
     const isAwaited = this.#writing !== null || this.#isRenewing || this.#waiting.length > 0;
-    this.#standstill.look(isAwaited ? [this.#last.log, this.#last.batches, this.#writtenBytes].join() : null);
+    const done = [this.#last.log, this.#last.batches, this.#writtenBytes].join();
+    this.#standstill.look(isAwaited && this.#failure === null ? done : null);
   }
 
   /** Notes a record for the next batch. */

@@ -45,16 +45,12 @@ export class RecordKeeper {
 
   /** One that is given up may still be written, as may one that fails: the storage holds this record or the former. */
   #saveInTime(record: BootRecord): Promise<void> {
+    const why = `cannot save the boot record in ${this.#storage.place} (${HANGS})`;
     return new Promise((resolve, reject) => {
       let timer: TimerHandle | undefined;
       const look = (left: number): void => {
         if (left > 0) timer = this.#env.setTimer(LOOK_MS, () => look(left - 1), true);
-        else
-          reject(
-            new Error(
-              `cannot save the boot record in ${this.#storage.place} (${HANGS}): see to that disk; it is tried again`,
-            ),
-          );
+        else reject(new Error(`${why}: see to that disk; it is tried again`));
       };
       const saving = this.#storage.save(record).then(resolve, reject);
       this.#isSaving = true;

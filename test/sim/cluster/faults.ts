@@ -6,6 +6,8 @@ import type { Site, World } from './world.ts';
 
 /** A machine whose program ended starts it again after that long at the earliest. */
 const RESTART_MS = 5;
+/** Most hang for longer than a node waits for its disk, and some still when all else has healed. */
+const HANG_MS_MAX = 25_000;
 
 export class Faults {
   readonly counts = { breaks: 0, partitions: 0, crashes: 0, stops: 0, freezes: 0, kills: 0, fullDisks: 0 };
@@ -80,6 +82,10 @@ export class Faults {
         return this.#onSkewed(site);
       case 'fullDisk':
         return this.#fillDisk(site, fault);
+      case 'hangDisk':
+        this.#world.note(site.place, 'disk hangs');
+        site.diskBackMs = Math.max(site.diskBackMs, this.#world.nowMs + fault.roll * HANG_MS_MAX);
+        return;
       case 'grow':
         return this.#operators.grow(site);
       case 'replace':

@@ -57,7 +57,7 @@ const FAULT_KINDS = [
 ] as const;
 
 /** Drawn only where they are wanted: so the seeds of the other scenarios stay what they were. */
-const RARE_KINDS = ['fullDisk', 'sleep', 'membersOut'] as const;
+const RARE_KINDS = ['fullDisk', 'sleep', 'membersOut', 'hangDisk'] as const;
 
 export type FaultKind = (typeof FAULT_KINDS)[number] | (typeof RARE_KINDS)[number];
 

@@ -110,6 +110,17 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       },
     },
   ),
+  createClusterScenario(
+    'hanging',
+    'whole nodes whose disks hang, and write what was given up, while seats change hands',
+    {
+      isLong: true,
+      isOnDisk: true,
+      surplus: [1, 1],
+      busyMs: [12_000, 20_000],
+      faults: { hangDisk: [1, 3], replace: [0, 2], grow: [0, 1], crash: [0, 3], killBucket: [0, 1], break: [0, 2] },
+    },
+  ),
   createClusterScenario('membership', 'whole nodes that get and lose seats: growing, shrinking, one for another', {
     isLong: true,
     surplus: [1, 2],
