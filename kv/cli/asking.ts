@@ -3,6 +3,7 @@
  * state folder to the first node that answers.
  */
 import { hostname } from 'node:os';
+import { isHeldUp } from '../../runtime/dist/epmd-client.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { LocalNode } from '../../runtime/index.ts';
@@ -46,6 +47,11 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     throw new CommandError('state', `${folder()} holds no cookie to ask ${names.join(', ')} with: ${remedy}`);
   }
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
+  let hint: string | undefined;
+  const onFailed = (reason: string): void => {
+    if (isHeldUp(reason))
+      hint = 'their EPMD gives no answer: see to the program that has its port, which may be a node';
+  };
   const node = await LocalNode.start({
     name: ownName(),
     cookie,
@@ -53,7 +59,7 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     ...tlsOf(process.env),
     resolve: (name) =>
       asked.port === undefined
-        ? directory.lookup(nameAtom(name))
+        ? directory.lookup(nameAtom(name), onFailed)
         : { host: name.slice(name.indexOf('@') + 1), port: asked.port },
     logger: false,
     threads: 0,
@@ -63,7 +69,7 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     await directory.close();
   };
   try {
-    return { node, name: await findAnswering(node, names), stop };
+    return { node, name: await findAnswering(node, names, () => hint), stop };
   } catch (error) {
     await stop();
     throw error;
@@ -79,7 +85,11 @@ function ownName(): string {
 }
 
 /** The first of the nodes that lets itself be connected to. */
-async function findAnswering(node: LocalNode, names: readonly string[]): Promise<string> {
+async function findAnswering(
+  node: LocalNode,
+  names: readonly string[],
+  hint: () => string | undefined,
+): Promise<string> {
   const strangers: string[] = [];
   node.on('unreachable', (name, reason) => {
     if (reason === 'bad_cookie') strangers.push(name);
@@ -87,16 +97,16 @@ async function findAnswering(node: LocalNode, names: readonly string[]): Promise
   // whoever holds the name of one that is down gets no proof that would open an Erlang node
   await node.scheduler.outside.reserveNames(names.map(nameAtom));
   for (const name of names) if (await node.connect(name)) return name;
-  if (strangers.length === 0) throw nobody(names);
+  if (strangers.length === 0) throw nobody(names, hint());
   throw new CommandError(
     'wrongCookie',
     `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie: give its --cookie, or its --state-dir`,
   );
 }
 
-function nobody(names: readonly string[]): CommandError {
+function nobody(names: readonly string[], remedy = 'start one, or name one with --name'): CommandError {
   const tried = names.length === 0 ? 'no node was ever started here' : `tried ${names.join(', ')}`;
-  return new CommandError('unreachable', `no running node answers (${tried}): start one, or name one with --name`);
+  return new CommandError('unreachable', `no running node answers (${tried}): ${remedy}`);
 }
 
 export function statusAt({ node, name }: Asking): Promise<ClusterStatus> {

@@ -15,14 +15,21 @@ export function describeStatus(status: ClusterStatus): string[] {
     lines.push(`reset by force to ${members.join(', ')} (epoch ${epoch}): values may be missing or back since then`);
   }
   for (const text of status.waits) lines.push(`waits: ${text}`);
-  if (status.waits.length === 0) lines.push(missing(configuration) ?? 'all is well');
+  if (status.waits.length === 0) lines.push(missing(status) ?? 'all is well');
   return lines;
 }
 
 /** Nothing is waited for, and yet one more loss may be too many. */
-function missing(configuration: ConfigStatus | null): string | undefined {
-  const names = configuration?.members.filter(({ state }) => state === 'missing').map(({ name }) => name) ?? [];
-  return names.length === 0 ? undefined : `all is served; missing: ${names.join(', ')}`;
+function missing({ configuration, buckets }: ClusterStatus): string | undefined {
+  const members = configuration?.members ?? [];
+  const away = members.filter(({ state }) => state === 'missing').map(({ name }) => name);
+  const idle = buckets.flatMap(({ bucket, members: its }) => {
+    const voting = its.filter(({ state }) => state === 'active').map(({ name }) => name);
+    // one that nobody runs has nothing to lose
+    const others = voting.length === 0 ? [] : members.filter(({ name }) => ![...voting, ...away].includes(name));
+    return others.map(({ name }) => `${name} in bucket ${bucket}`);
+  });
+  return away.length + idle.length === 0 ? undefined : `all is served; missing: ${[...away, ...idle].join(', ')}`;
 }
 
 function describeConfiguration({ epoch, seats, quorum, members }: ConfigStatus): string {

@@ -1,6 +1,6 @@
 /** Who gets the seat of a member that stops or is gone, and how long one that stops stays for that. */
 import type { Config, Incarnation } from '../paxos/messages.ts';
-import { hasMember } from './config.ts';
+import { hasMember, hasRecord } from './config.ts';
 import { bucketThere, isKept, newcomers, presentMembers, votingMembers } from './evidence.ts';
 import { mergingMembers } from './merging.ts';
 import { bucketsThatList, isRetired, newestOf } from './record/record.ts';
@@ -36,10 +36,16 @@ export function isSourceOfJoiner(state: ClusterState, bucket: string, newest: Co
   return presentMembers(state, bucket, newest).some((m) => !hasMember(prev, m) && !voting.includes(m));
 }
 
-/** Somebody got the seat of this node, which stops: the buckets that still count on what it holds. */
-export function notTakenOver(state: ClusterState, open: OpenRequest): readonly string[] {
-  if (!isStop(open) || !isRetired(state.record)) return [];
-  return bucketsThatList(state.record).filter((bucket) => state.running.has(bucket));
+/** What the log is to say of a hand-over that was not finished when this node stops. */
+export function explainUnfinished(state: ClusterState, open: OpenRequest): readonly string[] {
+  const { record, running, unsaved } = state;
+  const own = newestOf(record.system);
+  if (own === null || !isStop(open)) return [];
+  // somebody got its seat: these buckets still count on what it holds
+  if (isRetired(record))
+    return bucketsThatList(record).flatMap((bucket) => (running.has(bucket) ? unfinishedText(state, bucket) : []));
+  const wasUnable = unsaved !== null && hasRecord(own, record) && newcomers(state, own).length > 0;
+  return wasUnable ? [`${record.name} stops without a hand-over, as it cannot save its boot record`] : [];
 }
 
 /**
@@ -61,7 +67,7 @@ function isStop({ request }: OpenRequest): boolean {
   return request.kind === 'leave' && request.bucket === null;
 }
 
-export function unfinishedText(state: ClusterState, bucket: string): string {
+function unfinishedText(state: ClusterState, bucket: string): string {
   const then = isKept(state, bucket) ? 'start it again if the others wait for it' : 'what only it holds is lost';
   return `${state.record.name} stops, and bucket ${bucket} was not taken over by the node that got its seat: ${then}`;
 }

@@ -22,7 +22,7 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
-import { askHeirs, isSourceOfJoiner, notTakenOver, noteProgress, unfinishedText } from './heirs.ts';
+import { askHeirs, isSourceOfJoiner, noteProgress, explainUnfinished } from './heirs.ts';
 import { explainMerging, mergingMembers } from './merging.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {
@@ -93,8 +93,7 @@ export function settleRequests(state: ClusterState, context: StepContext, effect
     const answer = outcomeOf(state, open) ?? (context.now >= open.until ? tooLate(state, open) : null);
     if (answer === null) continue;
     state.requests.splice(state.requests.indexOf(open), 1);
-    for (const bucket of notTakenOver(state, open))
-      effects.push({ kind: 'log', level: 'error', text: unfinishedText(state, bucket) });
+    for (const text of explainUnfinished(state, open)) effects.push({ kind: 'log', level: 'error', text });
     effects.push({ kind: 'answer', id: open.id, answer });
   }
 }

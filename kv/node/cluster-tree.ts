@@ -22,6 +22,7 @@ import { ClusterServer } from '../cluster/cluster-server.ts';
 import type { CheckedClusterOptions } from '../cluster/options.ts';
 import { openRecordFile } from '../cluster/record/record-file.ts';
 import { createMemoryStorage, type RecordStorage } from '../cluster/record/record-storage.ts';
+import { endsInTime } from '../cluster/record/hang.ts';
 import { defaultStateDir } from '../cluster/record/state-folder.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { guard, guardSupervisor, runShielded } from '../server/gate.ts';
@@ -90,14 +91,14 @@ export async function runClusterRoot(
 ): Promise<void> {
   self.trapExit(true);
   guard(self, 'the root of the store');
+  const { env = realEnv } = parts;
   let storage: RecordStorage | null = null;
   let supervisor: Pid;
   try {
     storage = parts.storage ?? (await openStorage(self, tree.options));
-    supervisor = await startTree(self, tree, storage, parts.env ?? realEnv);
+    supervisor = await startTree(self, tree, storage, env);
   } catch (error) {
-    await waitForLog(self, LOG_MS);
-    await storage?.release();
+    await release(self, storage, env);
     const { code, message } = whyFailed(error);
     self.send(starter, tuple(CLUSTER_FAILED, code, message));
     return;
@@ -107,11 +108,16 @@ export async function runClusterRoot(
   const isStop = (message: unknown): message is readonly unknown[] => isTagged(message, STOP, 2) || isEnd(message);
   const message = await self.receive(isStop);
   if (!isEnd(message)) await endTree(self, supervisor);
-  await waitForLog(self, LOG_MS);
-  await storage.release();
+  await release(self, storage, env);
   if (isEnd(message)) self.exit(message.reason);
   const asker = message[1];
   if (isPid(asker)) self.send(asker, STOPPED);
+}
+
+/** A disk that hangs keeps the folder; it must not keep the node's connections, and its seat with them. */
+async function release(self: Self, storage: RecordStorage | null, env: Env): Promise<void> {
+  await waitForLog(self, LOG_MS);
+  if (storage !== null) await endsInTime(storage.release(), env, 1);
 }
 
 /** What there is to be agreed before this node ends, for all buckets together. */

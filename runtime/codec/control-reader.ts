@@ -22,6 +22,8 @@ export interface PendingSignal {
   readonly payload: 'message' | 'reason' | 'args' | null;
   /** The control message as it came, for the thread that the signal is for; none if it was made up here. */
   control?: Uint8Array;
+  /** Of what one message may take, after a control message that can have any term in it. */
+  memoryLeft?: number;
 }
 
 const UNLINK_ID_MAX = 2n ** 64n - 1n;
@@ -39,7 +41,9 @@ export function readControl(reader: TermReader, giver: Atom | null = null): Pend
   const value = reader.term();
   reader.giver = null;
   if (!(value instanceof Tuple)) throw new WireError('a control message is not a tuple', start);
-  return new ControlFields(value, start).signal();
+  const pending = new ControlFields(value, start).signal();
+  pending.memoryLeft = reader.memoryLeft;
+  return pending;
 }
 
 /**
@@ -85,6 +89,7 @@ function readMessage(reader: TermReader, op: number, size: number): PendingSigna
 export function readForeign(pending: PendingSignal, reader: TermReader, node: Atom): Signal {
   if (pending.payload === null) return pending.signal;
   reader.giver = node;
+  reader.memoryLeft = pending.memoryLeft ?? reader.memoryLeft;
   try {
     return completeSignal(pending, reader.term());
   } finally {

@@ -85,6 +85,7 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
 
 /** Of each element of a tail that came in another form: it is copied once more for each list around it. */
 const TAIL_COST = 32;
+const IMPROPER_BYTES = 80;
 
 /** A list whose tail is a list goes on in it, without nesting: a chain of a million cells is one array. */
 export function readList(reader: ByteReader, left: number): unknown {
@@ -103,6 +104,7 @@ export function readList(reader: ByteReader, left: number): unknown {
       for (const item of tail) elements.push(item);
       return elements;
     }
+    reader.spend(IMPROPER_BYTES);
     return elements.length === 0 ? tail : new ImproperList(elements, tail);
   }
 }

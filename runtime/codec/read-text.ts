@@ -6,8 +6,11 @@ import { BitString, significantBytes } from '../term/opaque.ts';
 import { ByteCache, slotOf } from './byte-cache.ts';
 import type { ByteReader } from './byte-reader.ts';
 
-/** Up to this many bytes a string is built by hand, which is quicker than a call into the runtime. */
-const BY_HAND_MAX = 24;
+/**
+ * Up to this many bytes a string is built by hand, which is quicker than a call into the runtime. A longer one would
+ * stay a chain of its pieces, ten times as large.
+ */
+const BY_HAND_MAX = 12;
 /** Up to this many it is decoded at once, and looked at closer only if a character may have been replaced. */
 const TRIED_MAX = 256;
 const REPLACEMENT = '\uFFFD';

@@ -88,10 +88,18 @@ export async function askNames(ask: EpmdAsk): Promise<readonly EpmdName[]> {
   return parseNamesAnswer(await askOnce(ask, { kind: 'names' }));
 }
 
+/** Somebody has the port, and gives no answer. */
+export function isHeldUp(reason: string): boolean {
+  return ['timeout', 'reset', 'closed', 'bad_answer'].includes(reason);
+}
+
 export function unreachableError({ host, port }: Address, reason: string): QuorateError {
+  const remedy = isHeldUp(reason)
+    ? 'see to the program that has that port, which may be a node that stands still or has no file handles left'
+    : 'start one (epmd -daemon), let a node on that host serve it';
   return new QuorateError(
     'epmd_unreachable',
-    `no EPMD answers at ${host}:${port} (${reason}): start one (epmd -daemon), let a node on that host serve it, or give a resolve(name) function`,
+    `no EPMD answers at ${host}:${port} (${reason}): ${remedy}, or give a resolve(name) function`,
     { details: { host, port, reason } },
   );
 }

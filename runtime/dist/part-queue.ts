@@ -10,6 +10,7 @@
 
 import { PART_BYTES, splitFragments } from '../codec/fragments.ts';
 import type { Fragment } from '../codec/fragments.ts';
+import { Fifo } from '../fifo.ts';
 
 /** As many messages at a time go out in parts; a peer of ours takes four times as many. */
 const STREAMS_MAX = 1024;
@@ -33,7 +34,7 @@ interface Stream {
   readonly parts: readonly Fragment[];
   readonly bytes: number;
   partsSent: number;
-  readonly behind: EncodedSignal[];
+  behind: Fifo<EncodedSignal>;
 }
 
 export class PartQueue {
@@ -45,7 +46,7 @@ export class PartQueue {
   #begun = 0;
   #begunBytes = 0;
   readonly #begunBytesMax: number;
-  #barrier: EncodedSignal[] | null = null;
+  #barrier: Fifo<EncodedSignal> | null = null;
   #sequence = 0n;
 
   /** @param begunBytesMax what a peer takes of messages that are not whole yet: others begin when these are done */
@@ -62,15 +63,15 @@ export class PartQueue {
   admit(signal: EncodedSignal): boolean {
     const { payload } = signal;
     if (this.#barrier !== null) return this.#wait(this.#barrier, signal);
-    if (signal.sender === null && this.#streams.size > 0) return this.#wait((this.#barrier = []), signal);
+    if (signal.sender === null && this.#streams.size > 0) return this.#wait((this.#barrier = new Fifo()), signal);
     const ahead = this.#streams.get(signal.sender);
     if (ahead !== undefined) return this.#wait(ahead.behind, signal);
     const bytes = signalBytes(signal);
     if (payload === null || bytes <= PART_BYTES) return false;
     const parts = splitFragments(signal.control, payload, ++this.#sequence);
-    this.#streams.set(signal.sender, { sender: signal.sender, parts, bytes, partsSent: 0, behind: [] });
+    this.#streams.set(signal.sender, { sender: signal.sender, parts, bytes, partsSent: 0, behind: new Fifo() });
     this.bytes += payload.length;
-    if (signal.sender === null) this.#barrier = [];
+    if (signal.sender === null) this.#barrier = new Fifo();
     return true;
   }
 
@@ -93,9 +94,9 @@ export class PartQueue {
     // What waited behind a stream was sent before a barrier that stands now, and goes out before it.
     const barrier = this.#barrier;
     this.#barrier = null;
-    for (const stream of finished) this.#release(stream.behind, sink);
+    for (const stream of finished) this.#releaseBehind(stream, sink);
     if (this.#streams.size > 0) this.#barrier = barrier;
-    else if (barrier !== null) this.#release(barrier, sink);
+    else if (barrier !== null) this.#releaseBarrier(barrier, sink);
   }
 
   #begin({ bytes }: Stream): boolean {
@@ -106,15 +107,31 @@ export class PartQueue {
     return true;
   }
 
-  /** One of them that has to wait again makes those behind it wait again where they must. */
-  #release(waiting: readonly EncodedSignal[], sink: PartSink): void {
-    for (const signal of waiting) {
-      this.bytes -= signalBytes(signal);
-      if (!this.admit(signal)) sink.onSignal(signal);
+  /** Up to the sender's next large signal: the rest waits behind that as it is, and is not looked at. */
+  #releaseBehind({ sender, behind }: Stream, sink: PartSink): void {
+    while (behind.first !== undefined) {
+      this.#releaseFirst(behind, sink);
+      const next = this.#streams.get(sender);
+      if (next !== undefined) return void (next.behind = behind);
     }
   }
 
-  #wait(queue: EncodedSignal[], signal: EncodedSignal): true {
+  /** Likewise, up to what is the next barrier. */
+  #releaseBarrier(waiting: Fifo<EncodedSignal>, sink: PartSink): void {
+    while (waiting.first !== undefined) {
+      const isBarred = this.#barrier !== null || (waiting.first.sender === null && this.#streams.size > 0);
+      if (isBarred) return void (this.#barrier = waiting);
+      this.#releaseFirst(waiting, sink);
+    }
+  }
+
+  #releaseFirst(waiting: Fifo<EncodedSignal>, sink: PartSink): void {
+    const signal = waiting.shift() as EncodedSignal;
+    this.bytes -= signalBytes(signal);
+    if (!this.admit(signal)) sink.onSignal(signal);
+  }
+
+  #wait(queue: Fifo<EncodedSignal>, signal: EncodedSignal): true {
     queue.push(signal);
     this.bytes += signalBytes(signal);
     return true;

@@ -60,6 +60,8 @@ export interface ThreadsOptions {
  * all the same.
  */
 const PATIENCE_MS = 2000;
+/** Nothing ends a thread for which the system has not finished a call, as on a disk that hangs. */
+const END_MS = 10_000;
 /** How long a thread has to get ready. It has its modules to load, on a busy machine. */
 const START_MS = 30_000;
 /** When a thread that is not ready yet is warned of. */
@@ -165,7 +167,8 @@ export class Threads {
     // One that is stuck does not answer; destroying the pools ends it.
     await this.#withPatience(Promise.allSettled(stopped));
     this.#own?.mesh.close();
-    await Promise.all([this.#pool, ...this.#pools.values()].map((pool) => pool.destroy()));
+    const destroyed = [this.#pool, ...this.#pools.values()].map((pool) => pool.destroy());
+    await this.#withPatience(Promise.all(destroyed), END_MS);
     for (const port of this.#controlPorts.values()) port.close();
   }
 
@@ -342,12 +345,12 @@ export class Threads {
   }
 
   /** True when it settled in time. */
-  async #withPatience(work: Promise<unknown>): Promise<boolean> {
+  async #withPatience(work: Promise<unknown>, patienceMs: number = PATIENCE_MS): Promise<boolean> {
     const env = this.#own?.scheduler.env;
     if (env === undefined) return work.then(() => true);
     let timer = null;
     const patience = new Promise<boolean>((resolve) => {
-      timer = env.setTimer(PATIENCE_MS, () => resolve(false), true);
+      timer = env.setTimer(patienceMs, () => resolve(false), true);
     });
     const inTime = await Promise.race([work.then(() => true), patience]);
     (timer as { cancel(): void } | null)?.cancel();

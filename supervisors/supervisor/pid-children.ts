@@ -70,7 +70,8 @@ export class PidChildren {
     const child = this.children.get(pid.key);
     if (child === undefined || child.restarting) return false;
     if (isEndReported(child.restart, reason)) this.context.report('child_terminated', reason, child.spec.id, pid);
-    const plan = planExit(this.children.values(), child, reason, this.context.flags.autoShutdown);
+    // where one is significant all are: they have one specification
+    const plan = planExit(child, reason, this.context.flags.autoShutdown, this.children.size === 1);
     if (plan.child === 'restart') return this.#restart(child);
     this.children.delete(pid.key);
     return plan.shutdown;

@@ -28,22 +28,17 @@ export interface ExitPlan {
   readonly shutdown: boolean;
 }
 
-export function planExit<C extends PlannedChild>(
-  children: Iterable<C>,
-  ended: C,
-  reason: unknown,
-  autoShutdown: AutoShutdown,
-): ExitPlan {
+/** `isLast`: no other significant child is active. */
+export function planExit(ended: PlannedChild, reason: unknown, autoShutdown: AutoShutdown, isLast: boolean): ExitPlan {
   if (ended.restart === 'permanent' || (ended.restart === 'transient' && !isCleanExit(reason))) {
     return { child: 'restart', shutdown: false };
   }
   const child = ended.restart === 'temporary' ? 'forget' : 'keep';
-  return { child, shutdown: ended.significant && isLastReason(children, ended, autoShutdown) };
+  const isEnough = autoShutdown === 'anySignificant' || (autoShutdown === 'allSignificant' && isLast);
+  return { child, shutdown: ended.significant && isEnough };
 }
 
-function isLastReason<C extends PlannedChild>(children: Iterable<C>, ended: C, autoShutdown: AutoShutdown): boolean {
-  if (autoShutdown === 'never') return false;
-  if (autoShutdown === 'anySignificant') return true;
+export function isLastSignificant<C extends PlannedChild>(children: Iterable<C>, ended: C): boolean {
   for (const child of children) if (child !== ended && child.significant && child.active) return false;
   return true;
 }

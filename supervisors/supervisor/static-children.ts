@@ -22,7 +22,15 @@ import {
 } from '../start/child-spec.ts';
 import type { ChildCounts, ChildKeeper, KeeperContext } from './child-keeper.ts';
 import { ChildSpecError } from '../errors.ts';
-import { planExit, planOneForAll, planOneForOne, planRestForOne, type PlannedChild, type RestartPlan } from './plan.ts';
+import {
+  isLastSignificant,
+  planExit,
+  planOneForAll,
+  planOneForOne,
+  planRestForOne,
+  type PlannedChild,
+  type RestartPlan,
+} from './plan.ts';
 import { isEndReported, isShutdownError } from './report.ts';
 import { endChild, exitsOf, type TakeExit, startChildProcess } from './start-child.ts';
 import { startTerm, type StartResult } from '../start/start.ts';
@@ -87,7 +95,7 @@ export class StaticChildren implements ChildKeeper {
   async onExit(pid: Pid, reason: unknown): Promise<boolean> {
     const child = this.#byPid.get(pid.key);
     if (child === undefined) return false;
-    const plan = planExit(this.#significant, child, reason, this.#context.flags.autoShutdown);
+    const plan = planExit(child, reason, this.#context.flags.autoShutdown, isLastSignificant(this.#significant, child));
     if (isEndReported(child.restart, reason)) this.#context.report('child_terminated', reason, child.spec.id, pid);
     this.#setPid(child, null);
     if (plan.child === 'restart') return this.#restart(child);

@@ -8,10 +8,12 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { encodeKey, encodeValue } from '../../kv/key.ts';
 import { hashInteger } from '../../runtime/codec/key-spread.ts';
+import { encodeSignal, readControl, readForeign } from '../../runtime/codec/control.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode, WireError } from '../../runtime/errors.ts';
 import { atom } from '../../runtime/term/atom.ts';
+import { Pid } from '../../runtime/term/pid.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { isForeign, markForeign } from '../../runtime/term/foreign.ts';
@@ -120,7 +122,22 @@ const SMALL_ON_THE_WIRE: readonly Buffer[] = [
     '667700ffffffff01',
     '71770077006101',
   ].map(hex),
-  ...[1, 1.5, 2n ** 70n, 'text', [], [1], tuple(), tuple(1), {}, { a: 1 }, { 16: 1 }, { 1023: 1 }].map(form),
+  ...[
+    1,
+    1.5,
+    2n ** 70n,
+    'text',
+    'x'.repeat(15),
+    'x'.repeat(23),
+    [],
+    [1],
+    tuple(),
+    tuple(1),
+    {},
+    { a: 1 },
+    { 16: 1 },
+    { 1023: 1 },
+  ].map(form),
   ...[new Uint8Array(1), new Float64Array(1), new Date(0), new Set(), new Set([1]), new Map(), new Map([[1, 1]])].map(
     form,
   ),
@@ -145,6 +162,18 @@ test('no kind of term takes much more memory than is counted for it, and what is
     assert.throws(() => poor.term(), isBad);
   }
   assert.ok(new TermReader(hex('6a')).memoryLeft < 2 ** 24 * 40, 'a frame of 16 MiB of empty lists');
+});
+
+test('what goes along with a message, and the message, share what one may take', () => {
+  const [from, large] = [new Pid(atom('far@h'), 1, 0, 4), Array.from({ length: 1000 }, () => [])];
+  const { control, payload } = encodeSignal({ kind: 'send', from, to: from, message: large, context: large });
+  const [first, second] = [control, payload as Uint8Array].map((bytes) => new TermReader(bytes)) as [
+    TermReader,
+    TermReader,
+  ];
+  const all = first.memoryLeft;
+  readForeign(readControl(first), second, from.nodeAtom);
+  assert.equal(all - second.memoryLeft > 1.9 * (all - first.memoryLeft), true);
 });
 
 test('a map of millions of keys is refused before the first is read', () => {

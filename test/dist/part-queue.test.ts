@@ -106,3 +106,21 @@ test('a crowd of senders is taken by the other side, and costs each of them the 
   while (!queue.idle) queue.round({ onPart, onSignal: () => assert.fail('nothing small was sent') });
   assert.equal(whole, count);
 });
+
+for (const sender of ['a', null]) {
+  test(`what waits behind many large signals of ${sender} is not looked at for each of them, and keeps its order`, () => {
+    const queue = new PartQueue();
+    const labels = Array.from({ length: 1000 }, (_, i) => String(i));
+    let looks = 0;
+    const counted = { get: (one: EncodedSignal, field: keyof EncodedSignal): unknown => (looks++, one[field]) };
+    for (const label of labels) queue.admit(new Proxy(signal(sender, label, label.endsWith('0') ? 2 : 0), counted));
+    const out: string[] = [];
+    const sink = {
+      onPart: ({ head }: Fragment) => head[1] === FRAGMENT_FIRST && out.push(Buffer.from(head.subarray(19)).toString()),
+      onSignal: ({ control }: EncodedSignal) => out.push(Buffer.from(control).toString()),
+    };
+    while (!queue.idle) queue.round(sink);
+    assert.deepEqual([out, queue.bytes], [labels, 0]);
+    assert.ok(looks < 30 * labels.length, `${looks} looks`);
+  });
+}

@@ -139,6 +139,35 @@ for (const storage of ['memory', 'disk'] as const) {
   });
 }
 
+test(
+  'on a disk that hangs a stop ends, a client gets the seat, and a start says why not',
+  { skip: unlessThorough || skipWithoutDrives() },
+  async (t) => {
+    const drive = mountDrive('64m');
+    t.after(() => drive.remove());
+    const cluster = await ClusterProgram.create({ storage: 'disk' });
+    t.after(() => cluster.end());
+    const hanging = { stateDir: join(drive.folder, '1') };
+    const [first, ...others] = await Promise.all([cluster.start(1, hanging), cluster.start(2), cluster.start(3)]);
+    await Promise.all([first, ...others].map((node) => node.ask('wholeReady', PATIENCE_MS)));
+    const client = await cluster.start(4, { join: ['n2@127.0.0.1'] });
+    await client.ask('ready', PATIENCE_MS);
+    drive.freeze();
+    await client.ask('put', 'key', 1);
+    const refused = assert.rejects(cluster.start(5, { stateDir: join(drive.folder, '5') }), {
+      code: 'state_unusable',
+      message: /the disk has not answered/,
+    });
+    const stopped = first.stop();
+    const isSeated = async (): Promise<boolean> => (await client.status()).members.includes('n4@127.0.0.1');
+    // without the mends it is some 65 s
+    await until(isSeated, 'the client to have the seat', 45_000);
+    await until(() => first.stderr.includes('not answer'), 'the log to say why', PATIENCE_MS);
+    drive.thaw();
+    await Promise.all([refused, stopped]);
+  },
+);
+
 test('a start on a full disk names it', { skip: unlessThorough || skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('1m');
   t.after(() => disk.remove());

@@ -150,7 +150,7 @@ test('a node whose disk hangs stops without a hand-over, and says so', { skip: u
     const save: typeof kept.save = (record) => hanging.then(() => kept.save(record));
     const old = await cluster.start(1, { ...ALONE, recordStorage: { ...kept, save } });
     await Promise.all([old.ready(), (await cluster.start(2, ALONE)).ready()]);
-    hanging = new Promise((resolve) => old.on('log', (_, text) => text.includes('does not answer') && resolve()));
+    hanging = new Promise((resolve) => old.on('log', (_, text) => text.includes('without a hand-over') && resolve()));
     await old.stop();
     assert.match(cluster.log.join('\n'), /stops without a hand-over/);
   }),

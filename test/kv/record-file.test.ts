@@ -73,6 +73,14 @@ test('files of the application in the folder stay, whatever they are called', ()
     assert.deepEqual((await readdir(folder)).sort(), ['lock-data', 'lock-owners.json']);
   }));
 
+test("reset leaves a folder alone whose record.json is somebody else's", () =>
+  inFolder(async (folder) => {
+    await mkdir(join(folder, 'buckets'), { recursive: true });
+    await writeFile(join(folder, 'record.json'), '{ "mine": 1 }');
+    await assert.rejects(removeRecord(folder), { code: 'state_foreign' });
+    assert.deepEqual((await readdir(folder)).sort(), ['buckets', 'record.json']);
+  }));
+
 test('who finds a folder that is about to be free waits for it', async () => {
   await inFolder(async (folder) => {
     const storage = await openRecordFile(folder);

@@ -5,6 +5,7 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import type { AutoShutdown, Restart } from '../../supervisors/start/child-spec.ts';
 import {
+  isLastSignificant,
   planExit,
   planOneForAll,
   planOneForOne,
@@ -72,7 +73,7 @@ const exits: [Restart, unknown, string][] = [
 for (const [restart, reason, fate] of exits) {
   test(`a ${restart} child that ends with ${String(reason)}: ${fate}`, () => {
     const child = { restart, significant: false, active: true };
-    assert.deepEqual(planExit([child], child, reason, 'anySignificant'), { child: fate, shutdown: false });
+    assert.deepEqual(planExit(child, reason, 'anySignificant', true), { child: fate, shutdown: false });
   });
 }
 
@@ -91,7 +92,7 @@ for (const [autoShutdown, before, ended, reason, shutdown] of automatic) {
     const children = parse(before);
     const child = children.find((one) => one.id === ended);
     assert.ok(child !== undefined);
-    assert.equal(planExit(children, child, reason, autoShutdown).shutdown, shutdown);
+    assert.equal(planExit(child, reason, autoShutdown, isLastSignificant(children, child)).shutdown, shutdown);
   });
 }
 

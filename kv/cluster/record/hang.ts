@@ -2,8 +2,26 @@
  * A disk that hangs, as a network drive does while it is away, gives no error. It is taken for one that fails when it
  * has done nothing for so many looks: these are counted, as the time that the program stood still is not the disk's.
  */
+import type { Env, TimerHandle } from '../../../runtime/env.ts';
 
 export const LOOK_MS = 2000;
 export const LOOKS_MAX = 5;
 
 export const HANGS: string = `the disk has not answered for ${(LOOKS_MAX * LOOK_MS) / 1000} s`;
+
+/** Resolves when the work has ended, however; false: it has not after so many looks, and goes on. */
+export function endsInTime(work: Promise<unknown>, env: Env, looks: number = LOOKS_MAX): Promise<boolean> {
+  return new Promise((resolve) => {
+    let timer: TimerHandle | undefined;
+    const look = (left: number): void => {
+      if (left > 0) timer = env.setTimer(LOOK_MS, () => look(left - 1), true);
+      else resolve(false);
+    };
+    const onEnd = (): void => {
+      timer?.cancel();
+      resolve(true);
+    };
+    look(looks);
+    work.then(onEnd, onEnd);
+  });
+}

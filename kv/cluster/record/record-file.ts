@@ -3,11 +3,13 @@
  * process's at a time: two nodes with one record would vote twice.
  */
 import { createHash } from 'node:crypto';
-import { open, readFile, rename, rm } from 'node:fs/promises';
+import { open, readFile, rename, rm, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
+import { realEnv } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { StateError } from '../../errors.ts';
 import { FolderInUse, lockFolder, type FolderLock } from './folder-lock.ts';
+import { endsInTime, HANGS } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
 import { makeFolder, syncFolder } from '../../../runtime/files.ts';
@@ -18,10 +20,10 @@ export const BUCKETS_FOLDER = 'buckets';
 
 /**
  * Takes a folder, made when it is missing. Rejects with `state_in_use` when another process still has it after some
- * seconds, and with `state_unusable` when it cannot be made, or locked.
+ * seconds, and with `state_unusable` when it cannot be made or locked, or its disk hangs.
  */
 export async function openRecordFile(stateDir: string): Promise<RecordStorage> {
-  const lock = await takeFolder(stateDir, () => makeFolder(stateDir).then(() => lockFolder(stateDir)));
+  const lock = await takeFolder(stateDir, () => prepareFolder(stateDir).then(() => lockFolder(stateDir)));
   const inTurn = createTurns();
   return {
     place: stateDir,
@@ -30,6 +32,14 @@ export async function openRecordFile(stateDir: string): Promise<RecordStorage> {
     save: (record) => inTurn(() => assertOurs(stateDir, lock).then(() => saveRecord(stateDir, record))),
     release: () => inTurn(() => lock.release()),
   };
+}
+
+/** It is written to once beside this thread: the socket of the lock is made on it, and would hang it with the disk. */
+async function prepareFolder(stateDir: string): Promise<void> {
+  const now = new Date(realEnv.systemTime());
+  const prepared = makeFolder(stateDir).then(() => utimes(stateDir, now, now).catch(() => undefined));
+  if (!(await endsInTime(prepared, realEnv))) throw new Error(HANGS);
+  return prepared;
 }
 
 /**
@@ -59,7 +69,8 @@ async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Pr
 }
 
 /**
- * Removes what a stopped node remembers; true when there was something. Rejects with `state_in_use` when it runs.
+ * Removes what a stopped node remembers; true when there was something. Rejects with `state_in_use` when it runs,
+ * and with `state_foreign` when that is the folder of something else.
  *
  * ```ts
  * await removeRecord(defaultStateDir('n1@127.0.0.1'));
@@ -67,7 +78,11 @@ async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Pr
  */
 export async function removeRecord(stateDir: string): Promise<boolean> {
   const path = join(stateDir, RECORD_FILE);
-  if ((await readIfThere(path)) === null) return false;
+  const text = await readIfThere(path);
+  if (text === null) return false;
+  // ours begins with its checksum, and damage makes no JSON of that
+  if (/^\s*[[{]/.test(text))
+    throw new StateError('state_foreign', `${path} is no boot record: nothing is removed there`);
   const lock = await takeFolder(stateDir, () => lockFolder(stateDir));
   try {
     await rm(path, { force: true });

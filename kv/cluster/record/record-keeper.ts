@@ -1,6 +1,6 @@
 /** Saves the boot record of a node that goes on when that fails or hangs: it is tried again, less and less often. */
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
-import { HANGS, LOOK_MS, LOOKS_MAX } from './hang.ts';
+import type { Env } from '../../../runtime/env.ts';
+import { endsInTime, HANGS } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
 
@@ -44,21 +44,11 @@ export class RecordKeeper {
   }
 
   /** One that is given up may still be written, as may one that fails: the storage holds this record or the former. */
-  #saveInTime(record: BootRecord): Promise<void> {
+  async #saveInTime(record: BootRecord): Promise<void> {
+    const saving = this.#storage.save(record).finally(() => (this.#isSaving = false));
+    this.#isSaving = true;
+    if (await endsInTime(saving, this.#env)) return saving;
     const why = `cannot save the boot record in ${this.#storage.place} (${HANGS})`;
-    return new Promise((resolve, reject) => {
-      let timer: TimerHandle | undefined;
-      const look = (left: number): void => {
-        if (left > 0) timer = this.#env.setTimer(LOOK_MS, () => look(left - 1), true);
-        else reject(new Error(`${why}: see to that disk; it is tried again`));
-      };
-      const saving = this.#storage.save(record).then(resolve, reject);
-      this.#isSaving = true;
-      look(LOOKS_MAX);
-      void saving.then(() => {
-        this.#isSaving = false;
-        timer?.cancel();
-      });
-    });
+    throw new Error(`${why}: see to that disk; it is tried again`);
   }
 }

@@ -185,8 +185,9 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
       .sort();
     const runners = [state.record.name, ...bucketRunners(state, own, bucket).map((m) => m.name)];
     const down = missing.filter((name) => !runners.includes(name));
-    const remedy = down.length > 0 ? `start ${list(down)}` : `the seat of ${list(missing)} is about to be taken again`;
-    return `bucket ${bucket} has no quorum: ${present.length} of ${newest.seats}; ${remedy}`;
+    const remedy =
+      down.length > 0 ? startText(state, down) : `; the seat of ${list(missing)} is about to be taken again`;
+    return `bucket ${bucket} has no quorum: ${present.length} of ${newest.seats}${remedy}`;
   }
   if (everyStateIsGone(state, own, bucket)) {
     const also = bucket === state.settings.locks?.bucket ? ' and whoever had a lock must have stopped' : '';
@@ -197,8 +198,10 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
   const away = absent.length > 0 ? absent : awaitedSources(state, own, bucket, newest);
   const lost = `${list(forgot)} lost bucket ${bucket} (restarted, or was away for too long)`;
   if (away.length > 0) {
+    const waits = `${lost}: it waits for ${list(away)}, which may hold values decided before the restart`;
+    if (startText(state, away) === '') return waits;
     return (
-      `${lost}: it waits for ${list(away)}, which may hold values decided before the restart: ` +
+      `${waits}: ` +
       `start ${list(away)} if not done yet. Only if lost for good: go on without what was there (quorate force-reset)`
     );
   }

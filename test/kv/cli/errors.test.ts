@@ -196,6 +196,16 @@ test('a node whose cluster service does not answer ends the question with 7', as
   assertFailure(await machine.run(['status', '--name', node.name, '--cookie', 'c']), 'unreachable', /does not answer/);
 });
 
+test('an EPMD that has its port and gives no answer is not taken for none', async (context) => {
+  const machine = await Machine.create(context);
+  const mute = createServer((socket) => socket.resetAndDestroy()).listen(machine.epmdPort, '127.0.0.1');
+  context.after(() => mute.close());
+  await once(mute, 'listening');
+  const status = await machine.run(['status', '--name', 'n1@127.0.0.1', '--cookie', 'c']);
+  assertFailure(status, 'unreachable', /see to the program that has its port/);
+  assertFailure(await machine.run(['node', '1', '--eval', '1']), 'portInUse', /see to the program that has that port/);
+});
+
 test('a node that was on disk and is started without, or cannot read its record, ends with 6', async (context) => {
   const machine = await Machine.create(context);
   const folder = join(machine.folder, 'own');
