@@ -102,7 +102,6 @@ export function openFolder(place: string, now: () => number): Folder {
  */
 const AHEAD_BYTES = 256 * 1024;
 const SMALL_BYTES = 32 * 1024;
-let zeros: Buffer | undefined;
 /** A file that was removed takes writes as before: so often it is asked whether it still has a name. */
 const LOOK_MS = 100;
 
@@ -120,8 +119,9 @@ function writing(file: FileHandle, isLog: boolean, now: () => number): WritableF
         lookAtMs = now() + LOOK_MS;
       }
       if (!isLog || end <= size || end < SMALL_BYTES || bytes.length > SMALL_BYTES) return;
-      size = end + Math.min(end, AHEAD_BYTES);
-      await file.write((zeros ??= Buffer.alloc(AHEAD_BYTES)), 0, size - end, end).catch((error: unknown) => {
+      const zeros = Buffer.alloc(Math.min(end, AHEAD_BYTES));
+      size = end + zeros.length;
+      await file.write(zeros, 0, zeros.length, end).catch((error: unknown) => {
         if (!isFull(error)) throw error;
       });
     },

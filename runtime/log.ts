@@ -1,5 +1,9 @@
 /** Where lines for people go, the same for everything in this package that says something: the option `logger`. */
 import { BadArgumentError } from './errors.ts';
+import { plainLines } from './plain-text.ts';
+
+/** Of one line; most who log cut theirs shorter. */
+const LINE_CHARACTERS_MAX = 30_000;
 
 export type LogLevel = 'info' | 'warn' | 'error';
 
@@ -21,10 +25,12 @@ export interface LogMethods {
 export type Logger = ((level: LogLevel, text: string, fields: object) => void) | LogMethods;
 
 /**
+ * Any text may have something of a peer in it: none leaves with control characters.
  * A logger that throws or rejects, as one whose file was closed, is told of by a warning of Node's, and ends nothing.
  */
-export function writeLog(logger: Logger | false, level: LogLevel, text: string, fields: object = {}): void {
+export function writeLog(logger: Logger | false, level: LogLevel, words: string, fields: object = {}): void {
   if (logger === false) return;
+  const text = plainLines(words, LINE_CHARACTERS_MAX);
   const warn = (error: unknown): void =>
     process.emitWarning(`the logger threw (${String(error)}) when it got: ${text}`, { code: 'QUORATE_LOGGER' });
   try {

@@ -128,19 +128,21 @@ const ofMessages: Readonly<Record<string, Structure>> = {
       for (const alias of aliases) self.unalias(alias);
     },
   },
-  'large messages under way': {
-    n: 1000,
-    run(_self, n) {
-      const queue = new PartQueue();
-      const control = new Uint8Array(20);
-      const payload = new Uint8Array(100_000);
-      const sink = { onPart: (): void => undefined, onSignal: (): void => undefined };
-      for (let i = 0; i < n; i++) queue.admit({ control, payload, sender: `sender ${i}` });
-      for (let i = 0; i < 50 * n; i++) queue.admit({ control, payload: null, sender: `sender ${i % n}` });
-      while (!queue.idle) queue.round(sink);
-    },
-  },
+  'large messages under way': { n: 1000, run: (_, n) => sendInParts(n, n) },
+  'large messages of one sender, with small ones between': { n: 1000, run: (_, n) => sendInParts(n, 1) },
 };
+
+function sendInParts(n: number, senders: number): void {
+  const queue = new PartQueue();
+  const control = new Uint8Array(20);
+  const large = new Uint8Array(100_000);
+  const sink = { onPart: (): void => undefined, onSignal: (): void => undefined };
+  for (let i = 0; i < n; i++) {
+    const sender = `sender ${i % senders}`;
+    for (let j = 0; j <= 50; j++) queue.admit({ control, payload: j === 0 ? large : null, sender });
+  }
+  while (!queue.idle) queue.round(sink);
+}
 
 const ofTerms: Readonly<Record<string, Structure>> = {
   'elements of a list': { n: 50_000, run: (_, n) => travel(Array.from({ length: n }, (_item, i) => [i])) },

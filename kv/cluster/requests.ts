@@ -22,7 +22,7 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
-import { askHeirs, isSourceOfJoiner, noteProgress, explainUnfinished } from './heirs.ts';
+import { askHeirs, explainUnfinished, isSourceOfJoiner, noteProgress } from './heirs.ts';
 import { explainMerging, mergingMembers } from './merging.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {

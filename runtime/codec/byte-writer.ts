@@ -75,18 +75,6 @@ export class ByteWriter {
     return taken;
   }
 
-  /**
-   * As `take`, but the bytes are there only until the next write. New buffers are dear: every few megabytes of them
-   * cost a collection of the whole heap.
-   */
-  borrow(): Uint8Array {
-    const borrowed = this.buffer.subarray(0, this.position);
-    // one large write does not keep its room for ever
-    if (this.buffer.length > 4 * this.#size) this.buffer = Buffer.allocUnsafeSlow(this.#size);
-    this.position = 0;
-    return borrowed;
-  }
-
   /** A copy of what was written. */
   copy(start = 0): Uint8Array {
     return Uint8Array.prototype.slice.call(this.buffer, start, this.position);

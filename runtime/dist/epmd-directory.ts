@@ -5,6 +5,7 @@
  * once, then every two seconds as OTP does. Whoever comes first serves. The creation that the node got first stays its
  * own. A lookup asks the EPMD of the node's own host, which is the part of its name behind `@`.
  */
+import { distChannel } from '../channels.ts';
 import { BadArgumentError, QuorateError } from '../errors.ts';
 import { askNames, askPort, askRegister, unreachableError } from './epmd-client.ts';
 import type { EpmdAsk, EpmdRegistered } from './epmd-client.ts';
@@ -75,7 +76,7 @@ async function registerName(keeper: EpmdKeeper, name: string, port: number, hidd
     () => keeper.register(short, port, hidden),
     ({ kind }) => kind === 'taken' || (kind === 'unreachable' && keeper.mayServe),
   );
-  if (result.kind === 'registered') return keepRegistered(keeper, result, short, port, hidden);
+  if (result.kind === 'registered') return keepRegistered(keeper, result, name, port, hidden);
   throw result.kind === 'taken' ? takenError(keeper, short, name) : unreachableError(keeper.address, result.reason);
 }
 
@@ -83,10 +84,11 @@ async function registerName(keeper: EpmdKeeper, name: string, port: number, hidd
 function keepRegistered(
   keeper: EpmdKeeper,
   first: EpmdRegistered,
-  short: string,
+  name: string,
   port: number,
   hidden: boolean,
 ): Registration {
+  const { short } = assertNodeName(name);
   let current: EpmdRegistered | null = first;
   let timer: TimerHandle | null = null;
   let closed = false;
@@ -97,6 +99,7 @@ function keepRegistered(
       current = result;
       result.onLost = lost;
     } else if (!closed) {
+      if (result.kind === 'taken') reportRobbed(keeper, name);
       timer = keeper.env.setTimer(REGISTER_AGAIN_MS, () => void again(), true);
     }
   };
@@ -114,6 +117,12 @@ function keepRegistered(
       current?.close();
     },
   };
+}
+
+function reportRobbed({ address }: EpmdKeeper, name: string): void {
+  const what = `another program took the name of ${name} at the new EPMD on ${address.host}:${address.port}`;
+  const message = `${what}, and is dialled in its place: end that program, and use tls where it may be a stranger's`;
+  distChannel.publish({ node: name, peer: name, code: 'out_of_reach', message });
 }
 
 /** The one EPMD server that this directory may run. */

@@ -55,7 +55,9 @@ export function requireCaller(
 
 /**
  * As `inProcess` for a message that nobody answers. From outside, what is sent leaves in the order of these calls, a
- * little later. @throws `no_node`, `not_sendable`, `badarg`
+ * little later, and each from a process of its own: a large one to another node can be overtaken.
+ *
+ * @throws `no_node`, `not_sendable`, `badarg`
  */
 export function withCaller<T>(
   options: CallerOptions | undefined,

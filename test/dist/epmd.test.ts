@@ -11,6 +11,7 @@ import { EPMD_PORT, encodeEpmdRequest, ourRegistration } from '../../runtime/dis
 import type { EpmdAsk, EpmdRegisterResult, EpmdRegistered } from '../../runtime/dist/epmd-client.ts';
 import { createEpmdDirectory, epmdPortOf } from '../../runtime/dist/epmd-directory.ts';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
+import { distChannel } from '../../runtime/channels.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { userOfSocket } from '../../runtime/transport/socket-user.ts';
 import { MemoryNetwork } from '../kit/memory-network.ts';
@@ -279,6 +280,24 @@ test('when the node that serves EPMD goes, another serves and all register again
   await env.advance(50);
   assert.deepEqual((await asking)?.map(({ name }) => name).sort(), ['n0', 'n1', 'n2']);
   assert.equal(new Set(creations).size, 3);
+});
+
+test('a node whose name somebody else took at the next EPMD says so', async (t) => {
+  const { ask, close } = await tcpServer();
+  const onReport = t.mock.fn((_report: unknown) => undefined);
+  distChannel.subscribe(onReport);
+  t.after(() => distChannel.unsubscribe(onReport));
+  // its time stands still until the other one has the name
+  const env = new VirtualEnv();
+  const directory = createEpmdDirectory({ ...ask, env, port: ask.address.port, serve: false });
+  const registration = await directory.register('n1@127.0.0.1', 1, true);
+  t.after(() => registration.close());
+  await close();
+  const next = await startEpmdServer(tcpTransport, realEnv, ask.address);
+  t.after(() => next.close());
+  registered(await askRegister(ask, 'n1', 2, true));
+  await until(async () => (await env.advance(50), onReport.mock.callCount() > 0));
+  assert.match(JSON.stringify(onReport.mock.calls[0]?.arguments), /out_of_reach.*took the name of n1@127/);
 });
 
 test('a taken-over EPMD over TCP serves again within a few seconds', async () => {

@@ -17,6 +17,7 @@ import {
   type Pid,
   type Self,
 } from '../../runtime/index.ts';
+import { writeLog } from '../../runtime/log.ts';
 import { GenServer, Supervisor, trace } from '../../supervisors/index.ts';
 import { startProgram } from '../kit/programs.ts';
 import { createLog, type Log } from './kit.ts';
@@ -247,6 +248,12 @@ test('without a logger of its own a node writes to stderr, with time and level, 
     lines.some((line) => line.startsWith('info *DBG* PID got ')),
     program.output(),
   );
+});
+
+test('no line reaches a logger with control characters, whoever writes it', () => {
+  const lines: string[] = [];
+  writeLog((_level, text) => void lines.push(text), 'error', 'x\u001b[2J\r\nforged');
+  assert.deepEqual(lines, ['x\\u001b[2J\\u000d\n    forged']);
 });
 
 test('a logger is a function, or has the methods of pino, as a function may too', async () => {

@@ -225,7 +225,7 @@ export class AcceptorDisk {
   }
 
   async #writeBatch(log: OwnLog): Promise<void> {
-    if (this.#writer.position > 0) this.#writer.bytes(this.#hints.borrow());
+    if (this.#writer.position > 0) this.#writer.bytes(this.#hints.take());
     const content = this.#writer.take();
     const waiting = this.#waiting;
     this.#waiting = [];

@@ -16,10 +16,7 @@ export interface Kept {
   readonly doubts: ReadonlyMap<string, { readonly lives: readonly Ballot[] }>;
 }
 
-/**
- * The records of the whole table as it is when the first is asked for: what changes later is in the log. Each slice is
- * there until the next is asked for.
- */
+/** The records of the whole table as it is when the first is asked for: what changes later is in the log. */
 function* slicesOf({ acceptor, doubts }: Kept): Generator<Uint8Array> {
   const writer = new TermWriter(2 * SLICE_BYTES);
   writeRecord(writer, { kind: 'head', acceptor });
@@ -27,10 +24,10 @@ function* slicesOf({ acceptor, doubts }: Kept): Generator<Uint8Array> {
   const entries = acceptor.keys.seal();
   for (let number = 0; number < entries.length; number++) {
     writeRecord(writer, { kind: 'sealed', entries, number });
-    if (writer.position >= SLICE_BYTES) yield writer.borrow();
+    if (writer.position >= SLICE_BYTES) yield writer.take();
   }
   writeRecord(writer, { kind: 'end' });
-  yield writer.borrow();
+  yield writer.take();
 }
 
 /** Beside its name, which it gets when it is whole and synced. Null: `goesOn`, which is told its size, said no. */

@@ -191,7 +191,7 @@ export class NodeLog {
 
   #frameOf(number: number, batch: number, pieces: readonly Piece[]): Uint8Array {
     for (const piece of pieces) writePiece(this.#writer, piece);
-    return frameOf(nameOf(number), batch, this.#writer.borrow());
+    return frameOf(nameOf(number), batch, this.#writer.take());
   }
 }
 

@@ -200,10 +200,7 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
   if (away.length > 0) {
     const waits = `${lost}: it waits for ${list(away)}, which may hold values decided before the restart`;
     if (startText(state, away) === '') return waits;
-    return (
-      `${waits}: ` +
-      `start ${list(away)} if not done yet. Only if lost for good: go on without what was there (quorate force-reset)`
-    );
+    return `${waits}: start ${list(away)} if not done yet. Only if lost for good: go on without what was there (quorate force-reset)`;
   }
   return (
     `${lost}, and ${list(holders)} alone cannot tell what was decided, ${newest.mergeSize} members are needed for that: ` +
