@@ -16,6 +16,7 @@ import {
   tuple,
   type Self,
 } from '../../runtime/index.ts';
+import { dispatchForeign } from '../../runtime/process/dispatch.ts';
 import { makePid } from '../../runtime/term/pid.ts';
 import type { Signal, SpawnRequestSignal } from '../../runtime/term/signal.ts';
 import { inProcess } from '../kit/scheduler.ts';
@@ -156,16 +157,16 @@ describe('between threads', () => {
 });
 
 test(
-  'only the node that was asked can say that it started a process',
+  'only the node that was asked can say that it started a process, or that it did not',
   inProcess(async (self, scheduler) => {
     const sent: Signal[] = [];
     scheduler.outside = { ...scheduler.outside, toNode: (_node, signal) => sent.push(signal) > 0 };
     const started = self.spawn('module', 'fn', [], { node: 'asked@h' });
     const { ref } = sent[0] as SpawnRequestSignal;
-    for (const node of ['other@h', 'asked@h']) {
-      const result = makePid(atom(node), 1, 0, 5);
-      scheduler.onSignal({ kind: 'spawnReply', ref, to: self.pid, linked: false, monitored: false, result });
-    }
+    const reply = { kind: 'spawnReply', ref, to: self.pid, linked: false, monitored: false } as const;
+    const [other, asked] = [atom('other@h'), atom('asked@h')];
+    dispatchForeign(scheduler, { ...reply, result: atom('notsup') }, other);
+    for (const node of [other, asked]) dispatchForeign(scheduler, { ...reply, result: makePid(node, 1, 0, 5) }, node);
     assert.equal((await started).nodeAtom, atom('asked@h'));
   }),
 );
