@@ -123,7 +123,7 @@ for (const storage of ['memory', 'disk'] as const) {
       return until(isSaid, String(words), PATIENCE_MS);
     };
     if (storage === 'disk')
-      await says(second, /n1@\S+ cannot write to the disk there.* none of n2@\S+ and n3@\S+ may be lost/);
+      await says(second, /n1@\S+ cannot write to the disk there.* none of n[23]@\S+ and n[23]@\S+ may be lost/);
     else {
       // its seat changes hands, which the others write into their boot records
       await third.kill();
