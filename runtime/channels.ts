@@ -9,7 +9,7 @@
  * | `quorate:crash` | a process ended by an error that nobody caught, or a server with a reason that was not meant | `CrashReport` |
  * | `quorate:supervisor` | a supervisor lost a child, could not start one, or gave up | `SupervisorReport` |
  * | `quorate:trace` | a server that is traced (`trace`) took or sent a message | `TraceReport` |
- * | `quorate:dist` | a connection was refused or closed for a reason of its own, or a thread was lost | `DistReport` |
+ * | `quorate:dist` | a connection was refused or closed for a reason of its own, or a thread was lost or does not end | `DistReport` |
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
 import { explainFault } from './errors.ts';

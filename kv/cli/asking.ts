@@ -2,6 +2,7 @@
  * How commands reach a running cluster: a node of their own, hidden and without a seat, connects with the cookie of the
  * state folder to the first node that answers.
  */
+import type { ResolveNode } from '../../runtime/dist/node-directory.ts';
 import { hostname } from 'node:os';
 import { isHeldUp } from '../../runtime/dist/epmd-client.ts';
 import { realEnv } from '../../runtime/env.ts';
@@ -48,19 +49,19 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   }
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
   let hint: string | undefined;
-  const onFailed = (reason: string): void => {
-    if (isHeldUp(reason))
-      hint = 'their EPMD gives no answer: see to the program that has its port, which may be a node';
+  const resolve: ResolveNode = async (name) => {
+    if (asked.port !== undefined) return { host: name.slice(name.indexOf('@') + 1), port: asked.port };
+    const found = await directory.lookup(nameAtom(name));
+    if (typeof found !== 'string') return found;
+    if (isHeldUp(found)) hint = 'their EPMD gives no answer: see to the program that has its port, which may be a node';
+    return null;
   };
   const node = await LocalNode.start({
     name: ownName(),
     cookie,
     hidden: true,
     ...tlsOf(process.env),
-    resolve: (name) =>
-      asked.port === undefined
-        ? directory.lookup(nameAtom(name), onFailed)
-        : { host: name.slice(name.indexOf('@') + 1), port: asked.port },
+    resolve,
     logger: false,
     threads: 0,
   });

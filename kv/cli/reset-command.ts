@@ -26,10 +26,9 @@ export async function runResetCommand(command: ResetCommand, removeRecord: Remov
     }
   };
   const below = rememberedNodes(folder).filter((name) => name.includes('@'));
-  await Promise.all([
-    forget(`the node in ${folder}`, folder),
-    ...below.map((name) => forget(name, nodeFolder(folder, name))),
-  ]);
+  // first, as it may turn out to be the folder of something else
+  await forget(`the node in ${folder}`, folder);
+  await Promise.all(below.map((name) => forget(name, nodeFolder(folder, name))));
   if (removed > 0) {
     process.stdout.write(
       'A node that is forgotten comes back as a new one. Where a majority of the founders is, another cluster may be founded.\n',

@@ -14,7 +14,7 @@ import { startEpmdServer } from './epmd-server.ts';
 import { outliveFormer } from './former-life.ts';
 import type { EpmdServer } from './epmd-server.ts';
 import { assertNodeName, parseNodeName } from './node-name.ts';
-import type { NodeDirectory, Registration } from './node-directory.ts';
+import { UNKNOWN_NODE, type NodeDirectory, type Registration } from './node-directory.ts';
 import type { Env, TimerHandle } from '../env.ts';
 import type { Transport } from '../transport/transport.ts';
 
@@ -55,13 +55,13 @@ export function createEpmdDirectory(options: EpmdDirectoryOptions): EpmdDirector
       return keeper.serving;
     },
     register: (name, nodePort, hidden) => registerName(keeper, name, nodePort, hidden),
-    async lookup(node, onFailed) {
+    async lookup(node) {
       const parts = parseNodeName(node.name);
-      if (parts === null) return null;
-      const found = await askPort(askAt(parts.host), parts.short).catch((error: QuorateError) =>
-        onFailed?.(String(error.details?.['reason'])),
+      if (parts === null) return UNKNOWN_NODE;
+      return askPort(askAt(parts.host), parts.short).then(
+        (found) => (found === null ? UNKNOWN_NODE : { host: parts.host, port: found.port }),
+        (error: QuorateError) => String(error.details?.['reason']),
       );
-      return found ? { host: parts.host, port: found.port } : null;
     },
     names: (host) => askNames(askAt(host)).catch(() => []),
     close: () => keeper.close(),

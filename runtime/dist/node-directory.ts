@@ -7,6 +7,8 @@ import { isOutOfHandles, type Address, type CloseReason } from '../transport/tra
 import type { Atom } from '../term/atom.ts';
 import type { EpmdName } from './epmd-messages.ts';
 
+export const UNKNOWN_NODE = 'unknown_node';
+
 export interface Registration {
   /** Tells this incarnation of the node from others; 0 when the directory does not give one. */
   readonly creation: number;
@@ -21,11 +23,8 @@ export interface NodeDirectory {
    * @throws `name_taken` when another node has it, `epmd_unreachable` when there is nobody to ask.
    */
   register(name: string, port: number, hidden: boolean): Promise<Registration>;
-  /**
-   * Where a node listens, or null when it is not known. Never throws: a directory that cannot be asked knows nobody.
-   * `onFailed` hears why it could not.
-   */
-  lookup(node: Atom, onFailed?: (reason: CloseReason) => void): Promise<Address | null>;
+  /** Where a node listens, or why that is not known: `unknown_node`, or why nobody could be asked. Never throws. */
+  lookup(node: Atom): Promise<Address | CloseReason>;
   /** The nodes that a host's directory knows. */
   names(host: string): Promise<readonly EpmdName[]>;
   /** Stops what it does by itself. Registrations are closed by their owners. */
@@ -42,11 +41,11 @@ export function createResolveDirectory(resolve: ResolveNode): NodeDirectory {
   return {
     register: () => Promise.resolve({ creation: 0, close: () => undefined }),
     async lookup(node) {
-      if (parseNodeName(node.name) === null) return null;
+      if (parseNodeName(node.name) === null) return UNKNOWN_NODE;
       try {
-        return await resolve(node.name);
+        return (await resolve(node.name)) ?? UNKNOWN_NODE;
       } catch {
-        return null;
+        return UNKNOWN_NODE;
       }
     },
     names: () => Promise.resolve([]),
@@ -56,7 +55,7 @@ export function createResolveDirectory(resolve: ResolveNode): NodeDirectory {
 
 /** Where to dial, or why that is not known. */
 export async function findAddress(directory: NodeDirectory, node: Atom): Promise<Address | CloseReason> {
-  let why = 'unknown_node';
-  const onFailed = (reason: CloseReason): void => void (isOutOfHandles(reason) && (why = reason));
-  return (await directory.lookup(node, onFailed).catch(() => null)) ?? why;
+  const found = await directory.lookup(node);
+  // a host that is down says as little of its nodes as one that has none
+  return typeof found !== 'string' || isOutOfHandles(found) ? found : UNKNOWN_NODE;
 }

@@ -47,7 +47,7 @@ export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, li
       void reportUnreachable({ name, listenHost, port: nodePort, epmdPort: port }, directory);
       return registration;
     },
-    lookup: (node, onFailed) => directory.lookup(node, onFailed),
+    lookup: (node) => directory.lookup(node),
     names: (asked) => directory.names(asked),
     async close() {
       await door?.close();

@@ -60,7 +60,7 @@ export async function reportUnreachable(
     });
   if (isLoopback(listenHost)) return say(`it listens on ${listenHost} only; give listen: { host: '0.0.0.0' }`);
   const found = await directory.lookup(nameAtom(name));
-  if (found?.port !== port) {
+  if (typeof found === 'string' || found.port !== port) {
     say(
       `the EPMD at ${host}:${epmdPort} does not know it; see whether that is an address of this machine, and what answers there`,
     );

@@ -62,6 +62,7 @@ export interface ThreadsOptions {
 const PATIENCE_MS = 2000;
 /** Nothing ends a thread for which the system has not finished a call, as on a disk that hangs. */
 const END_MS = 10_000;
+const WAITS_FOR_SYSTEM = 'it waits for the system, as on a disk that hangs, and the program cannot end before it';
 /** How long a thread has to get ready. It has its modules to load, on a busy machine. */
 const START_MS = 30_000;
 /** When a thread that is not ready yet is warned of. */
@@ -168,7 +169,8 @@ export class Threads {
     await this.#withPatience(Promise.allSettled(stopped));
     this.#own?.mesh.close();
     const destroyed = [this.#pool, ...this.#pools.values()].map((pool) => pool.destroy());
-    await this.#withPatience(Promise.all(destroyed), END_MS);
+    if (!(await this.#withPatience(Promise.all(destroyed), END_MS)))
+      this.#say('threads', 'thread_stuck', `a thread has not ended in ${END_MS / 1000} s: ${WAITS_FOR_SYSTEM}`);
     for (const port of this.#controlPorts.values()) port.close();
   }
 
@@ -231,15 +233,17 @@ export class Threads {
       // of an exit, and of a full heap, the stack is that of who was told
       const isThrown = error instanceof Error && !/^worker (exited|terminated)/i.test(error.message);
       const why = (isThrown ? error.stack : undefined) ?? String(reason[1]);
-      const message = `thread ${thread} has ended, and all its processes with it: ${why}`;
-      distChannel.publish({
-        node: this.#options.nodeName.name,
-        peer: `thread ${thread}`,
-        code: 'thread_ended',
-        message,
-      });
+      this.#say(
+        `thread ${thread}`,
+        'thread_ended',
+        `thread ${thread} has ended, and all its processes with it: ${why}`,
+      );
     }
     this.#options.onLost(thread, reason, error);
+  }
+
+  #say(peer: string, code: string, message: string): void {
+    distChannel.publish({ node: this.#options.nodeName.name, peer, code, message });
   }
 
   #poolOf(thread: number): ThreadPool {

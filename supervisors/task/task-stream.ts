@@ -12,7 +12,8 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import type { Ref } from '../../runtime/term/ref.ts';
+import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { CallError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
@@ -49,7 +50,7 @@ export type StartTask<Result> = (self: Self, fn: TaskFunction<Result>) => Promis
 
 interface Entry<Result> {
   readonly task: TaskHandle;
-  readonly endsAt: number;
+  readonly timer: Ref | null;
   outcome: TaskOutcome<Result> | null;
 }
 
@@ -59,6 +60,7 @@ interface Waiting<Result> {
 }
 
 const WAKE: Atom = nameAtom('$wake');
+const LATE: Atom = nameAtom('$late');
 const STREAM_TIMEOUT_MS = 5000;
 
 export async function* streamTasks<Item, Result>(
@@ -92,8 +94,6 @@ class Stream<Item, Result> {
   #process: Self | null = null;
   /** By their references. */
   readonly #running: Map<string, Entry<Result>> = new Map();
-  /** Those that run, and some that have ended, in the order of their deadlines. */
-  readonly #started: Fifo<Entry<Result>> = new Fifo();
   /** In the order in which the consumer gets them. */
   readonly #due: Fifo<Entry<Result>> = new Fifo();
   /** Started and not yet given to the consumer. */
@@ -117,6 +117,8 @@ class Stream<Item, Result> {
     if (!(maxConcurrency >= 1)) {
       throw new BadArgumentError(`Task.asyncStream: maxConcurrency must be at least 1, not ${maxConcurrency}`);
     }
+    if (!(typeof timeoutMs === 'number' && timeoutMs >= 0))
+      throw new BadArgumentError(`Task.asyncStream: timeoutMs must be a number >= 0, not ${timeoutMs}`);
     this.#fn = fn;
     this.#start = start;
     this.#iterator = Symbol.asyncIterator in items ? items[Symbol.asyncIterator]() : items[Symbol.iterator]();
@@ -159,29 +161,22 @@ class Stream<Item, Result> {
       while (!this.#stopped) {
         await this.#startMore(self);
         this.#deliver();
-        const message = await self.receive({ timeoutMs: this.#patience(self), otherwise: null });
+        const message = await self.receive();
         if (owner !== null && owner(message)) return;
-        this.#take(self, message);
-        this.#expire(self);
+        if (isTagged(message, LATE, 2)) this.#expire(self, message[1] as string);
+        else this.#take(self, message);
       }
     } catch (error) {
       this.#fail(error);
     } finally {
       this.#over = true;
       this.#deliver();
-      for (const { task } of this.#running.values()) self.exit(task.pid, Exit.kill);
+      for (const entry of this.#running.values()) {
+        this.#forget(self, entry);
+        self.exit(entry.task.pid, Exit.kill);
+      }
       await this.#iterator.return?.();
     }
-  }
-
-  #patience(self: Self): number {
-    return Math.max(0, (this.#oldest()?.endsAt ?? Infinity) - nowOf(self));
-  }
-
-  /** Of those that run. */
-  #oldest(): Entry<Result> | undefined {
-    while (this.#started.first?.outcome != null) this.#started.shift();
-    return this.#started.first;
   }
 
   /** Pulls items while there is room; of a slow source one at a time, without waiting for it. */
@@ -191,10 +186,11 @@ class Stream<Item, Result> {
       if (this.#items.length === 0) return;
       const item = this.#items.shift() as Item;
       const task = await this.#start(self, (own) => this.#fn(item, own));
-      const entry: Entry<Result> = { task, endsAt: nowOf(self) + this.#timeoutMs, outcome: null };
+      const timeoutMs = this.#timeoutMs;
+      const timer = timeoutMs === Infinity ? null : self.sendAfter(timeoutMs, self.pid, tuple2(LATE, task.ref.key));
+      const entry: Entry<Result> = { task, timer, outcome: null };
       this.#openCount += 1;
       this.#running.set(task.ref.key, entry);
-      this.#started.push(entry);
       if (this.#ordered) this.#due.push(entry);
     }
   }
@@ -223,26 +219,30 @@ class Stream<Item, Result> {
   #take(self: Self, message: unknown): void {
     const entry = this.#running.get(refOfResult(message)?.key ?? '');
     if (entry === undefined) return;
-    this.#finish(entry, readOutcome(entry.task, message as readonly unknown[]));
+    this.#finish(self, entry, readOutcome(entry.task, message as readonly unknown[]));
     const outcome = entry.outcome as TaskOutcome<Result> | null;
     if (outcome?.kind !== 'exit' || !this.#options.linked || this.#owner === undefined) return;
     self.exit(this.#owner.pid, outcome.reason);
   }
 
-  #finish(entry: Entry<Result>, outcome: TaskOutcome<Result>): void {
+  #finish(self: Self, entry: Entry<Result>, outcome: TaskOutcome<Result>): void {
     entry.outcome = outcome;
-    this.#running.delete(entry.task.ref.key);
+    this.#forget(self, entry);
     if (!this.#ordered) this.#due.push(entry);
   }
 
-  #expire(self: Self): void {
-    const now = nowOf(self);
-    for (let entry = this.#oldest(); entry !== undefined && entry.endsAt <= now; entry = this.#oldest()) {
-      if (this.#options.onTimeout !== 'killTask') throw createStreamTimeout(this.#timeoutMs);
-      self.demonitor(entry.task.ref, { flush: true });
-      self.exit(entry.task.pid, Exit.kill);
-      this.#finish(entry, { kind: 'exit', reason: Exit.timeout });
-    }
+  #forget(self: Self, { task, timer }: Entry<Result>): void {
+    this.#running.delete(task.ref.key);
+    if (timer !== null) self.cancelTimer(timer);
+  }
+
+  #expire(self: Self, key: string): void {
+    const entry = this.#running.get(key);
+    if (entry === undefined) return;
+    if (this.#options.onTimeout !== 'killTask') throw createStreamTimeout(this.#timeoutMs);
+    self.demonitor(entry.task.ref, { flush: true });
+    self.exit(entry.task.pid, Exit.kill);
+    this.#finish(self, entry, { kind: 'exit', reason: Exit.timeout });
   }
 
   #fail(error: unknown): void {
@@ -267,10 +267,6 @@ class Stream<Item, Result> {
       consumer.resolve(null);
     }
   }
-}
-
-function nowOf(self: Self): number {
-  return innerOf(self).scheduler.env.now();
 }
 
 function createStreamTimeout(timeoutMs: number): CallError {

@@ -4,8 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { encodeKey, encodeValue } from '../../kv/key.ts';
 import { hashInteger } from '../../runtime/codec/key-spread.ts';
 import { encodeSignal, readControl, readForeign } from '../../runtime/codec/control.ts';
@@ -19,6 +17,7 @@ import { describeTerm } from '../../runtime/term/describe.ts';
 import { isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import { KEY_DEPTH_MAX } from '../../runtime/term/map-keys.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
+import { heapKept } from '../kit/heap.ts';
 import { unlessThorough } from '../kit/thorough.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
@@ -145,17 +144,14 @@ const SMALL_ON_THE_WIRE: readonly Buffer[] = [
 ];
 
 test('no kind of term takes much more memory than is counted for it, and what is counted is a limit', () => {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
-  const used = (): number => (collect(), process.memoryUsage().heapUsed);
   const items = 20_000;
   const kept: unknown[] = [];
   for (const one of SMALL_ON_THE_WIRE) {
     const bytes = Buffer.concat([hex('6c'), size32(items), Buffer.alloc(items * one.length, one), hex('6a')]);
     const reader = new TermReader(bytes);
-    const [left, before] = [reader.memoryLeft, used()];
+    const [left, before] = [reader.memoryLeft, heapKept()];
     kept.push(reader.term());
-    const [spent, took] = [left - reader.memoryLeft, used() - before];
+    const [spent, took] = [left - reader.memoryLeft, heapKept() - before];
     assert.ok(took < 2 * (spent + bytes.length), `${one.toString('hex')}: ${took / items} bytes for ${spent / items}`);
     const poor = new TermReader(bytes);
     poor.memoryLeft = spent - 1;

@@ -198,7 +198,7 @@ test('a directory serves EPMD itself when none runs, and a second one uses it', 
   const two = await second.register('n2@127.0.0.1', 1002, true);
   assert.deepEqual([first.serving, second.serving], [true, false]);
   assert.deepEqual(await first.lookup(nameAtom('n2@127.0.0.1')), { host: '127.0.0.1', port: 1002 });
-  assert.equal(await first.lookup(nameAtom('n3@127.0.0.1')), null);
+  assert.equal(await first.lookup(nameAtom('n3@127.0.0.1')), 'unknown_node');
   assert.deepEqual(await second.names('127.0.0.1'), [
     { name: 'n1', port: 1001 },
     { name: 'n2', port: 1002 },
@@ -334,8 +334,8 @@ test("a user's resolve finds nodes by their full name, and its errors mean unkno
     return name === 'n1@h' ? { host: 'h', port: 5 } : null;
   });
   assert.deepEqual(await directory.lookup(nameAtom('n1@h')), { host: 'h', port: 5 });
-  assert.equal(await directory.lookup(nameAtom('n2@h')), null);
-  assert.equal(await directory.lookup(nameAtom('bad@h')), null);
+  assert.equal(await directory.lookup(nameAtom('n2@h')), 'unknown_node');
+  assert.equal(await directory.lookup(nameAtom('bad@h')), 'unknown_node');
   assert.equal((await directory.register('n1@h', 5, true)).creation, 0);
 });
 

@@ -1,8 +1,6 @@
 /** The table of a member with many keys is a Map, whatever sleeps in it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { pageTerm, readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
 import { readEntries, writeEntry } from '../../kv/bucket/entry-fields.ts';
 import { fieldsOf, readAll } from '../../kv/bucket/fields.ts';
@@ -20,6 +18,7 @@ import { EMPTY } from '../../kv/paxos/change.ts';
 import { isSettled, PlainEntries, type Entries, type SealedEntries } from '../../kv/paxos/entries.ts';
 import type { Ballot, Entry, Key, KeyedEntry } from '../../kv/paxos/messages.ts';
 import { Random } from '../../kv/testing/random.ts';
+import { heapKept } from '../kit/heap.ts';
 
 function entryOf(random: Random, round: number): Entry {
   const b: Ballot = { epoch: 1, round, proposer: 2 ** 52 + random.below(5) };
@@ -133,16 +132,13 @@ for (const [what, count, value, chosen] of [
   ['large values', 100, 500_000, true],
 ] as const) {
   test(`${what} take next to nothing of the heap`, () => {
-    setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as () => void;
-    const heap = (): number => (collect(), process.memoryUsage().heapUsed);
-    const before = heap();
+    const before = heapKept();
     const table = new KeyTable();
     for (let i = 0; i < count; i++) {
       const cell = { ...EMPTY, live: true, value: Buffer.alloc(value, i).toString('latin1') };
       table.set(`k${i}`, { ...entryOf(new Random(i), 1), chosen, cell });
     }
-    const used = heap() - before;
+    const used = heapKept() - before;
     assert.ok(used < 8_000_000 && table.size === count, `${used} bytes`);
   });
 }

@@ -1,11 +1,10 @@
 /** The texts of a member's table lie outside of the heap: it is a Map all the same. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { Cursor, type Frozen, type Written } from '../../kv/bucket/memory/block.ts';
 import { TextMap } from '../../kv/bucket/memory/text-map.ts';
 import { Random } from '../../kv/testing/random.ts';
+import { memoryKept } from '../kit/heap.ts';
 
 const written = (text: string): Written => ({ buffer: Buffer.from(text, 'latin1'), position: text.length });
 const text = (bytes: Uint8Array, start: number, end: number): string =>
@@ -48,13 +47,7 @@ test('it holds what a Map holds, whatever comes, changes its length and goes; wh
 });
 
 test('it takes room for what is there, not for what was', () => {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
-  const bytes = (): number => {
-    collect();
-    collect(); // the memory of buffers is given back beside the first one
-    return process.memoryUsage().arrayBuffers;
-  };
+  const bytes = (): number => memoryKept().arrayBuffers;
   const before = bytes();
   const texts = new TextMap();
   // one in a thousand stays, among changes of one that is never as long as it was

@@ -1,4 +1,8 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtemp, open, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { hasCode } from '../../runtime/errors.ts';
 import {
@@ -15,6 +19,7 @@ import {
   type Self,
 } from '../../runtime/index.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
+import { unlessThorough } from '../kit/thorough.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 60_000 };
@@ -295,3 +300,16 @@ async function receiveMany(self: Self, howMany: number): Promise<unknown[][]> {
   while (all.length < howMany) all.push([...((await self.receive(isTuple, PATIENCE)) as unknown[])]);
   return all;
 }
+
+test('a stop that cannot end a thread says so', { skip: unlessThorough }, async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-'));
+  t.after(() => rm(folder, { recursive: true }));
+  const pipe = join(folder, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  const lines: string[] = [];
+  const node = await LocalNode.start({ threads: 1, logger: (_level, text) => lines.push(text) });
+  await node.run(async (self) => self.spawnRequest(placed, 'readWhole', [pipe], { thread: 1 }));
+  const writer = await open(pipe, 'w');
+  await node.stop().finally(() => writer.close());
+  assert.match(lines.join('\n'), /a thread has not ended in 10 s/);
+});

@@ -28,6 +28,7 @@ import {
   type RequestId,
   type InitResult,
 } from '../../supervisors/index.ts';
+import { heapKept } from '../kit/heap.ts';
 import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
 import { assertLinear, assertLinearFar } from './linear.ts';
@@ -201,6 +202,21 @@ test('a stream has many tasks at once, in their order and as they come', () =>
       }
     }),
   ));
+
+test('a stream keeps nothing of the tasks that have ended behind one that still runs', () =>
+  node.run(async () => {
+    const count = 1000;
+    const work = (i: number, own: Self): unknown => (i === 0 ? own.receive() : upTo(4000));
+    const options = { maxConcurrency: 4, ordered: false, timeoutMs: 600_000 };
+    const before = heapKept();
+    let taken = 0;
+    for await (const _ of Task.asyncStream(upTo(count + 1), work, options)) {
+      if (++taken < count) continue;
+      const grown = heapKept() - before;
+      assert.ok(grown < 5_000_000, `${grown} bytes more; all results together are 32 MB`);
+      break;
+    }
+  }));
 
 test('a supervisor that reports the end of a child does not copy its mailbox and its links for that', (t) =>
   node.run(async (self) => {

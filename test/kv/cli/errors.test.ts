@@ -128,6 +128,9 @@ test('reset forgets stopped nodes, refuses running ones, and has nothing to do i
   assertFailure(await machine.run(['reset', '--state-dir', folder]), 'state', /still running: n1@127\.0\.0\.1/);
   node.child.kill('SIGTERM');
   assert.equal((await node.ended).status, 0, 'SIGTERM is a clean stop');
+  writeFileSync(join(folder, 'record.json'), '{}');
+  assertFailure(await machine.run(['reset', '--state-dir', folder]), 'state', /nothing is removed there/);
+  rmSync(join(folder, 'record.json'));
   const done = await machine.run(['reset', '--state-dir', folder]);
   assert.equal(done.status, 0);
   assert.match(done.stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
