@@ -152,7 +152,7 @@ class StoreClient {
   async #live(self: Self): Promise<void> {
     this.#self = self;
     guard(self, 'a client of the store');
-    innerOf(self).isServant = true;
+    innerOf(self).duty = 'servant';
     self.signal.addEventListener('abort', () => this.#close());
     const isGone = isDown(self.monitor(this.proposer));
     this.#flush();

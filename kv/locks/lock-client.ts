@@ -186,7 +186,7 @@ class LockClient implements Tidings {
 
   async #live(self: Self): Promise<void> {
     guard(self, 'a client of the locks');
-    innerOf(self).isServant = true;
+    innerOf(self).duty = 'servant';
     self.signal.addEventListener('abort', () => this.#close());
     const isGone = isDown(self.monitor(this.server));
     for (;;) {

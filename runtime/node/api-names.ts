@@ -1,10 +1,9 @@
 /** Names, aliases, references, timers, and what is known of a process, as functions. */
 import type { Atom } from '../term/atom.ts';
-import type { Pid } from '../term/pid.ts';
+import { nobodyOf, type Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { currentSelf } from '../process/context.ts';
 import type { Destination, ProcessInfo } from '../process/self.ts';
-import { nobody } from './api.ts';
 import { scheduler, self } from './default.ts';
 
 /**
@@ -91,7 +90,7 @@ export function whereis(name: string | Atom): Pid | undefined {
  * ```
  */
 export function sendAfter(delayMs: number, to: Destination, message: unknown): Ref {
-  return scheduler().sendAfter(currentSelf()?.pid ?? nobody(), delayMs, to, message);
+  return scheduler().sendAfter(currentSelf()?.pid ?? nobodyOf(scheduler()), delayMs, to, message);
 }
 
 /**

@@ -4,7 +4,7 @@
  * thread's node.
  */
 import { givenReason } from '../term/exit-reason.ts';
-import { makePid, type Pid } from '../term/pid.ts';
+import { nobodyOf, type Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { currentSelf } from '../process/context.ts';
 import type {
@@ -140,7 +140,7 @@ export function offload(
 export function send(to: Destination, message: unknown): void {
   const caller = currentSelf();
   if (caller !== undefined) caller.send(to, message);
-  else sendFollowed(scheduler(), nobody(), to, message);
+  else sendFollowed(scheduler(), nobodyOf(scheduler()), to, message);
 }
 
 /**
@@ -185,11 +185,5 @@ export function exit(...args: [unknown] | [Pid, unknown]): void {
   const [pid, reason] = args as [Pid, unknown];
   const caller = currentSelf();
   if (caller !== undefined) caller.exit(pid, reason);
-  else scheduler().exit(nobody(), pid, givenReason(reason));
-}
-
-/** A pid that nobody has, for what is sent from outside of any process. */
-export function nobody(): Pid {
-  const { nodeName, creation, thread } = scheduler();
-  return makePid(nodeName, creation, thread, 0);
+  else scheduler().exit(nobodyOf(scheduler()), pid, givenReason(reason));
 }

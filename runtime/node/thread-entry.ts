@@ -117,7 +117,7 @@ const UNUSED_MS = 30_000;
 
 function endWithProcesses(scheduler: Scheduler, stopped: AbortController): void {
   const isLeft = (): boolean => {
-    for (const { isServant } of scheduler.processes()) if (!isServant) return false;
+    for (const { duty } of scheduler.processes()) if (duty !== 'servant') return false;
     return true;
   };
   const unused = realEnv.setTimer(UNUSED_MS, () => isLeft() && stopped.abort(), true);

@@ -5,7 +5,7 @@ import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import type { ServerFace } from './crash.ts';
-import type { Gate, HeldMonitor } from './process-state.ts';
+import type { Duty, Gate, HeldMonitor } from './process-state.ts';
 import type { MailMark } from './receiver.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Matcher, Predicate, Self } from './self.ts';
@@ -14,7 +14,9 @@ export interface InnerSelf extends Self {
   readonly scheduler: Scheduler;
   server: ServerFace | null;
   gate: Gate | null;
-  isServant: boolean;
+  duty: Duty | null;
+  /** Whom its messages are from, which decides their order: all stand-ins of a thread are one sender. */
+  readonly sender: Pid;
   readonly monitors: Map<number, HeldMonitor> | null;
   /** As in `processInfo`, which costs as much as the mailbox and the links are long. */
   readonly registeredName: Atom | undefined;

@@ -52,14 +52,19 @@ export class LocalCall {
 /** Is a message from that node let in? */
 export type Gate = (message: unknown, from: Atom) => boolean;
 
+/**
+ * `servant`: it works for others of its thread, which lasts no longer for it. `standIn`: it does one thing for code
+ * that has no process.
+ */
+export type Duty = 'servant' | 'standIn';
+
 export abstract class ProcessState extends Receiver {
   readonly count: number;
   readonly start: ProcessFunction;
   trapping = false;
   /** What it takes from other nodes; null: everything. */
   gate: Gate | null = null;
-  /** Works for others of its thread, which lasts no longer for it. */
-  isServant = false;
+  duty: Duty | null = null;
   /** Never held back by a connection that is over its mark. */
   asyncDist = false;
   /** Whether it may have a registered name, to be freed at its end. */

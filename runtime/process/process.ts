@@ -5,7 +5,7 @@
 import { givenReason } from '../term/exit-reason.ts';
 import { BadArgumentError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
-import type { Pid } from '../term/pid.ts';
+import { nobodyOf, type Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { createDeadError, ProcessExit } from './exit.ts';
 import { assertOptions, assertSendOptions } from './assert-options.ts';
@@ -63,8 +63,13 @@ export class Process extends ProcessState implements InnerSelf {
     if (!this.alive) throw createDeadError('send');
     if (options !== undefined) assertSendOptions(options);
     if (options?.noconnect === true && !isConnected(this.scheduler, to)) return 'noconnect';
-    sendFollowed(this.scheduler, this.pid, to, message);
+    sendFollowed(this.scheduler, this.sender, to, message);
     return 'ok';
+  }
+
+  /** @internal */
+  get sender(): Pid {
+    return this.duty === 'standIn' ? nobodyOf(this.scheduler) : this.pid;
   }
 
   /**
@@ -72,7 +77,7 @@ export class Process extends ProcessState implements InnerSelf {
    */
   sendMade(to: Pid | Ref, message: readonly unknown[], context?: unknown): void {
     if (!this.alive) throw createDeadError('send');
-    this.scheduler.sendMade(this.pid, to, message as unknown[], context);
+    this.scheduler.sendMade(this.sender, to, message as unknown[], context);
   }
 
   sendNosuspend(to: Destination, message: unknown): boolean {

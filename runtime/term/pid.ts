@@ -102,6 +102,11 @@ export function makePid(node: Atom, creation: number, thread: number, count: num
   return new Pid(node, count >>> 0, Math.floor(count / 2 ** 32) * THREADS_MAX + thread, creation);
 }
 
+/** A pid that nobody has, for what is sent from outside of any process of that thread. @internal */
+export function nobodyOf(at: { readonly nodeName: Atom; readonly creation: number; readonly thread: number }): Pid {
+  return makePid(at.nodeName, at.creation, at.thread, 0);
+}
+
 /** The same process, as if that node had named it: for who finds it by a name that came from there. @internal */
 export function givenBy(giver: Atom, { nodeAtom, id, serial, creation }: Pid): Pid {
   const pid = new Pid(nodeAtom, id, serial, creation);

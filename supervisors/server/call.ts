@@ -195,7 +195,7 @@ export function sendRequestTo(self: Self, target: DirectRef, label: Atom, reques
     const message = tuple3(label, from, request);
     const context = follower === null || label !== GEN_CALL ? undefined : follower.carry();
     if (target instanceof Pid) innerOf(self).sendMade(target, message, context);
-    else innerOf(self).scheduler.send(self.pid, target, message, context);
+    else innerOf(self).scheduler.send(innerOf(self).sender, target, message, context);
   } catch (error) {
     self.demonitor(ref, { flush: true });
     throw error;

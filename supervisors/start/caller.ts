@@ -8,6 +8,7 @@ import { scheduler } from '../../runtime/node/default.ts';
 import { assertKnown, type OptionNames } from '../../runtime/process/assert-options.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { keepFollowed } from '../../runtime/process/follower.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -35,7 +36,7 @@ export function inProcess<T>(
     if (options !== undefined) assertKnown(options, names, what);
     const self = options?.self ?? currentSelf();
     if (self !== undefined) return fn(self, false);
-    return runProcess(scheduler(), (own) => fn(own, true));
+    return runProcess(scheduler(), (own) => fn(standIn(own), true));
   } catch (error) {
     return Promise.reject(error as Error);
   }
@@ -55,7 +56,7 @@ export function requireCaller(
 
 /**
  * As `inProcess` for a message that nobody answers. From outside, what is sent leaves in the order of these calls, a
- * little later, and each from a process of its own: a large one to another node can be overtaken.
+ * little later, and before the calls that follow.
  *
  * @throws `no_node`, `not_sendable`, `badarg`
  */
@@ -70,5 +71,10 @@ export function withCaller<T>(
   const self = options?.self ?? currentSelf();
   if (self !== undefined) return fn(self, message);
   const copy = copyTerm(message) as T;
-  scheduler().spawn(keepFollowed((own) => fn(own, copy)));
+  scheduler().spawn(keepFollowed((own) => fn(standIn(own), copy)));
+}
+
+function standIn(self: Self): Self {
+  innerOf(self).duty = 'standIn';
+  return self;
 }

@@ -121,7 +121,7 @@ export function successorOf(ref: DirectRef | ViaName | GlobalName, gone: Pid): P
 
 /** As `whereisKept`, for something that the process sends next: what it has sent to such names before goes first. */
 export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
-  const before = onTheirWay.get(self);
+  const before = onTheirWay.get(laneOf(self, ref));
   return before === undefined ? whereisKept(ref) : before.then(() => whereisKept(ref));
 }
 
@@ -129,7 +129,13 @@ export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undef
  * Of processes whose messages wait until a registry has said where to: settles when they have gone. Without it a cast
  * could overtake another.
  */
-const onTheirWay: WeakMap<Self, Promise<void>> = new WeakMap();
+const onTheirWay: Map<Self | string, Promise<void>> = new Map();
+
+/** Code without a process has one for each name: it is many requests, and one name that is slow holds up no other. */
+function laneOf(self: Self, ref: ViaName | GlobalName): Self | string {
+  const { duty, sender } = innerOf(self);
+  return duty === 'standIn' ? `${sender.key} ${describeTerm(keyOf(ref))}` : self;
+}
 
 /**
  * Sends to whoever has the name; nobody, or a registry that cannot tell, is no failure. @throws `not_sendable`,
@@ -141,15 +147,16 @@ export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unkno
     registry.send(keyOf(ref), message, self);
     return;
   }
-  const before = onTheirWay.get(self);
+  const lane = laneOf(self, ref);
+  const before = onTheirWay.get(lane);
   const found = registry.whereis(keyOf(ref));
   if (before === undefined && !(found instanceof Promise)) {
     if (found !== undefined) self.send(found, message);
     return;
   }
   const gone = sendWhenKnown(self, before, found, copyTerm(message));
-  onTheirWay.set(self, gone);
-  void gone.then(() => onTheirWay.get(self) === gone && onTheirWay.delete(self));
+  onTheirWay.set(lane, gone);
+  void gone.then(() => onTheirWay.get(lane) === gone && onTheirWay.delete(lane));
 }
 
 /** Also for a process that has ended since: what it sent is sent. Never rejects. */
@@ -161,7 +168,7 @@ async function sendWhenKnown(
 ): Promise<void> {
   const [pid] = await Promise.all([Promise.resolve(found).catch(() => undefined), before]);
   if (pid === undefined) return;
-  sendFollowed(innerOf(self).scheduler, self.pid, pid, message);
+  sendFollowed(innerOf(self).scheduler, innerOf(self).sender, pid, message);
 }
 
 /** Gives `self` the name; who has it when it is taken, null when it worked. */

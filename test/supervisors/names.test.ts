@@ -55,6 +55,24 @@ function createRegistry(later: boolean): NameRegistry & { readonly held: Map<unk
   };
 }
 
+test('from outside of a process a call comes after the casts before it, and one slow name holds up no other', async () => {
+  const via = createRegistry(true);
+  const slow = { via, name: 'slow' };
+  const quick = { via, name: 'quick' };
+  await Promise.all([slow, quick].map((name) => Counter.start(0, { name })));
+  const held = via.held.get('slow');
+  const answers: (() => void)[] = [];
+  const whereis = via.whereis.bind(via);
+  via.whereis = (name) =>
+    name === 'slow' && answers.length === 0 ? new Promise((tell) => answers.push(() => tell(held))) : whereis(name);
+  Counter.cast(slow, 'inc');
+  const count = Counter.call(slow, 'stop');
+  Counter.cast(quick, 'inc');
+  assert.equal(await Counter.call(quick, 'stop'), 1);
+  answers[0]?.();
+  assert.equal(await count, 1);
+});
+
 for (const later of [false, true]) {
   const how = later ? 'a registry that answers later' : 'a registry that answers at once';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { atom, Exit, isDown, isExit, LocalNode, tuple, type Pid, type Self } from '../../runtime/index.ts';
 import { GenServer, Next, startable, Supervisor } from '../../supervisors/index.ts';
-import type { InitResult } from '../../supervisors/index.ts';
+import type { Call, CallResult, CastResult, From, InitResult } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { PlacedCounter } from './placed-counter.ts';
 
@@ -27,7 +27,7 @@ after(async () => {
 });
 
 const startThere = (): Promise<LocalNode> =>
-  LocalNode.start({ name: B, cookie, epmd, threads: 1, logger: false, modules: startable(PlacedCounter) });
+  LocalNode.start({ name: B, cookie, epmd, threads: 1, logger: false, modules: startable(PlacedCounter, Sizes) });
 
 /** In a process of node A that traps exits. */
 const run = (fn: (self: Self) => Promise<void>): Promise<void> => here.run(fn, { trapExit: true });
@@ -35,6 +35,18 @@ const run = (fn: (self: Self) => Promise<void>): Promise<void> => here.run(fn, {
 class Unknown extends GenServer {
   override init(): InitResult<unknown> {
     return Next.ok(null);
+  }
+}
+
+class Sizes extends GenServer<number[], Call<'take', number[]>, Uint8Array> {
+  override init(): InitResult<number[]> {
+    return Next.ok([]);
+  }
+  override handleCast({ length }: Uint8Array, sizes: number[]): CastResult<number[]> {
+    return Next.noreply([...sizes, length]);
+  }
+  override handleCall(_request: 'take', _from: From, sizes: number[]): CallResult<number[], number[]> {
+    return Next.reply(sizes, []);
   }
 }
 
@@ -52,6 +64,15 @@ test('a class starts on another node that has registered it, linked, under a nam
     self.exit(counter, Exit.kill);
     assert.equal((await self.receive(isExit(counter), PATIENCE)).reason, Exit.killed);
   }));
+
+test('from outside of a process nothing overtakes a large cast to another node', async () => {
+  const far = await Sizes.start(undefined, { node: B });
+  for (const server of [far, { via: { whereis: async () => far, register: () => false, unregister() {} }, name: 1 }]) {
+    Sizes.cast(server, new Uint8Array(4_000_000));
+    Sizes.cast(server, new Uint8Array(1));
+    assert.deepEqual(await Sizes.call(server, 'take', { timeoutMs: 60_000 }), [4_000_000, 1]);
+  }
+});
 
 test('an init that fails there rejects the start here; a class that is not registered is refused with notsup', () =>
   run(async () => {
