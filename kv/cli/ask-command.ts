@@ -4,6 +4,7 @@ import { demand, startAsking, statusAt } from './asking.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { AskCommand } from './commands.ts';
 import { describeStatus } from './status-text.ts';
+import { printJson, printLines } from './print.ts';
 
 const FORCE_MS = 10_000;
 
@@ -13,7 +14,8 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
     const asked = requestOf(command);
     if (asked !== null) await demand(asking, asked.request, asked.timeoutMs);
     const status = await statusAt(asking);
-    process.stdout.write(command.json ? `${JSON.stringify(status)}\n` : `${describeStatus(status).join('\n')}\n`);
+    if (command.json) printJson(status);
+    else printLines(describeStatus(status));
     return EXIT_CODES.ok.code;
   } finally {
     await asking.stop();

@@ -3,6 +3,7 @@
  * what to do; anything else is a bug and shows its stack.
  */
 import { hasCode, QuorateError } from '../../runtime/errors.ts';
+import { tell } from './print.ts';
 
 export const EXIT_CODES = {
   ok: { code: 0, meaning: 'all went well' },
@@ -40,7 +41,7 @@ export async function endWith(work: () => number | Promise<number>): Promise<num
     // of what it reads as a program does: variables of the environment
     const error = hasCode(thrown, 'badarg') ? new CommandError('usage', (thrown as Error).message) : thrown;
     const isForeseen = error instanceof CommandError && error.exit !== 'bug';
-    process.stderr.write(`quorate: ${isForeseen ? error.message : describeBug(error)}\n`);
+    tell(isForeseen ? error.message : describeBug(error));
     return isForeseen ? EXIT_CODES[error.exit].code : EXIT_CODES.bug.code;
   }
 }

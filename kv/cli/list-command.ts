@@ -10,6 +10,7 @@ import { singletonOf } from '../singletons/messages.ts';
 import type { ListCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest, TAKEOVER_MS } from './guest.ts';
+import { printJson, printLines } from './print.ts';
 
 interface Row extends LockStatus {
   /** As it is typed: strings without quotes. */
@@ -21,8 +22,8 @@ export async function runListCommand(command: ListCommand): Promise<number> {
   try {
     const rows = (await Paxtor.query()).flatMap((status) => rowOf(command.command, status));
     if (command.release !== undefined) await release(command, rows);
-    else if (command.json) process.stdout.write(`${JSON.stringify(rows.map(plainRow))}\n`);
-    else for (const row of rows) process.stdout.write(`${describeRow(row).join('\n')}\n`);
+    else if (command.json) printJson(rows.map(plainRow));
+    else printLines(rows.flatMap(describeRow));
     return EXIT_CODES.ok.code;
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
@@ -54,7 +55,8 @@ async function release({ release: name, isForced, json }: ListCommand, rows: rea
     // taken it is, and the members let the next one in
     if (!hasCode(error, 'lock_lost')) throw error;
   });
-  process.stdout.write(json ? `${JSON.stringify(plainRow(row))}\n` : `${name} was taken away from ${holders}\n`);
+  if (json) printJson(plainRow(row));
+  else printLines([`${name} was taken away from ${holders}`]);
 }
 
 function describeRow({ name, holders, waiters }: Row): string[] {

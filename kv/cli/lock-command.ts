@@ -11,6 +11,7 @@ import { CommandError } from './exit-codes.ts';
 import { guestTimes, startGuest, TAKEOVER_MS } from './guest.ts';
 import type { LockCommand } from './commands.ts';
 import { exitCodeOf, ProgramGroup } from './program-group.ts';
+import { tell } from './print.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 /** How long what a program leaves behind may take to end before it is killed. */
@@ -41,7 +42,7 @@ export async function runLockCommand(command: LockCommand): Promise<number> {
 
 /** Nothing for the mails of cron: there the exit code says it. */
 function tellPerson(text: string): void {
-  if (process.stderr.isTTY) process.stderr.write(`quorate: ${text}\n`);
+  if (process.stderr.isTTY) tell(text);
 }
 
 class LockedWork {
@@ -91,7 +92,7 @@ class LockedWork {
         return busyCode;
       }
       if (this.#ended === null) throw new CommandError('unreachable', message, error);
-      process.stderr.write(`quorate: ${message}\n`);
+      tell(message);
       return this.#ended;
     } finally {
       waiting.cancel();

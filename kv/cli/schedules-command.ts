@@ -8,6 +8,7 @@ import type { PastTick, ScheduleStatus } from '../schedule/status.ts';
 import type { SchedulesCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
+import { printJson, printLines, tell } from './print.ts';
 
 /** So many of the last ticks are shown. */
 const PAST_SHOWN = 5;
@@ -16,12 +17,13 @@ export async function runSchedulesCommand({ act, json, ...asked }: SchedulesComm
   const guest = await startGuest(asked);
   try {
     if (act?.kind === 'run') {
-      process.stderr.write(`quorate: ${act.name} is to run now; this command waits for its end\n`);
+      tell(`${act.name} is to run now; this command waits for its end`);
       assertDone(await Schedule.run(act.name));
     } else if (act !== undefined) await Schedule[act.kind](act.name);
     const all = await Schedule.list();
     const shown = act === undefined ? all : all.filter(({ name }) => name === act.name);
-    process.stdout.write(json ? `${JSON.stringify(shown)}\n` : shown.map((one) => `${describe(one)}\n`).join(''));
+    if (json) printJson(shown);
+    else printLines(shown.flatMap(describe));
     return EXIT_CODES.ok.code;
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
@@ -35,7 +37,7 @@ function assertDone({ tick, outcome, error }: PastTick): void {
   if (outcome !== 'done') throw new CommandError('refused', `${tick} ${outcome}${error === null ? '' : `: ${error}`}`);
 }
 
-function describe({ name, when, timeZone, isPaused, next, due, running, past }: ScheduleStatus): string {
+function describe({ name, when, timeZone, isPaused, next, due, running, past }: ScheduleStatus): string[] {
   const times = typeof when === 'number' ? `every ${when} ms` : `${when} ${timeZone}`;
   const nextText = isPaused ? 'paused' : next === null ? 'never comes again' : `next ${next.toISOString()}`;
   return [
@@ -46,5 +48,5 @@ function describe({ name, when, timeZone, isPaused, next, due, running, past }: 
     }),
     ...running.map(({ tick, node, startedAt }) => `  runs on ${node} since ${startedAt.toISOString()}: ${tick}`),
     ...due.map((tick) => `  waits: ${tick}`),
-  ].join('\n');
+  ];
 }

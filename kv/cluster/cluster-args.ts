@@ -1,6 +1,7 @@
 /** What the cluster's process of a node is started with. */
 import type { Env } from '../../runtime/env.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import type { NodeName } from '../paxos/messages.ts';
 import type { RunningBucket, Settings } from './messages/hello.ts';
 import type { CheckedClusterOptions } from './options.ts';
 import type { RecordStorage } from './record/record-storage.ts';
@@ -16,7 +17,12 @@ export interface ClusterArgs {
    * told that they did.
    */
   readonly running: Map<string, RunningOn>;
+  /** Kept likewise: nodes that have spoken to it and are still connected. They do not notice that it starts again. */
+  readonly heard: Set<NodeName>;
 }
+
+/** One for all starts of the process by its supervisor. */
+export const createKept = (): Pick<ClusterArgs, 'running' | 'heard'> => ({ running: new Map(), heard: new Set() });
 
 /** A bucket that runs on this node, and the process with which its tables end. */
 export interface RunningOn {

@@ -35,7 +35,7 @@ import { Subscribers } from './subscribers.ts';
 import { explainOutOfHandles, explainStorages, explainStuck } from './words/explain.ts';
 import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
-import { lastingNames } from './peers.ts';
+import { knowPeer, lastingNames } from './peers.ts';
 import { randomId } from './random-id.ts';
 import { RecordKeeper } from './record/record-keeper.ts';
 import { assertOwner } from './record/record-storage.ts';
@@ -72,7 +72,6 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #keeper!: RecordKeeper;
   #subscribers!: Subscribers;
   readonly #owners: Map<string, Owner> = new Map();
-  readonly #monitored: Set<NodeName> = new Set();
   /** Of what other nodes can have said again and again: messages that cannot be read, settings that differ. */
   #limit!: LogLimit;
   readonly #waits: WaitLog = new WaitLog();
@@ -109,6 +108,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     });
     for (const [name, { bucket, owner }] of args.running) {
       this.#owners.set(this.self.monitor(owner).key, { bucket: name, boot: bucket.boot });
+    }
+    for (const node of args.heard) {
+      this.self.monitorNode(nameAtom(node), true);
+      knowPeer(this.#state, node);
     }
     const difference = sizeDifference(record, options);
     if (difference !== null) this.#log('error', difference);
@@ -171,7 +174,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     else if (isSystemTerm(message)) await this.#onSystemTerm(message);
     else if (isAnyNodeDown(message)) {
       const { name } = message[1];
-      this.#monitored.delete(name);
+      this.#args.heard.delete(name);
       await this.#step({ kind: 'down', name });
     } else if (isAnyDown(message)) await this.#onDown(message.ref.key);
     return Next.noreply(null);
@@ -264,8 +267,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     }
     const { from, message } = read;
     if (from === this.self.node) return;
-    if (!this.#monitored.has(from)) {
-      this.#monitored.add(from);
+    if (!this.#args.heard.has(from)) {
+      this.#args.heard.add(from);
       this.self.monitorNode(nameAtom(from), true);
     }
     await this.#step({ kind: 'message', from, message });

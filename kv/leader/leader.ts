@@ -14,7 +14,7 @@ import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
 import { onAbort, presentScheduler } from '../operations/run-request.ts';
 import { observe } from './observe.ts';
-import { lockKeyOf, BYTES_MAX, KEPT_MAX, proclaimedKeyOf, type Proclaimed } from './proclaimed.ts';
+import { lockKeyOf, BYTES_MAX, KEPT_MAX, proclaimedKeyOf, readProclaimed, type Proclaimed } from './proclaimed.ts';
 
 /** Of one who was elected, until it resigns, or loses the lock. */
 export interface Leadership<T = unknown> {
@@ -103,11 +103,12 @@ class Leading<T> implements Leadership<T> {
     const { hold } = this;
     const { token, signal } = hold;
     const node = presentScheduler().nodeName.name;
-    const change = (all: readonly Proclaimed[] | null): readonly Proclaimed[] => {
-      const last = all?.at(-1);
+    const change = (found: unknown): readonly Proclaimed[] => {
+      const all = readProclaimed(found);
+      const last = all.at(-1);
       // it was written at an earlier try
-      if (all !== null && last?.token === token && last.number > this.#number) return all;
-      return [...(all ?? []).slice(1 - KEPT_MAX), { value, number: (last?.number ?? 0) + 1, token, node }];
+      if (last?.token === token && last.number > this.#number) return all;
+      return [...all.slice(1 - KEPT_MAX), { value, number: (last?.number ?? 0) + 1, token, node }];
     };
     const options = { bucket: LOCK_BUCKET, holding: hold, noQuorum: 'retry', signal } as const;
     try {

@@ -8,10 +8,10 @@ import { tokenOf } from '../paxos/ballot.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { Register } from '../keys/register.ts';
 import type { WatchEvent } from '../watch/watcher.ts';
-import { lockKeyOf, proclaimedKeyOf, type Proclaimed } from './proclaimed.ts';
+import { lockKeyOf, proclaimedKeyOf, readProclaimed, type Proclaimed } from './proclaimed.ts';
 
 type Place = Pick<Proclaimed, 'token' | 'number'>;
-type Events = AsyncIterableIterator<WatchEvent<readonly Proclaimed[]>, undefined>;
+type Events = AsyncIterableIterator<WatchEvent<unknown>, undefined>;
 
 /**
  * What leaders of that name say: at first the present one, if there is one, then everything that each leader says, in
@@ -60,7 +60,7 @@ async function* read<T>(
   }
   for await (const event of events) {
     if (event.kind !== 'value') continue;
-    for (const said of event.value) {
+    for (const said of readProclaimed(event.value)) {
       // numbers begin again when all members have lost their memory, tokens do not
       if (said.token < last.token || (said.token === last.token && said.number <= last.number)) continue;
       last = said;
@@ -73,8 +73,8 @@ async function* read<T>(
 /** What was said up to there is of leaders that are gone, or was replaced by the present one. */
 async function placeBefore(name: unknown, options: Pick<WatchOptions, 'signal'>): Promise<Place> {
   const key = proclaimedKeyOf(name);
-  const all = await Register.get<readonly Proclaimed[]>(key, { bucket: LOCK_BUCKET, noQuorum: 'retry', ...options });
-  const last = all?.at(-1);
+  const all = await Register.get(key, { bucket: LOCK_BUCKET, noQuorum: 'retry', ...options });
+  const last = readProclaimed(all).at(-1);
   if (last === undefined) return { token: '', number: 0 };
   const queue = await queueOf(accepted('Leader.observe', encodeKey(lockKeyOf(name))), Infinity);
   const isPresent = queue.some(({ token }) => token !== null && tokenOf(token) === last.token);

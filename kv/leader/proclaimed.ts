@@ -4,6 +4,7 @@
  */
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { isCount, isText, listOf, object } from '../server/shape.ts';
 
 /** What a leader said of itself, when it was elected or since. */
 export interface Proclaimed<T = unknown> {
@@ -14,6 +15,11 @@ export interface Proclaimed<T = unknown> {
   readonly token: string;
   readonly node: string;
 }
+
+const isList = listOf(object({ number: isCount, token: isText, node: isText }));
+
+/** Every node may write there: anything else counts as nothing said. */
+export const readProclaimed = (found: unknown): readonly Proclaimed[] => (isList(found) ? (found as Proclaimed[]) : []);
 
 /** So much is kept for those who are late. */
 export const KEPT_MAX = 32;

@@ -17,7 +17,7 @@ import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { waitForLog } from '../bucket/disk/log-server.ts';
 import type { BucketStorage } from '../bucket/partition.ts';
 import { LEAVE_MS } from '../bucket/seat-server.ts';
-import type { ClusterArgs } from '../cluster/cluster-args.ts';
+import { createKept, type ClusterArgs } from '../cluster/cluster-args.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import type { CheckedClusterOptions } from '../cluster/options.ts';
 import { openRecordFile } from '../cluster/record/record-file.ts';
@@ -170,7 +170,7 @@ async function startTree(self: Self, tree: TreeOptions, storage: RecordStorage, 
   // one that keeps no locks itself is a member for those of others
   const ofLocks = { bucket: LOCK_BUCKET, takeoverMs: (locks ?? LOCK_TIMES).takeoverMs };
   // its log lines go to those who watch the cluster
-  const args = { options: tree.options, locks: ofLocks, storage, env, log: () => undefined, running: new Map() };
+  const args = { options: tree.options, locks: ofLocks, storage, env, log: () => undefined, ...createKept() };
   const cluster = clusterChild(args, (own) => guardSupervisor(own, 'the supervisor of the store'));
   const buckets = tree.buckets.map((spec) =>
     spec.bucket === LOCK_BUCKET && locks !== null

@@ -13,7 +13,7 @@ import { isTagged } from '../../runtime/term/tuple.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { clusterChild, openStorage } from './cluster-tree.ts';
 import type { ClusterNews } from '../cluster/calls.ts';
-import type { ClusterArgs } from '../cluster/cluster-args.ts';
+import { createKept } from '../cluster/cluster-args.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import { checkClusterOptions, type CheckedClusterOptions, type ClusterOptions } from '../cluster/options.ts';
 import { randomId } from '../cluster/random-id.ts';
@@ -217,7 +217,7 @@ export const Cluster: {
   forceReset: ({ cluster, members }) => request({ kind: 'force', cluster, members }),
   status,
   childSpec(options = {}) {
-    const running: ClusterArgs['running'] = new Map();
+    const kept = createKept();
     /** One for all starts of the child by its supervisor. */
     let opened: RecordStorage | null = null;
     const openOnce = async (self: Self, checked: CheckedClusterOptions): Promise<RecordStorage> => {
@@ -236,7 +236,7 @@ export const Cluster: {
         const checked = checkClusterOptions(self.node, options);
         const storage = await openOnce(self, checked);
         const log = (_level: string, text: string): void => writeOrLose(`${self.node} ${text}\n`);
-        const { start } = clusterChild({ options: checked, storage, env: realEnv, log, running });
+        const { start } = clusterChild({ options: checked, storage, env: realEnv, log, ...kept });
         if (typeof start !== 'function') throw new QuorateError('badarg', 'the cluster child starts by a function');
         return start(self, ...extra);
       },

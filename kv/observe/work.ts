@@ -3,7 +3,7 @@ import { hasCode } from '../../runtime/errors.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { nameOf } from '../../runtime/term/explain.ts';
 import { Register } from '../keys/register.ts';
-import { leaderOf, proclaimedKeyOf, type Proclaimed } from '../leader/proclaimed.ts';
+import { leaderOf, proclaimedKeyOf, readProclaimed } from '../leader/proclaimed.ts';
 import { listLocks, type LockStatus, type LockTicket } from '../locks/list-locks.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { isLockOfRun } from '../schedule/register.ts';
@@ -92,8 +92,8 @@ function holderOf({ node, pid, sinceMs, token, permits }: LockTicket): Holder {
 async function withWords(lock: ObservedLock): Promise<ObservedLeader> {
   const election = leaderOf(keyOfId(lock.id));
   const options = { bucket: LOCK_BUCKET, timeoutMs: ANSWER_MS } as const;
-  const said = await Register.get<readonly Proclaimed[]>(proclaimedKeyOf(election?.name), options).catch(() => null);
-  const last = said?.at(-1);
+  const said = await Register.get(proclaimedKeyOf(election?.name), options).catch(() => null);
+  const last = readProclaimed(said).at(-1);
   const isPresent = last !== undefined && lock.holders.some(({ token }) => token === last.token);
   return { ...lock, says: isPresent ? describeValue(last.value, NAME_MAX) : null };
 }

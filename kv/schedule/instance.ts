@@ -28,6 +28,7 @@ import {
   type ScheduleRecord,
 } from './record.ts';
 import { changeRecord, dropCopy, findCopy, keepCopy, newerOf, recordKeyOf, unlessOfStore } from './register.ts';
+import { readRecord } from './read-record.ts';
 
 /**
  * An instance waits for a moment of its own before it asks for a tick: the first has it then, and the others need not
@@ -109,10 +110,11 @@ export class Instance {
       try {
         await this.#agree(own);
         this.#wanted.onAgreed();
-        for await (const event of PaxosKV.watch<ScheduleRecord>({ key: recordKeyOf(name) }, { bucket: LOCK_BUCKET })) {
-          if (event.kind === 'value') this.#onRecord(event.value);
-          // all members had lost it, or somebody removed it
-          else if (event.kind === 'erased') await this.#agree(own);
+        for await (const event of PaxosKV.watch({ key: recordKeyOf(name) }, { bucket: LOCK_BUCKET })) {
+          const record = event.kind === 'value' ? readRecord(event.value) : null;
+          if (record !== null) this.#onRecord(record);
+          // all members had lost it, or somebody removed or overwrote it
+          else if (event.kind === 'erased' || event.kind === 'value') await this.#agree(own);
         }
       } catch (error) {
         unlessOfStore(error);
@@ -133,12 +135,19 @@ export class Instance {
     });
   }
 
+  /** What goes wrong in work that nobody awaits is a crash of a process of this instance, not of the program. */
+  #beside(work: Promise<unknown>): void {
+    work.catch(
+      (error: unknown) => this.#self.signal.aborted || this.#self.spawnLink(() => Promise.reject(error as Error)),
+    );
+  }
+
   /** Runs write the copy themselves. The command, which pauses and resumes, cannot; nor can a version without it. */
   #tendCopy(before: ScheduleRecord | null, record: ScheduleRecord): void {
     const former = before?.plan.keptIn;
     const isMoved = former !== record.plan.keptIn;
-    if (isMoved && former !== undefined) void dropCopy(this.#self, record.name, former);
-    if (isMoved || record.isPaused !== before?.isPaused) void keepCopy(this.#self, record, Infinity);
+    if (isMoved && former !== undefined) this.#beside(dropCopy(this.#self, record.name, former));
+    if (isMoved || record.isPaused !== before?.isPaused) this.#beside(keepCopy(this.#self, record, Infinity));
   }
 
   #onRecord(record: ScheduleRecord): void {
@@ -175,7 +184,7 @@ export class Instance {
     const leftMs = nextMs - env.systemTime();
     const isSoon = leftMs <= LOOK_MS;
     const delayMs = isSoon ? Math.max(0, leftMs) + env.random() * SPREAD_MS : LOOK_MS - (env.now() % LOOK_MS);
-    this.#timer = env.setTimer(delayMs, () => (isSoon ? void this.#ask() : this.#armFor(nextMs)), true);
+    this.#timer = env.setTimer(delayMs, () => (isSoon ? this.#beside(this.#ask()) : this.#armFor(nextMs)), true);
   }
 
   /** For the next tick, if no other instance has it. */

@@ -40,13 +40,13 @@ export interface ScheduleOptions {
   readonly signal?: AbortSignal;
 }
 
-const CHOICES = {
+export const CHOICES = {
   missed: ['skip', 'once', 'all'],
   overlap: ['skip', 'queue', 'allow', 'replace'],
   onDeath: ['report', 'again'],
 } as const;
 const NAMES: readonly string[] = [...Object.keys(CHOICES), 'timeZone', 'timeoutMs', 'jitterMs', 'keptIn', 'signal'];
-const INTERVAL_MS_MIN = 100;
+export const INTERVAL_MS_MIN = 100;
 
 export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number): Checked<Plan> {
   if (typeof options !== 'object' || (options as unknown) === null)

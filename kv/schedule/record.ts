@@ -59,6 +59,8 @@ export type Outcome =
   /** It was told to end, since the next tick came. */
   | 'replaced';
 
+export const OUTCOMES: readonly Outcome[] = ['done', 'failed', 'skipped', 'missed', 'died', 'replaced'];
+
 /** What became of a tick. */
 export interface Past extends Tick {
   readonly outcome: Outcome;

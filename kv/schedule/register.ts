@@ -12,6 +12,7 @@ import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import type { Past, Plan, ScheduleRecord } from './record.ts';
+import { readRecord } from './read-record.ts';
 
 export const SCHEDULE: Atom = nameAtom('$schedule');
 /** So long a run waits for the copy, before another instance may try. */
@@ -40,7 +41,10 @@ export type Step = (record: ScheduleRecord | null) => ScheduleRecord | null;
 export async function changeRecord(self: Self, name: string, step: Step): Promise<ScheduleRecord | null> {
   let news: readonly Past[] = [];
   const nowMs = innerOf(self).scheduler.env.systemTime();
-  const change: Step = (before) => {
+  let wasDamaged = false;
+  const change = (found: unknown): ScheduleRecord | null => {
+    const before = readRecord(found);
+    wasDamaged ||= before !== found;
     const after = step(before);
     // what comes back from a copy was told in its time
     const known = new Set((before ?? after)?.past);
@@ -49,7 +53,8 @@ export async function changeRecord(self: Self, name: string, step: Step): Promis
   };
   const options = { bucket: LOCK_BUCKET, noQuorum: 'retry', signal: self.signal } as const;
   const record = await untilKnown(() => Register.change<ScheduleRecord>(recordKeyOf(name), change, options));
-  for (const { level, text } of linesOf(news)) castTo(self, CLUSTER, { kind: 'said', level, text });
+  const lines = [...(wasDamaged ? [damagedLine(name)] : []), ...linesOf(news)];
+  for (const { level, text } of lines) castTo(self, CLUSTER, { kind: 'said', level, text });
   return record;
 }
 
@@ -67,7 +72,7 @@ export async function keepCopy(
   if (record === null || bucket === undefined) return null;
   const options = { bucket, noQuorum: 'retry', signal, timeoutMs } as const;
   const write = (): Promise<unknown> =>
-    Register.change<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(copy, record), options);
+    Register.change<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(readRecord(copy), record), options);
   try {
     await (timeoutMs === Infinity ? untilKnown(write) : write());
     return null;
@@ -82,13 +87,14 @@ export async function findCopy(
   name: string,
   { keptIn: bucket }: Plan,
 ): Promise<ScheduleRecord | null> {
-  return bucket === undefined ? null : Register.get(recordKeyOf(name), { bucket, noQuorum: 'retry', signal });
+  if (bucket === undefined) return null;
+  return readRecord(await Register.get(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }));
 }
 
 /** With its copy. Resolves to whether there was one. */
 export async function removeRecord(name: string, keptIn: string | undefined): Promise<boolean> {
   const key = recordKeyOf(name);
-  const bucket = keptIn ?? (await Register.get<ScheduleRecord>(key, { bucket: LOCK_BUCKET }))?.plan.keptIn;
+  const bucket = keptIn ?? readRecord(await Register.get(key, { bucket: LOCK_BUCKET }))?.plan.keptIn;
   const wasKept = bucket !== undefined && (await Register.delete(key, { bucket }));
   return (await Register.delete(key, { bucket: LOCK_BUCKET })) || wasKept;
 }
@@ -106,6 +112,10 @@ export function unlessOfStore(error: unknown): void {
 interface Line {
   readonly level: 'info' | 'error';
   readonly text: string;
+}
+
+function damagedLine(name: string): Line {
+  return { level: 'error', text: `schedule ${name} has lost its past: somebody wrote something else in its place` };
 }
 
 function linesOf(news: readonly Past[]): Line[] {

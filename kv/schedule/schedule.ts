@@ -24,6 +24,7 @@ import { readPlan, type ScheduleOptions } from './options.ts';
 import { idByHand, pauseOrResume, runNow, type ScheduleRecord } from './record.ts';
 import { changeRecord, keepCopy, recordKeyOf, removeRecord, SCHEDULE } from './register.ts';
 import { pastTickOf, statusOf, type PastTick, type ScheduleStatus } from './status.ts';
+import { readRecord } from './read-record.ts';
 
 interface Started {
   readonly stop: AbortSignal;
@@ -173,14 +174,12 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
       `${of}: ${name} runs again when this run, which asked for it, has ended`,
     );
   const id = idByHand(name, nowMs);
-  for await (const event of PaxosKV.watch<ScheduleRecord>(
-    { key: recordKeyOf(name) },
-    { bucket: LOCK_BUCKET, ...options },
-  )) {
-    if (event.kind === 'erased')
+  for await (const event of PaxosKV.watch({ key: recordKeyOf(name) }, { bucket: LOCK_BUCKET, ...options })) {
+    if (event.kind !== 'value' && event.kind !== 'erased') continue;
+    const record = event.kind === 'value' ? readRecord(event.value) : null;
+    if (record === null)
       throw new StoreError('unknown', 'unknown', `schedule ${name} was removed, and what became of its run with it`);
-    if (event.kind !== 'value') continue;
-    const { past, plan } = event.value;
+    const { past, plan } = record;
     const ended = past.findLast((one) => one.id === id);
     if (ended !== undefined && !(ended.outcome === 'died' && plan.onDeath === 'again')) return pastTickOf(ended);
   }
@@ -218,7 +217,8 @@ async function list(): Promise<ScheduleStatus[]> {
   const ofSchedules = accepted('Schedule.list', createPrefix(tuple(SCHEDULE), 'prefix'));
   const cells = await collectCells(at, LOCK_BUCKET, ofSchedules);
   if (cells === null) throw isBucketHere(at, LOCK_BUCKET) ? noQuorum(LOCK_BUCKET) : noBucket(LOCK_BUCKET);
-  const read = (key: Key): Promise<ScheduleRecord | null> => Register.get(decodeKey(key), { bucket: LOCK_BUCKET });
+  const read = (key: Key): Promise<ScheduleRecord | null> =>
+    Register.get(decodeKey(key), { bucket: LOCK_BUCKET }).then(readRecord);
   const records = await Promise.all(Array.from(cells.keys(), read));
   return records
     .filter((record) => record !== null)

@@ -71,6 +71,18 @@ export function faultOf(when: string, timeZone: string, nowMs: number): string |
   }
 }
 
+/** Whether ticks can be reckoned by it; it may have none left. */
+export function isReadable({ when, timeZone }: Timing['plan']): boolean {
+  if (typeof when === 'number') return true;
+  try {
+    offsetOf(timeZone, 0);
+    cronOf(when, timeZone);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 const parsed: Map<string, Cron> = new Map();
 const PARSED_MAX = 1000;
 /** As node-cron takes them; the parser knows their first three letters. */

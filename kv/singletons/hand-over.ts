@@ -66,8 +66,10 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
   }
 }
 
-export function findKept(key: unknown): Promise<HandedOver | null> {
-  return Register.get<HandedOver>(keyOf(key), { bucket: LOCK_BUCKET, noQuorum: 'retry' });
+/** Every node may write there: anything else counts as nothing. */
+export async function findKept(key: unknown): Promise<HandedOver | null> {
+  const found = await Register.get<HandedOver>(keyOf(key), { bucket: LOCK_BUCKET, noQuorum: 'retry' });
+  return Array.isArray(found?.casts) ? found : null;
 }
 
 /** When the next one runs, and before anybody can use it: so nothing is handed over twice. */

@@ -22,7 +22,7 @@ export class Tree {
   }
 
   onStarted(top: Pid): void {
-    const process = innerOf(this.#runner).scheduler.find(top);
+    const process = findOpen(innerOf(this.#runner).scheduler, top);
     this.#top = process?.server ?? null;
     this.#pid = top;
     if (this.#top?.kind === 'supervisor') process?.signal.addEventListener('abort', () => this.note());
@@ -59,9 +59,15 @@ export class Tree {
  * nothing else, so then links count too, other than those to servers that somebody else has started.
  */
 function below(at: Scheduler, top: Pid, known: readonly Pid[] | undefined, parent: Pid | null): Pid[] {
-  const process = at.find(top);
+  const process = findOpen(at, top);
   const links = process !== undefined && isStartingChild(process) ? process.info().links : [];
   const begun = links.filter((pid) => !pid.equals(parent) && at.find(pid)?.server?.parent.equals(top) !== false);
   const children = new Map([...(known ?? []), ...begun].map((pid) => [pid.key, pid]));
-  return [...children.values()].flatMap((pid) => [pid, ...below(at, pid, at.find(pid)?.server?.children, top)]);
+  return [...children.values()].flatMap((pid) => [pid, ...below(at, pid, findOpen(at, pid)?.server?.children, top)]);
+}
+
+/** Whoever may not end a process does not get at its children either: their pids would not tell who named them. */
+function findOpen(at: Scheduler, pid: Pid): ReturnType<Scheduler['find']> {
+  const process = at.find(pid);
+  return process?.isOpenTo(pid) === true ? process : undefined;
 }

@@ -94,7 +94,8 @@ export function sendAfter(delayMs: number, to: Destination, message: unknown): R
 }
 
 /**
- * Cancels what `sendAfter` began. The milliseconds that were left, or false when the message was sent already.
+ * Cancels what `sendAfter` began. The milliseconds that were left, or false when the message was sent already. A timer
+ * that another thread has set is cancelled a moment later, and the answer is false: its message may still come.
  *
  * ```ts
  * cancelTimer(timer);

@@ -1,23 +1,34 @@
-/** Messages that are sent later, by the reference that `sendAfter` returned. */
+/**
+ * Messages that are sent later, by the reference that `sendAfter` returned. As in OTP, those for a pid end with its
+ * process, if that is of this thread.
+ */
 import { BadArgumentError } from '../errors.ts';
 import { Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
-import type { Pid } from '../term/pid.ts';
-import { Ref } from '../term/ref.ts';
+import { Pid } from '../term/pid.ts';
+import { Ref, refThread } from '../term/ref.ts';
 import { assertDestination } from './assert-options.ts';
-import type { Places, Refs } from './home.ts';
+import type { Places, Refs, Ways } from './home.ts';
+import type { ProcessState } from './process-state.ts';
 import type { Destination } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
 
-interface Sender extends Refs, Pick<Places, 'whereis'> {
+interface Sender extends Refs, Places, Pick<Ways, 'outside'> {
   readonly timers: TimerQueue;
-  refKey(ref: Ref): number | string;
+  isOwnNode(node: Atom, creation: number): boolean;
   send(from: Pid, to: Destination, message: unknown): void;
+}
+
+interface Delayed {
+  readonly timer: Timer;
+  readonly receiver: ProcessState | undefined;
 }
 
 export class DelayedSends {
   readonly #scheduler: Sender;
-  readonly #timers = new Map<number, Timer>();
+  /** By the count of the reference. */
+  readonly #delayed = new Map<number, Delayed>();
+  readonly #byReceiver = new Map<ProcessState, Set<number>>();
 
   constructor(scheduler: Sender) {
     this.#scheduler = scheduler;
@@ -30,23 +41,42 @@ export class DelayedSends {
     assertDestination(to, 'sendAfter');
     const scheduler = this.#scheduler;
     const ref = scheduler.makeRef();
+    const count = scheduler.countOf(ref);
     const copy = copyTerm(message);
+    const receiver = to instanceof Pid ? scheduler.find(to) : undefined;
+    if (to instanceof Pid && receiver === undefined && scheduler.locate(to) === scheduler.thread) return ref;
     const timer = scheduler.timers.add(delayMs, () => {
-      this.#timers.delete(scheduler.countOf(ref));
+      this.#take(count);
       const isName = to instanceof Atom || typeof to === 'string';
       if (!isName || scheduler.whereis(to) !== undefined) scheduler.send(from, to, copy);
     });
-    this.#timers.set(scheduler.countOf(ref), timer);
+    this.#delayed.set(count, { timer, receiver });
+    if (receiver !== undefined)
+      this.#byReceiver.set(receiver, (this.#byReceiver.get(receiver) ?? new Set()).add(count));
     return ref;
   }
 
-  /** Milliseconds that were left, or false when it had run or never was. */
+  /** Milliseconds that were left; false when it had run or never was, or when another thread has to be told. */
   cancel(ref: Ref): number | false {
     if (!(ref instanceof Ref)) throw new BadArgumentError('cancelTimer: takes the reference that sendAfter returned');
-    const key = this.#scheduler.refKey(ref);
-    const timer = typeof key === 'number' ? this.#timers.get(key) : undefined;
-    if (timer === undefined) return false;
-    this.#timers.delete(this.#scheduler.countOf(ref));
-    return this.#scheduler.timers.cancel(timer);
+    const scheduler = this.#scheduler;
+    if (!scheduler.isOwnNode(ref.nodeAtom, ref.creation)) return false;
+    if (refThread(ref) === scheduler.thread) return this.#take(scheduler.countOf(ref));
+    scheduler.outside.cancelTimer(ref);
+    return false;
+  }
+
+  onEnd(process: ProcessState): void {
+    if (this.#byReceiver.size > 0) for (const count of this.#byReceiver.get(process) ?? []) this.#take(count);
+  }
+
+  #take(count: number): number | false {
+    const { timer, receiver } = this.#delayed.get(count) ?? {};
+    this.#delayed.delete(count);
+    if (receiver !== undefined) {
+      const counts = this.#byReceiver.get(receiver) as Set<number>;
+      if (counts.delete(count) && counts.size === 0) this.#byReceiver.delete(receiver);
+    }
+    return timer !== undefined && this.#scheduler.timers.cancel(timer);
   }
 }

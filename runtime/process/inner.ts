@@ -15,7 +15,7 @@ export interface InnerSelf extends Self {
   server: ServerFace | null;
   gate: Gate | null;
   duty: Duty | null;
-  /** Whom its messages are from, which decides their order: all stand-ins of a thread are one sender. */
+  /** Whom its messages are from, which decides their order: itself, or whom it stands in for. */
   readonly sender: Pid;
   readonly monitors: Map<number, HeldMonitor> | null;
   /** As in `processInfo`, which costs as much as the mailbox and the links are long. */

@@ -33,6 +33,8 @@ export interface Outside {
    * alive.
    */
   processInfo(pid: Pid): Promise<ProcessInfo | undefined>;
+  /** Tells the thread that has set a timer to cancel it. */
+  cancelTimer(timer: Ref): void;
   /** Makes sure there is a connection; if there is none and none can be made, `onNodeLost` follows. */
   watchNode(node: Atom): void;
   /**
@@ -79,6 +81,7 @@ export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () 
       return true;
     },
     hurry: () => undefined,
+    cancelTimer: () => undefined,
     isBusy: () => false,
     drained: () => Promise.resolve(),
     isAlive: () => false,

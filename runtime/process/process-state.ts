@@ -53,10 +53,10 @@ export class LocalCall {
 export type Gate = (message: unknown, from: Atom) => boolean;
 
 /**
- * `servant`: it works for others of its thread, which lasts no longer for it. `standIn`: it does one thing for code
- * that has no process.
+ * `servant`: it works for others of its thread, which lasts no longer for it. A pid: it does one thing in the place of
+ * that sender, or of code that has no process.
  */
-export type Duty = 'servant' | 'standIn';
+export type Duty = 'servant' | Pid;
 
 export abstract class ProcessState extends Receiver {
   readonly count: number;

@@ -5,7 +5,7 @@
 import { givenReason } from '../term/exit-reason.ts';
 import { BadArgumentError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
-import { nobodyOf, type Pid } from '../term/pid.ts';
+import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { createDeadError, ProcessExit } from './exit.ts';
 import { assertOptions, assertSendOptions } from './assert-options.ts';
@@ -69,7 +69,7 @@ export class Process extends ProcessState implements InnerSelf {
 
   /** @internal */
   get sender(): Pid {
-    return this.duty === 'standIn' ? nobodyOf(this.scheduler) : this.pid;
+    return this.duty === null || this.duty === 'servant' ? this.pid : this.duty;
   }
 
   /**

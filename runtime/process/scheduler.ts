@@ -5,6 +5,7 @@
  */
 import type { Env } from '../env.ts';
 import { BadArgumentError, QuorateError } from '../errors.ts';
+import { Fifo } from '../fifo.ts';
 import type { Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { Exit } from '../term/exit-reason.ts';
@@ -59,9 +60,7 @@ export class Scheduler {
   readonly #delayed: DelayedSends;
   readonly #ending: [ProcessState, unknown][] = [];
   #isEnding = false;
-  #starting: Resident[] = [];
-  /** How many of `#starting` have begun. */
-  #startedCount = 0;
+  readonly #starting: Fifo<Resident> = new Fifo();
   #ready: Receiver[] = [];
   #turnLeft = TURN_MAX;
   #turnArmed = false;
@@ -294,15 +293,7 @@ export class Scheduler {
 
   readonly #startAll = (): void => {
     this.#startArmed = false;
-    const starting = this.#starting;
-    while (this.#startedCount < starting.length) {
-      if (!this.spendTurn()) return;
-      const process = starting[this.#startedCount] as Resident;
-      this.#startedCount += 1;
-      this.#run(process);
-    }
-    this.#starting = [];
-    this.#startedCount = 0;
+    while (this.#starting.first !== undefined && this.spendTurn()) this.#run(this.#starting.shift() as Resident);
   };
 
   #run(process: Resident): void {
@@ -343,6 +334,7 @@ export class Scheduler {
     const name = process.named ? this.names.nameOf(process.pid) : undefined;
     if (name !== undefined) this.names.unregister(name);
     process.close();
+    this.#delayed.onEnd(process);
     this.relations.onEnd(process, reason);
     process.onEnd?.(reason);
     process.abort?.abort();
@@ -378,7 +370,7 @@ export class Scheduler {
     const ready = this.#ready;
     this.#ready = [];
     for (const receiver of ready) receiver.resume();
-    if (this.#starting.length > 0) this.#startOutside();
+    if (this.#starting.first !== undefined) this.#startOutside();
   };
 
   /** Ends every process with that reason and stops the timers. */

@@ -216,9 +216,9 @@ export interface Self {
    */
   spawnRequest(module: string, exported: string, args?: readonly unknown[], options?: SpawnRequestOptions): Ref;
 
-  /** Sends `message` to `to` after `delayMs`. Returns the timer's reference. */
+  /** Sends `message` to `to` after `delayMs`, unless that is a pid whose process ends before. Returns the timer. */
   sendAfter(delayMs: number, to: Destination, message: unknown): Ref;
-  /** Milliseconds that were left, or false when it had run or never was. */
+  /** Milliseconds that were left; false when it had run or never was. That of another thread ends soon: false. */
   cancelTimer(timer: Ref): number | false;
 
   /** About this process, or another of this node (undefined when it is not alive). */

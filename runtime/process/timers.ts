@@ -4,18 +4,28 @@
  */
 import { TIMER_DELAY_MAX_MS, type Env, type TimerHandle } from '../env.ts';
 
-/** One deadline; `cancel` it through the queue. */
-export interface Timer {
+/** One deadline; `cancel` it through the queue. Those of a millisecond are a ring, in the order of their making. */
+export class Timer {
   readonly at: number;
+  /** Null: it has fired or was cancelled, or it is the head of its ring. */
   fire: (() => void) | null;
-  slot: Timer[] | null;
-  index: number;
+  previous: Timer = this;
+  next: Timer = this;
+
+  constructor(at: number, fire: (() => void) | null) {
+    this.at = at;
+    this.fire = fire;
+  }
 }
+
+/** Milliseconds without a timer that are kept at least: looking for them has to be worth it. */
+const EMPTY_SLOTS = 1024;
 
 export class TimerQueue {
   readonly #env: Env;
-  readonly #slots = new Map<number, Timer[]>();
-  readonly #heap: number[] = [];
+  readonly #slots = new Map<number, Timer>();
+  #heap: number[] = [];
+  #count = 0;
   #armed: TimerHandle | null = null;
   #armedFor = Infinity;
 
@@ -28,13 +38,18 @@ export class TimerQueue {
     const at = Math.ceil(this.#env.now() + Math.max(0, delayMs));
     let slot = this.#slots.get(at);
     if (slot === undefined) {
-      slot = [];
+      if (this.#slots.size > 2 * this.#count + EMPTY_SLOTS) this.#dropAllEmpty();
+      slot = new Timer(at, null);
       this.#slots.set(at, slot);
       this.#push(at);
       if (at < this.#armedFor) this.#arm(at);
     }
-    const timer: Timer = { at, fire, slot, index: slot.length };
-    slot.push(timer);
+    const timer = new Timer(at, fire);
+    timer.previous = slot.previous;
+    timer.next = slot;
+    slot.previous.next = timer;
+    slot.previous = timer;
+    this.#count += 1;
     return timer;
   }
 
@@ -45,22 +60,13 @@ export class TimerQueue {
 
   /** As `cancel`, without asking the clock how much was left. */
   drop(timer: Timer): boolean {
-    const { slot } = timer;
-    if (slot === null) return false;
-    // while its timers fire a slot is empty, and each of them is asked whether it was cancelled
-    const last = slot.pop();
-    if (last !== undefined && last !== timer) {
-      slot[timer.index] = last;
-      last.index = timer.index;
-    }
-    timer.slot = null;
+    if (timer.fire === null) return false;
+    timer.previous.next = timer.next;
+    timer.next.previous = timer.previous;
+    timer.previous = timer.next = timer;
     timer.fire = null;
+    this.#count -= 1;
     return true;
-  }
-
-  /** Milliseconds left, or false. */
-  read(timer: Timer): number | false {
-    return timer.slot === null ? false : Math.max(0, Math.floor(timer.at - this.#env.now()));
   }
 
   stop(): void {
@@ -84,12 +90,11 @@ export class TimerQueue {
     const now = this.#env.now();
     while (this.#heap.length > 0 && (this.#heap[0] as number) <= now) {
       const at = this.#pop();
-      const slot = this.#slots.get(at) ?? [];
+      const slot = this.#slots.get(at) as Timer;
       this.#slots.delete(at);
-      for (const timer of slot.splice(0)) {
-        const { fire } = timer;
-        timer.slot = null;
-        timer.fire = null;
+      while (!isEmpty(slot)) {
+        const { fire } = slot.next;
+        this.drop(slot.next);
         fire?.();
       }
     }
@@ -100,9 +105,15 @@ export class TimerQueue {
 
   /** Cancelled timers leave empty milliseconds behind; the earliest are dropped so that nobody is woken for them. */
   #dropEmpty(): void {
-    while (this.#heap.length > 0 && this.#slots.get(this.#heap[0] as number)?.length === 0) {
+    while (this.#heap.length > 0 && isEmpty(this.#slots.get(this.#heap[0] as number) as Timer)) {
       this.#slots.delete(this.#pop());
     }
+  }
+
+  /** Behind a timer that is far off they would stay until it is due. */
+  #dropAllEmpty(): void {
+    for (const [at, slot] of this.#slots) if (isEmpty(slot)) this.#slots.delete(at);
+    this.#heap = [...this.#slots.keys()].sort((a, b) => a - b);
   }
 
   #push(at: number): void {
@@ -136,3 +147,5 @@ export class TimerQueue {
     return top;
   }
 }
+
+const isEmpty = (slot: Timer): boolean => slot.next === slot;

@@ -1,4 +1,4 @@
-/** What a thread that is not there would have answered: whoever waits for it gets what a dead process gives. */
+/** When a thread counts as lost, and what is answered in its place. */
 import type { Scheduler } from '../process/scheduler.ts';
 import { disown } from '../process/spawn/spawn-requests.ts';
 import { nameAtom } from '../term/atom.ts';
@@ -7,6 +7,48 @@ import type { Signal } from '../term/signal.ts';
 
 const NOCONNECTION = nameAtom('noconnection');
 
+interface Loss {
+  isClosed: boolean;
+  why: { readonly reason: unknown } | null;
+  readonly done: (() => void)[];
+}
+
+/** A thread is lost when all that it had sent has come, and it is known why it ended: either may be first. */
+export class ThreadLosses {
+  readonly #losses = new Map<number, Loss>();
+  readonly #onLost: (thread: number, reason: unknown) => void;
+
+  constructor(onLost: (thread: number, reason: unknown) => void) {
+    this.#onLost = onLost;
+  }
+
+  /** Resolves after `onLost`. */
+  onEnded(thread: number, reason: unknown, isClosed: boolean): Promise<void> {
+    return new Promise((resolve) => {
+      const loss = this.#lossOf(thread);
+      loss.why = { reason };
+      loss.done.push(resolve);
+      if (isClosed || loss.isClosed) this.onClosed(thread);
+    });
+  }
+
+  onClosed(thread: number): void {
+    const loss = this.#lossOf(thread);
+    loss.isClosed = true;
+    if (loss.why === null) return;
+    this.#losses.delete(thread);
+    this.#onLost(thread, loss.why.reason);
+    for (const done of loss.done) done();
+  }
+
+  #lossOf(thread: number): Loss {
+    const loss = this.#losses.get(thread) ?? { isClosed: false, why: null, done: [] };
+    this.#losses.set(thread, loss);
+    return loss;
+  }
+}
+
+/** Whoever waits for a thread that is not there gets what a dead process gives. */
 export function answerForDead(scheduler: Scheduler, signal: Signal): void {
   if (signal.kind === 'link') {
     scheduler.route(signal.from, { kind: 'linkExit', from: signal.to, to: signal.from, reason: Exit.noproc });

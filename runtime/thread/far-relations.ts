@@ -20,6 +20,15 @@ const FIELDS_AT = 4;
 const BREAK_LINK = headOf(3, Op.PAYLOAD_EXIT);
 const DEMONITOR = headOf(4, Op.DEMONITOR_P);
 
+const OF_RELATIONS: ReadonlySet<unknown> = new Set([
+  ...[Op.LINK, Op.UNLINK, Op.UNLINK_ID, Op.UNLINK_ID_ACK, Op.PAYLOAD_EXIT],
+  ...[Op.MONITOR_P, Op.DEMONITOR_P, Op.PAYLOAD_MONITOR_P_EXIT],
+  ...[Op.SPAWN_REQUEST, Op.SPAWN_REPLY],
+]);
+
+/** Whether a control message of ours makes or ends a link, a monitor or a spawn: these belong to one connection. */
+export const isOfRelation = (control: Uint8Array): boolean => OF_RELATIONS.has(control[OPERATION_AT]);
+
 export class FarRelations {
   readonly #threads = new Map<number, Map<Atom, Set<string>>>();
   readonly #writer = new TermWriter(256);

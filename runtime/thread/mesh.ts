@@ -22,24 +22,11 @@ import { dispatchForeign } from '../process/dispatch.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Atom } from '../term/atom.ts';
 import { senderNode, type Signal } from '../term/signal.ts';
+import * as Kind from './record-kinds.ts';
 import {
-  SIGNAL,
-  FORWARD,
   UNREADABLE,
-  WATCH,
-  NODE_UP,
-  NODE_LOST,
   readSignal,
   readSized,
-  REMOTE,
-  MALFORMED,
-  MESSAGE,
-  ALIAS,
-  QUESTION,
-  ANSWER,
-  REMOTE_FLOATS,
-  ACCEPTED,
-  ACCEPTED_LARGE,
   writeSignal,
   writeRemote,
   writeRemoteFloats,
@@ -74,6 +61,8 @@ export interface MeshEvents {
 interface Connection {
   readonly port: MessagePort;
   writer: TermWriter;
+  /** On the system thread: how many losses of each node that thread is still to hear of. */
+  readonly unseen: Map<Atom, number>;
 }
 
 const BATCH_BYTES_FIRST = 4096;
@@ -126,7 +115,7 @@ export class Mesh {
 
   attach(thread: number, port: MessagePort): void {
     this.#endFormer(thread);
-    this.#connections.set(thread, { port, writer: new TermWriter(BATCH_BYTES_FIRST) });
+    this.#connections.set(thread, { port, writer: new TermWriter(BATCH_BYTES_FIRST), unseen: new Map() });
     port.on('message', (batch: Batch) => this.#onBatch(thread, bytesOf(batch)));
     port.on('close', () => {
       if (this.#connections.get(thread)?.port !== port) return;
@@ -173,11 +162,11 @@ export class Mesh {
   }
 
   accept(thread: number, node: Atom, bytes: number, large: boolean): boolean {
-    return this.#write(thread, writeNumbered, large ? ACCEPTED_LARGE : ACCEPTED, node, bytes) > 0;
+    return this.#write(thread, writeNumbered, large ? Kind.ACCEPTED_LARGE : Kind.ACCEPTED, node, bytes) > 0;
   }
 
   watchNode(systemThread: number, node: Atom): boolean {
-    return this.#write(systemThread, writeNode, WATCH, node) > 0;
+    return this.#write(systemThread, writeNode, Kind.WATCH, node) > 0;
   }
 
   /** Tells the system thread that what came over a connection is no term. */
@@ -196,10 +185,18 @@ export class Mesh {
 
   /** Tells every other thread that a node came or went. */
   announce(node: Atom, up: boolean, connectionId: number): void {
-    for (const thread of this.#connections.keys()) {
-      if (up) this.#write(thread, writeNode, NODE_UP, node);
-      else this.#write(thread, writeNumbered, NODE_LOST, node, connectionId);
+    for (const [thread, { unseen }] of this.#connections) {
+      if (up) this.#write(thread, writeNode, Kind.NODE_UP, node);
+      else {
+        this.#write(thread, writeNumbered, Kind.NODE_LOST, node, connectionId);
+        unseen.set(node, (unseen.get(node) ?? 0) + 1);
+      }
     }
+  }
+
+  /** Whether what is being read of that thread was written before it had heard of the last loss of the node. */
+  isBehind(thread: number, node: Atom): boolean {
+    return this.#connections.get(thread)?.unseen.has(node) === true;
   }
 
   /** Nothing more comes from that connection. */
@@ -284,45 +281,56 @@ export class Mesh {
     const start = reader.position;
     const kind = batch[start] as number;
     reader.position += 1;
-    if (kind === MESSAGE) {
+    if (kind === Kind.MESSAGE) {
       const id = reader.u32();
       const serial = reader.u32();
       const message = readSized(reader, this.#node);
       if (message !== UNREADABLE) this.#scheduler.deliverTo(id, serial, message);
       return;
     }
-    if (kind === ALIAS) {
+    if (kind === Kind.ALIAS) {
       const alias = this.#scheduler.refOf(reader.u32(), reader.u32(), reader.u32());
       const message = readSized(reader, this.#node);
       if (message !== UNREADABLE) this.#scheduler.relations.sendAlias(alias, message);
       return;
     }
-    if (kind === SIGNAL) {
+    if (kind === Kind.SIGNAL) {
       const signal = readSignal(reader, this.#node);
       if (signal !== null) this.#scheduler.onSignal(signal);
       return;
     }
-    if (kind === REMOTE || kind === REMOTE_FLOATS) {
-      reader.keepFloats = kind === REMOTE_FLOATS;
+    if (kind === Kind.REMOTE || kind === Kind.REMOTE_FLOATS) {
+      reader.keepFloats = kind === Kind.REMOTE_FLOATS;
       this.#onRemote(reader, batch);
       reader.keepFloats = true;
       return;
     }
-    if (kind === QUESTION || kind === ANSWER) {
+    if (kind === Kind.QUESTION || kind === Kind.ANSWER) {
       this.#onNumbered(source, kind, reader);
       return;
     }
-    if (kind === MALFORMED) {
+    if (kind === Kind.MALFORMED) {
       this.#events.onMalformed(reader.u32());
       return;
     }
     const node = reader.term() as Atom;
-    if (kind === FORWARD) this.#onForward(reader, batch, source, node, start);
-    else if (kind === ACCEPTED) this.#events.onAccepted(node, reader.u32(), false);
-    else if (kind === ACCEPTED_LARGE) this.#events.onAccepted(node, reader.u32(), true);
-    else if (kind === WATCH) this.#events.onWatch(node);
-    else if (kind === NODE_UP) this.#events.onNodeUp(node);
-    else if (kind === NODE_LOST) this.#events.onNodeLost(node, reader.u32());
+    if (kind === Kind.FORWARD) this.#onForward(reader, batch, source, node, start);
+    else if (kind === Kind.ACCEPTED) this.#events.onAccepted(node, reader.u32(), false);
+    else if (kind === Kind.ACCEPTED_LARGE) this.#events.onAccepted(node, reader.u32(), true);
+    else if (kind === Kind.WATCH) this.#events.onWatch(node);
+    else if (kind === Kind.NODE_UP) this.#events.onNodeUp(node);
+    else if (kind === Kind.LOSS_SEEN) this.#onLossSeen(source, node);
+    else if (kind === Kind.NODE_LOST) {
+      this.#write(source, writeNode, Kind.LOSS_SEEN, node);
+      this.#events.onNodeLost(node, reader.u32());
+    }
+  }
+
+  #onLossSeen(thread: number, node: Atom): void {
+    const unseen = this.#connections.get(thread)?.unseen;
+    const left = (unseen?.get(node) ?? 0) - 1;
+    if (left > 0) unseen?.set(node, left);
+    else unseen?.delete(node);
   }
 
   /** A payload that is no term costs its sender the connection, and nobody else anything. */
@@ -361,7 +369,7 @@ export class Mesh {
     const id = reader.u32();
     const read = readSized(reader, this.#node);
     const term = read === UNREADABLE ? undefined : read;
-    if (kind === QUESTION) this.#events.onQuestion(thread, id, term);
+    if (kind === Kind.QUESTION) this.#events.onQuestion(thread, id, term);
     else this.#events.onAnswer(id, term);
   }
 

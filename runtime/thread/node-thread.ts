@@ -18,12 +18,12 @@ import { isAliveIn } from '../process/table.ts';
 import type { Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { pidCount, pidThread, type Pid } from '../term/pid.ts';
-import type { Ref } from '../term/ref.ts';
+import { refThread, type Ref } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import { ForwardAccounts, ForwardWindow } from './flow.ts';
 import type { ThreadHost } from './host.ts';
-import { answerForDead } from './dead-thread.ts';
-import { FarRelations } from './far-relations.ts';
+import { answerForDead, ThreadLosses } from './dead-thread.ts';
+import { FarRelations, isOfRelation } from './far-relations.ts';
 import { Mesh } from './mesh.ts';
 import type { Network } from './network.ts';
 import { failedAnswer, readOffloadAnswer, type OffloadAnswer } from './offload-answer.ts';
@@ -55,13 +55,6 @@ export interface NodeThreadOptions {
   readonly atomsMax?: number;
 }
 
-interface Loss {
-  closed: boolean;
-  reason: unknown;
-  hasReason: boolean;
-  readonly done: (() => void)[];
-}
-
 export class NodeThread implements Outside {
   readonly scheduler: Scheduler;
   readonly mesh: Mesh;
@@ -74,7 +67,7 @@ export class NodeThread implements Outside {
   readonly #offloaded = new Map<string, AbortController>();
   readonly #nodes = new Set<Atom>();
   readonly #upListeners = new Set<(node: Atom) => void>();
-  readonly #losses = new Map<number, Loss>();
+  readonly #losses = new ThreadLosses((thread, reason) => this.#onThreadLost(thread, reason));
   readonly #farRelations = new FarRelations();
   readonly #window = new ForwardWindow();
   readonly #accounts: ForwardAccounts;
@@ -123,7 +116,7 @@ export class NodeThread implements Outside {
           void answerTo(question, this.#answers).then((answer) => this.mesh.answer(from, id, answer));
         },
         onAnswer: (id, answer) => this.#questions.answer(id, answer),
-        onClosed: (lost) => this.#onClosed(lost),
+        onClosed: (lost) => this.#losses.onClosed(lost),
       },
       options.atomsMax,
     );
@@ -171,6 +164,10 @@ export class NodeThread implements Outside {
 
   async processInfo(pid: Pid): Promise<ProcessInfo | undefined> {
     return (await this.#ask(pidThread(pid), ask('info', pid))) as ProcessInfo | undefined;
+  }
+
+  cancelTimer(timer: Ref): void {
+    void this.#ask(refThread(timer), ask('cancelTimer', timer));
   }
 
   watchNode(node: Atom): void {
@@ -330,6 +327,7 @@ export class NodeThread implements Outside {
   #createAnswers(): Answers {
     return {
       info: (pid) => sendable(this.scheduler.find(pid)?.info()),
+      cancelTimer: (timer) => this.scheduler.cancelTimer(timer),
       connect: (node) => this.network?.connect(node) ?? Promise.resolve(false),
       disconnect: (node) => this.network?.disconnect(node) ?? false,
       setCookie: (node, cookie) => this.network?.setCookie(node, cookie),
@@ -349,8 +347,10 @@ export class NodeThread implements Outside {
 
   #forwarded(source: number, bytes: number, node: Atom, control: Uint8Array, payload: Uint8Array | null): void {
     const { network } = this;
-    if (source !== 0) this.#farRelations.onOutgoing(source, node, control);
-    const hasRoom = network?.sendEncoded(node, control, payload) ?? true;
+    // That thread is about to end its side with `noconnection`: on the next connection the other side would stay.
+    const isVoid = this.mesh.isBehind(source, node) && isOfRelation(control);
+    if (source !== 0 && !isVoid) this.#farRelations.onOutgoing(source, node, control);
+    const hasRoom = isVoid || (network?.sendEncoded(node, control, payload) ?? true);
     this.#accounts.took(source, node, bytes, hasRoom ? null : (network as Network).drained(node));
     if (network === null) this.onNodeLost(node);
   }
@@ -359,42 +359,16 @@ export class NodeThread implements Outside {
 
   /** A thread ended, with that reason for its processes. Resolves when every link and monitor to them has fired. */
   threadLost(thread: number, reason: unknown): Promise<void> {
-    const loss = this.#lossOf(thread);
-    loss.reason = reason;
-    loss.hasReason = true;
-    if (!this.mesh.threads.includes(thread)) loss.closed = true;
-    return new Promise((resolve) => {
-      loss.done.push(resolve);
-      this.#settleLoss(thread, loss);
-    });
+    return this.#losses.onEnded(thread, reason, !this.mesh.threads.includes(thread));
   }
 
-  #onClosed(thread: number): void {
-    const loss = this.#lossOf(thread);
-    loss.closed = true;
-    this.#settleLoss(thread, loss);
-  }
-
-  #lossOf(thread: number): Loss {
-    let loss = this.#losses.get(thread);
-    if (loss === undefined) {
-      loss = { closed: false, reason: undefined, hasReason: false, done: [] };
-      this.#losses.set(thread, loss);
-    }
-    return loss;
-  }
-
-  /** Acts when all that the thread had sent has come, and it is known why it ended. */
-  #settleLoss(thread: number, loss: Loss): void {
-    if (!loss.closed || !loss.hasReason) return;
-    this.#losses.delete(thread);
-    this.scheduler.relations.onThreadLost(thread, loss.reason);
-    for (const { node, control, payload } of this.#farRelations.take(thread, loss.reason))
+  #onThreadLost(thread: number, reason: unknown): void {
+    this.scheduler.relations.onThreadLost(thread, reason);
+    for (const { node, control, payload } of this.#farRelations.take(thread, reason))
       this.network?.sendEncoded(node, control, payload);
     this.scheduler.spawner.onLost(thread);
     if (thread === this.#options.systemThread) this.#window.lostAll();
     this.#questions.onThreadLost(thread);
     if (thread === this.#options.systemThread) for (const node of [...this.#nodes]) this.onNodeLost(node);
-    for (const done of loss.done) done();
   }
 }

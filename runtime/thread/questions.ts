@@ -12,6 +12,7 @@ import { isTuple, tuple } from '../term/tuple.ts';
 /** The questions there are: who answers has a function for each. */
 export interface Answers {
   info(pid: Pid): unknown;
+  cancelTimer(timer: Ref): void;
   connect(node: Atom): Promise<boolean>;
   disconnect(node: Atom): boolean;
   setCookie(node: Atom, cookie: string | null): void;

@@ -15,7 +15,7 @@
  * - ACCEPTED and, for large messages, ACCEPTED_LARGE (from the system thread): node name, and how many bytes of what
  *   this thread forwarded to it its connection has taken (32 bits);
  * - WATCH (to the system thread), NODE_UP (from it): node name; NODE_LOST: node name and number of the connection that
- *   ended (32 bits);
+ *   ended (32 bits); LOSS_SEEN (the answer to that): node name;
  * - MALFORMED (to the system thread): number of the connection (32 bits);
  * - QUESTION, ANSWER: number of the question (32 bits), then a term.
  *
@@ -27,38 +27,24 @@ import type { TermReader } from '../codec/term-reader.ts';
 import type { TermWriter } from '../codec/term-writer.ts';
 import type { Atom } from '../term/atom.ts';
 import { senderNode, type Signal } from '../term/signal.ts';
-
-export const SIGNAL = 1;
-export const FORWARD = 2;
-export const WATCH = 3;
-export const NODE_UP = 4;
-export const NODE_LOST = 5;
-export const REMOTE = 6;
-export const MALFORMED = 7;
-export const MESSAGE = 8;
-export const ALIAS = 9;
-export const QUESTION = 10;
-export const ANSWER = 11;
-export const REMOTE_FLOATS = 12;
-export const ACCEPTED = 13;
-export const ACCEPTED_LARGE = 14;
+import * as Kind from './record-kinds.ts';
 
 export function writeSignal(writer: TermWriter, signal: Signal): void {
   writer.toOwnNode = true;
   const isPlain = !('context' in signal);
   if (isPlain && signal.kind === 'send' && signal.to.giver === null) {
-    writer.u8(MESSAGE);
+    writer.u8(Kind.MESSAGE);
     writer.u32(signal.to.id);
     writer.u32(signal.to.serial);
     writeSized(writer, signal.message);
   } else if (isPlain && signal.kind === 'sendAlias' && signal.alias.giver === null) {
-    writer.u8(ALIAS);
+    writer.u8(Kind.ALIAS);
     writer.u32(signal.alias.word0);
     writer.u32(signal.alias.word1);
     writer.u32(signal.alias.word2);
     writeSized(writer, signal.message);
   } else {
-    writer.u8(SIGNAL);
+    writer.u8(Kind.SIGNAL);
     writeControl(writer, signal);
     const payload = signalPayload(signal);
     if (payload !== null) writeSized(writer, payload.value);
@@ -126,7 +112,7 @@ export function writeRemote(
   payload: Uint8Array | null,
 ): void {
   writer.toOwnNode = false;
-  writer.u8(REMOTE);
+  writer.u8(Kind.REMOTE);
   writer.u32(0);
   writer.u32(connectionId);
   const start = writer.position;
@@ -150,12 +136,12 @@ export function writeRemoteFloats(
 ): void {
   const start = writer.position;
   writeRemote(writer, origin, pending, payload);
-  writer.buffer[start] = REMOTE_FLOATS;
+  writer.buffer[start] = Kind.REMOTE_FLOATS;
 }
 
 export function writeForward(writer: TermWriter, node: Atom, signal: Signal): void {
   writer.toOwnNode = false;
-  writer.u8(FORWARD);
+  writer.u8(Kind.FORWARD);
   writer.term(node);
   writer.u32(0);
   writer.u32(0);
@@ -176,20 +162,20 @@ export function writeNumbered(writer: TermWriter, kind: number, node: Atom, numb
 }
 
 export function writeMalformed(writer: TermWriter, connectionId: number): void {
-  writer.u8(MALFORMED);
+  writer.u8(Kind.MALFORMED);
   writer.u32(connectionId);
 }
 
 export function writeQuestion(writer: TermWriter, id: number, question: unknown): void {
   writer.toOwnNode = true;
-  writer.u8(QUESTION);
+  writer.u8(Kind.QUESTION);
   writer.u32(id);
   writeSized(writer, question);
 }
 
 export function writeAnswer(writer: TermWriter, id: number, answer: unknown): void {
   writer.toOwnNode = true;
-  writer.u8(ANSWER);
+  writer.u8(Kind.ANSWER);
   writer.u32(id);
   writeSized(writer, answer);
 }

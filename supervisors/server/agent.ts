@@ -254,6 +254,8 @@ function ask(
 function packFunction(self: Self, agent: ServerRef, fn: AgentFunction<never, unknown>): NodeLocal {
   if (typeof fn !== 'function') return new NodeLocal(copyTerm(fn));
   const target = resolveServer(self, agent);
+  // the call asks again, and tells of a registry that fails
+  if (target instanceof Promise) target.catch(() => undefined);
   if (target instanceof Promise || placeOfTarget(self, target) === 'thread') return new NodeLocal(fn);
   throw new BadArgumentError(
     'a function cannot be sent to an agent on another thread or node: give { module, exported, args }',

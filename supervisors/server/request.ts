@@ -3,17 +3,22 @@
  * and calls of one name on many nodes. Each request has its own monitor and alias, as a call has.
  */
 import { BadArgumentError } from '../../runtime/errors.ts';
-import { ProcessExit } from '../../runtime/process/exit.ts';
 import { keepFollowed } from '../../runtime/process/follower.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import type { Atom } from '../../runtime/term/atom.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import { GEN_CALL, GEN_CAST } from '../atoms.ts';
-import { answeredBy, isAnswerTo, replyTo, requestReply, resolveServer, sendRequestTo, serverTerm } from './call.ts';
+import { holdLane, type GlobalName, type ViaName } from '../start/names.ts';
+import { answeredBy, isAnswerTo, replyTo, resolveServer, sendRequestTo, serverTerm } from './call.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
+
+const GIVE_UP: Atom = nameAtom('$giveUp');
 
 declare const replyType: unique symbol;
 
@@ -23,8 +28,8 @@ export interface RequestId<Reply = unknown> {
   readonly ref: Ref | null;
   /** The server as it was named. */
   readonly server: unknown;
-  /** @internal a process of ours stands for the server */
-  readonly isRelayed?: true;
+  /** @internal a process of ours that stands for the server */
+  readonly relay?: Pid;
   readonly [replyType]?: Reply;
 }
 
@@ -36,8 +41,11 @@ export type Response<Reply = unknown> =
 export function sendRequestFrom(self: Self, server: ServerRef, request: unknown): RequestId {
   const target = resolveServer(self, server);
   if (target instanceof Promise) {
-    const relay = self.spawn(keepFollowed((own) => relayRequest(own, target)));
-    return { ref: sendRequestTo(self, relay, GEN_CALL, request), server: serverTerm(server), isRelayed: true };
+    target.catch(() => undefined); // the relay ends with that
+    const copy = copyTerm(request); // throws before anything is held
+    const onSent = holdLane(self, server as ViaName | GlobalName);
+    const relay = self.spawn(keepFollowed((own) => relayRequest(own, self, target, onSent)));
+    return { ref: sendRequestTo(self, relay, GEN_CALL, copy), server: serverTerm(server), relay };
   }
   const ref = target === undefined ? null : sendRequestTo(self, target, GEN_CALL, request);
   return { ref, server: serverTerm(server) };
@@ -45,13 +53,30 @@ export function sendRequestFrom(self: Self, server: ServerRef, request: unknown)
 
 /**
  * Stands for a server whose registry does not answer at once, since a request has its monitor from the beginning:
- * passes one call on, and its answer back, or ends with the server's reason.
+ * passes one call on, and its answer back, or ends with the server's reason; or when nobody waits for that any more.
  */
-async function relayRequest(own: Self, target: Promise<Pid | undefined>): Promise<void> {
+async function relayRequest(
+  own: Self,
+  caller: Self,
+  target: Promise<Pid | undefined>,
+  onSent: () => void,
+): Promise<void> {
+  innerOf(own).duty = innerOf(caller).sender;
   const [, from, request] = (await own.receive()) as readonly [Atom, From, unknown];
-  const pid = await target;
-  if (pid === undefined) own.exit(Exit.noproc);
-  replyTo(own, from, await requestReply(own, pid, GEN_CALL, request, Infinity, ({ why }) => new ProcessExit(why)));
+  const ref = await target
+    .then((pid) => sendRequestTo(own, pid ?? own.exit(Exit.noproc), GEN_CALL, request))
+    .finally(onSent);
+  const isLeft = isDown(own.monitor(caller.pid));
+  const answer = await own.receive((message) => isAnswerTo(ref, message) || isLeft(message) || message === GIVE_UP);
+  if (!isAnswerTo(ref, answer)) return;
+  if (answer.length === 2) replyTo(own, from, answer[1]);
+  else own.exit(answer[4]);
+}
+
+/** Its reply never shows. */
+function giveUp(self: Self, { ref, relay }: RequestId): void {
+  if (ref !== null) self.demonitor(ref, { flush: true });
+  if (relay !== undefined) self.send(relay, GIVE_UP);
 }
 
 /**
@@ -64,7 +89,7 @@ async function relayRequest(own: Self, target: Promise<Pid | undefined>): Promis
 export function checkResponse<Reply>(message: unknown, id: RequestId<Reply>): Response<Reply> | undefined {
   if (id.ref === null || !isAnswerTo(id.ref, message)) return undefined;
   if (message.length === 2) return { kind: 'reply', reply: message[1] as Reply };
-  return { kind: 'failed', reason: message[4], server: id.isRelayed === true ? id.server : message[3] };
+  return { kind: 'failed', reason: message[4], server: id.relay === undefined ? message[3] : id.server };
 }
 
 /** Waits for the response; undefined when the time is up, and the request goes on. */
@@ -88,7 +113,7 @@ export async function receiveResponseIn<Reply>(
 ): Promise<Response<Reply> | undefined> {
   const response = await waitResponseIn(self, id, timeoutMs);
   if (response !== undefined || id.ref === null) return response;
-  self.demonitor(id.ref, { flush: true });
+  giveUp(self, id);
   return waitResponseIn(self, id, 0);
 }
 
@@ -131,7 +156,7 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
   ): Promise<{ readonly response: Response<Reply>; readonly label: Label } | undefined> {
     const found = await this.#receive(self, timeoutMs);
     if (found === undefined) {
-      if (options.giveUp === true) this.#giveUp(self);
+      if (options.giveUp === true) for (const id of this.#requests.keys()) giveUp(self, id);
       return undefined;
     }
     const { id, response } = found;
@@ -154,10 +179,6 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     const answer = await self.receive(isAny, { timeoutMs, otherwise: null });
     const id = idOf(answer);
     return id && { id, response: checkResponse(answer, id) as Response<Reply> };
-  }
-
-  #giveUp(self: Self): void {
-    for (const { ref } of this.#requests.keys()) if (ref !== null) self.demonitor(ref, { flush: true });
   }
 }
 

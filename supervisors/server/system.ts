@@ -209,6 +209,8 @@ export async function stopServer(
 ): Promise<void> {
   const reason = givenReason(given);
   const [helper, monitor] = self.spawnMonitor((own) => {
+    // what the caller has sent goes first
+    innerOf(own).duty = innerOf(self).sender;
     // of a process that other nodes cannot end
     if (innerOf(self).gate !== null) innerOf(own).gate = onlyAsked(innerOf(own));
     return askToStop(own, server, reason);

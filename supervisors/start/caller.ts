@@ -12,6 +12,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
+import { nobodyOf } from '../../runtime/term/pid.ts';
 
 /** Every function of this folder that needs a process takes this last. */
 export interface CallerOptions {
@@ -74,7 +75,9 @@ export function withCaller<T>(
   scheduler().spawn(keepFollowed((own) => fn(standIn(own), copy)));
 }
 
+/** All code of a thread that has no process is one sender. */
 function standIn(self: Self): Self {
-  innerOf(self).duty = 'standIn';
+  const inner = innerOf(self);
+  inner.duty = nobodyOf(inner.scheduler);
   return self;
 }

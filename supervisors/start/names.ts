@@ -119,56 +119,46 @@ export function successorOf(ref: DirectRef | ViaName | GlobalName, gone: Pid): P
   return isKeptName(ref) ? registryOf(ref).after?.(keyOf(ref), gone) : undefined;
 }
 
-/** As `whereisKept`, for something that the process sends next: what it has sent to such names before goes first. */
+/** As `whereisKept`, for something that the process sends next: what it has sent to that name before goes first. */
 export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
-  const before = onTheirWay.get(laneOf(self, ref));
-  return before === undefined ? whereisKept(ref) : before.then(() => whereisKept(ref));
+  const found = whereisKept(ref);
+  const before = onTheirWay.size === 0 ? undefined : onTheirWay.get(laneOf(self, ref));
+  return before === undefined ? found : Promise.all([found, before]).then(([pid]) => pid);
 }
 
 /**
- * Of processes whose messages wait until a registry has said where to: settles when they have gone. Without it a cast
- * could overtake another.
+ * Of messages that wait until a registry has said where to: settles when they have gone. By sender and name, so that
+ * a name that is slow holds up no other.
  */
-const onTheirWay: Map<Self | string, Promise<void>> = new Map();
+const onTheirWay: Map<string, Promise<unknown>> = new Map();
 
-/** Code without a process has one for each name: it is many requests, and one name that is slow holds up no other. */
-function laneOf(self: Self, ref: ViaName | GlobalName): Self | string {
-  const { duty, sender } = innerOf(self);
-  return duty === 'standIn' ? `${sender.key} ${describeTerm(keyOf(ref))}` : self;
+const laneOf = (self: Self, ref: ViaName | GlobalName): string =>
+  `${innerOf(self).sender.key} ${describeTerm(keyOf(ref))}`;
+
+/** What the process sends to that name from now on waits until the function that this gives is called. */
+export function holdLane(self: Self, ref: ViaName | GlobalName): () => void {
+  const lane = laneOf(self, ref);
+  const before = onTheirWay.get(lane);
+  let release: () => void;
+  const gone = new Promise<void>((resolve) => (release = resolve)).then(() => before);
+  onTheirWay.set(lane, gone);
+  void gone.then(() => onTheirWay.get(lane) === gone && onTheirWay.delete(lane));
+  return () => release();
 }
 
 /**
- * Sends to whoever has the name; nobody, or a registry that cannot tell, is no failure. @throws `not_sendable`,
- * `no_global_registry`
+ * Sends to whoever has the name, also when the process has ended before that is known; nobody, or a registry that
+ * cannot tell, is no failure. @throws `not_sendable`, `no_global_registry`
  */
 export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unknown): void {
   const registry = registryOf(ref);
-  if (registry.send !== undefined) {
-    registry.send(keyOf(ref), message, self);
-    return;
-  }
-  const lane = laneOf(self, ref);
-  const before = onTheirWay.get(lane);
-  const found = registry.whereis(keyOf(ref));
-  if (before === undefined && !(found instanceof Promise)) {
-    if (found !== undefined) self.send(found, message);
-    return;
-  }
-  const gone = sendWhenKnown(self, before, found, copyTerm(message));
-  onTheirWay.set(lane, gone);
-  void gone.then(() => onTheirWay.get(lane) === gone && onTheirWay.delete(lane));
-}
-
-/** Also for a process that has ended since: what it sent is sent. Never rejects. */
-async function sendWhenKnown(
-  self: Self,
-  before: Promise<void> | undefined,
-  found: Pid | undefined | Promise<Pid | undefined>,
-  message: unknown,
-): Promise<void> {
-  const [pid] = await Promise.all([Promise.resolve(found).catch(() => undefined), before]);
-  if (pid === undefined) return;
-  sendFollowed(innerOf(self).scheduler, innerOf(self).sender, pid, message);
+  if (registry.send !== undefined) return void registry.send(keyOf(ref), message, self);
+  const target = targetOfKept(self, ref);
+  if (!(target instanceof Promise)) return void (target && self.send(target, message));
+  const found = target.catch(() => undefined);
+  const copy = copyTerm(message);
+  const { scheduler, sender } = innerOf(self);
+  void found.then((pid) => pid && sendFollowed(scheduler, sender, pid, copy)).finally(holdLane(self, ref));
 }
 
 /** Gives `self` the name; who has it when it is taken, null when it worked. */

@@ -9,10 +9,11 @@
  */
 import { canonicalId } from '../server/canonical-id.ts';
 import { Fifo } from '../../runtime/fifo.ts';
-import { ProcessError } from '../../runtime/process/exit.ts';
+import { ProcessError, ProcessExit } from '../../runtime/process/exit.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { replyTo } from '../server/call.ts';
@@ -151,17 +152,32 @@ export class StateMachineProcess implements ServerCallbacks {
     return this.#drain();
   }
 
-  /** Handles what is queued until nothing is, without a promise where no callback makes one. */
+  /** Handles what is queued until nothing is. */
   #drain(): MaybeLater<Outcome> {
-    for (;;) {
+    return this.#repeat(null, () => {
       const event = this.#events.pop() ?? this.#nextLate();
       if (event === undefined) return Next.noreply(this.#makePair());
       this.#cancel('eventTimeout');
       const step = settle(() => this.#machine.onEvent(event, this.#state, this.#data));
-      const end = this.#then(step, (found) => this.#apply(event, found));
-      if (end instanceof Promise) return end.then((found) => found ?? this.#drain());
-      if (end !== null) return end;
+      return this.#then(step, (found) => this.#apply(event, found));
+    });
+  }
+
+  /** Calls `once` as long as that gives `again`; without a promise where no callback makes one. */
+  #repeat<Again, End>(again: Again, once: () => MaybeLater<NoInfer<Again> | End>): MaybeLater<Exclude<End, Again>> {
+    let end = once();
+    while (end === again) end = once();
+    return (end instanceof Promise ? this.#repeatLater(again, once, end) : end) as MaybeLater<Exclude<End, Again>>;
+  }
+
+  /** A loop, as a chain of promises would keep all its links for as long as the machine drives itself. */
+  async #repeatLater(again: unknown, once: () => unknown, first: Promise<unknown>): Promise<unknown> {
+    let end = await first;
+    while (end === again) {
+      if (this.#self.signal.aborted) throw new ProcessExit(Exit.killed);
+      end = await once();
     }
+    return end;
   }
 
   #nextLate(): AnyEvent | undefined {
@@ -228,12 +244,10 @@ export class StateMachineProcess implements ServerCallbacks {
   #enter(oldState: unknown): MaybeLater<Outcome | null> {
     const { onEnter } = this.#machine;
     if (onEnter === null) return null;
-    for (;;) {
+    return this.#repeat(REPEAT, () => {
       const step = settle(() => onEnter(oldState, this.#state, this.#data));
-      const end = this.#then(step, (found) => this.#applyEnter(found));
-      if (end instanceof Promise) return end.then((found) => (found === REPEAT ? this.#enter(oldState) : found));
-      if (end !== REPEAT) return end;
-    }
+      return this.#then(step, (found) => this.#applyEnter(found));
+    });
   }
 
   #applyEnter(step: unknown): Outcome | null | typeof REPEAT {

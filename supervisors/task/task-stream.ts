@@ -171,10 +171,7 @@ class Stream<Item, Result> {
     } finally {
       this.#over = true;
       this.#deliver();
-      for (const entry of this.#running.values()) {
-        this.#forget(self, entry);
-        self.exit(entry.task.pid, Exit.kill);
-      }
+      for (const { task } of this.#running.values()) self.exit(task.pid, Exit.kill);
       await this.#iterator.return?.();
     }
   }
@@ -227,13 +224,9 @@ class Stream<Item, Result> {
 
   #finish(self: Self, entry: Entry<Result>, outcome: TaskOutcome<Result>): void {
     entry.outcome = outcome;
-    this.#forget(self, entry);
+    this.#running.delete(entry.task.ref.key);
+    if (entry.timer !== null) self.cancelTimer(entry.timer);
     if (!this.#ordered) this.#due.push(entry);
-  }
-
-  #forget(self: Self, { task, timer }: Entry<Result>): void {
-    this.#running.delete(task.ref.key);
-    if (timer !== null) self.cancelTimer(timer);
   }
 
   #expire(self: Self, key: string): void {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { atom, Exit, isDown, isTuple, LocalNode, tuple, type Pid } from '../../runtime/index.ts';
+import { atom, Exit, isDown, isExit, isTuple, LocalNode, Pid, tuple } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
 
@@ -74,4 +74,29 @@ test('an Erlang node finds a node of ours again whose system thread died', async
   await erlang.printed(/^up again$/m);
   assert.match(erlang.output(), /^down$/m);
   assert.ok(keeper.nodeAtom);
+});
+
+test('a link that is made before its thread has heard of a lost connection is not left over on the next one', async (t) => {
+  const port = await freePort();
+  const [busy, other] = [await start(t, 'busy@127.0.0.1', port, 1), await start(t, 'other@127.0.0.1', port, 0)];
+  const far = await other.run(async (self) => {
+    const pid = self.spawn(async (own) => {
+      for (;;) own.send((await own.receive()) as Pid, tuple((await own.processInfo())?.links.length));
+    });
+    return new Pid(pid.nodeAtom, pid.id, pid.serial, pid.creation);
+  });
+  await busy.run(async (self) => {
+    self.trapExit(true);
+    assert.equal(await busy.connect(other.nodeAtom), true);
+    // the link is written behind this question, and long before its answer is read
+    const ended = busy.disconnect(other.nodeAtom);
+    self.link(far);
+    assert.equal((await self.receive(isExit(far), PATIENCE)).reason, Exit.noconnection);
+    await ended;
+    for (const links of [0, 1]) {
+      self.send(far, self.pid);
+      assert.deepEqual(await self.receive(isTuple, PATIENCE), tuple(links));
+      self.link(far);
+    }
+  });
 });

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { isNodeDown } from '../../runtime/index.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { atom } from '../../runtime/term/atom.ts';
@@ -9,6 +10,7 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import {
+  Agent,
   GenServer,
   Next,
   setGlobalRegistry,
@@ -20,7 +22,9 @@ import {
   type From,
   type InitResult,
   type NameRegistry,
+  type ViaName,
 } from '../../supervisors/index.ts';
+import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
 
 const node = createTestNode();
@@ -55,22 +59,73 @@ function createRegistry(later: boolean): NameRegistry & { readonly held: Map<unk
   };
 }
 
-test('from outside of a process a call comes after the casts before it, and one slow name holds up no other', async () => {
+/** Its first answer about `slow` comes when `answer` is called, all others at once. */
+async function startSlow(): Promise<{ slow: ViaName; quick: ViaName; answer: () => void }> {
   const via = createRegistry(true);
-  const slow = { via, name: 'slow' };
-  const quick = { via, name: 'quick' };
-  await Promise.all([slow, quick].map((name) => Counter.start(0, { name })));
-  const held = via.held.get('slow');
-  const answers: (() => void)[] = [];
+  const [slow, quick] = [
+    { via, name: 'slow' },
+    { via, name: 'quick' },
+  ] as const;
+  for (const name of [slow, quick]) await Counter.start(0, { name });
   const whereis = via.whereis.bind(via);
+  let answer: (() => void) | undefined;
   via.whereis = (name) =>
-    name === 'slow' && answers.length === 0 ? new Promise((tell) => answers.push(() => tell(held))) : whereis(name);
+    name === 'slow' && answer === undefined
+      ? new Promise((tell) => (answer = () => tell(whereis(name))))
+      : whereis(name);
+  return { slow, quick, answer: () => answer?.() };
+}
+
+async function assertCastFirst(): Promise<void> {
+  const { slow, quick, answer } = await startSlow();
   Counter.cast(slow, 'inc');
-  const count = Counter.call(slow, 'stop');
   Counter.cast(quick, 'inc');
   assert.equal(await Counter.call(quick, 'stop'), 1);
-  answers[0]?.();
+  const count = Counter.call(slow, 'stop');
+  setImmediate(answer);
   assert.equal(await count, 1);
+}
+
+test('a call comes after the casts before it, and one slow name holds up no other', () => node.run(assertCastFirst));
+
+test('so it is from outside of a process', assertCastFirst);
+
+test('a stop comes after the casts before it', (t) =>
+  node.run(async () => {
+    const handled = t.mock.method(Counter.prototype, 'handleCast');
+    const { slow, answer } = await startSlow();
+    Counter.cast(slow, 'inc');
+    setImmediate(answer);
+    await Counter.stop(slow);
+    assert.equal(handled.mock.callCount(), 1);
+  }));
+
+test('a cast comes after the request before it', () =>
+  node.run(async () => {
+    const { slow, answer } = await startSlow();
+    const id = Counter.sendRequest(slow, 'get');
+    Counter.cast(slow, 'inc');
+    setImmediate(answer);
+    assert.deepEqual(await Counter.receiveResponse(id), { kind: 'reply', reply: 0 });
+    assert.equal(await Counter.call(slow, 'stop'), 1);
+  }));
+
+test('no process is left of a request to a name that was given up, or whose sender has ended', () =>
+  node.run(async (self) => {
+    const name = { via: createRegistry(true), name: 'deaf' };
+    const deaf = self.spawn((own) => own.receive(() => false));
+    name.via.held.set('deaf', deaf);
+    const count = (): number => [...innerOf(self).scheduler.processes()].length;
+    const before = count();
+    assert.equal(await Counter.receiveResponse(Counter.sendRequest(name, 'get'), { timeoutMs: 0 }), undefined);
+    self.spawn(() => void Counter.sendRequest(name, 'get'));
+    await until(async () => (await self.processInfo(deaf))?.messageQueueLen === 2 && count() <= before, 'only the requests');
+  }));
+
+test('a registry that fails is the error of a call to an agent, and of nothing else', async () => {
+  const via = { ...createRegistry(true), whereis: () => Promise.reject(new Error('no quorum')) };
+  await assert.rejects(Agent.get({ via, name: 1 }, String), /no quorum/);
+  await new Promise(setImmediate);
 });
 
 for (const later of [false, true]) {

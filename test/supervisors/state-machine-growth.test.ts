@@ -10,14 +10,17 @@ import {
   type MachineInit,
   type StepResult,
 } from '../../supervisors/index.ts';
+import { heapKept } from '../kit/heap.ts';
 import { createTestNode } from './kit.ts';
 import { assertLinearFar } from './linear.ts';
 
 const node = createTestNode();
 
+type Result = StepResult<string, null> | Promise<StepResult<string, null>>;
+
 interface Plan {
   readonly first: readonly MachineAction[];
-  readonly on: (event: AnyEvent, state: string) => StepResult<string, null>;
+  readonly on: (event: AnyEvent, state: string) => Result;
 }
 
 class Planned extends GenStateMachine<string, null, never, unknown, unknown, Plan> {
@@ -26,7 +29,7 @@ class Planned extends GenStateMachine<string, null, never, unknown, unknown, Pla
     this.#plan = plan;
     return Transition.start('waits', null, plan.first);
   }
-  override handleEvent(event: AnyEvent, state: string): StepResult<string, null> {
+  override handleEvent(event: AnyEvent, state: string): Result {
     return this.#plan.on(event, state);
   }
 }
@@ -78,3 +81,18 @@ for (const timeoutMs of [0, 1]) {
       })),
     ));
 }
+
+test('a machine that drives itself by a handler that awaits keeps nothing of its past events', async () => {
+  const before = heapKept();
+  let [left, grown] = [50_000, NaN];
+  await runUntil(1, (done) => ({
+    first: [Action.internal(null)],
+    async on() {
+      if (--left > 0) return Transition.keep(null, [Action.internal(null)]);
+      grown = heapKept() - before;
+      done();
+      return Transition.keep(null);
+    },
+  }));
+  assert.ok(grown < 3_000_000, `${grown} bytes more`);
+});

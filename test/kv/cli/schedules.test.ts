@@ -29,3 +29,19 @@ test('schedules are listed, run by hand, paused and resumed', async (context) =>
     /schedules knows run, pause, resume, not stop/,
   );
 });
+
+test('names and errors are printed without the characters that a terminal obeys', async (context) => {
+  const machine = await Machine.create(context);
+  const node = machine.start(['node', '1', '--cluster-size', '1']);
+  const name = 'a\u001B[2J\u009B\u202E\nb';
+  await node.type(`const name = decodeURI('${encodeURI(name)}')`, /^/);
+  await node.type(`Schedule.start(name, '@daily', () => Promise.reject(new Error(name))); 'scheduled'`, /scheduled/);
+  await node.type(`await Paxtor.lock(name); 'locked'`, /locked/);
+  const asked = [['schedules', 'run', name], ['schedules'], ['locks'], ['locks', '--json']];
+  const [run, schedules, locks, json] = await Promise.all(asked.map((words) => machine.run(words)));
+  for (const printed of [run?.stderr, schedules?.stdout, locks?.stdout, json?.stdout]) {
+    assert.match(printed ?? '', /a\\u001b\[2J\\u009b\\u202e/);
+    assert.doesNotMatch(printed ?? '', /^b|(?!\n)[\p{Cc}\u202E]/mu);
+  }
+  assert.ok((JSON.parse(json?.stdout ?? '') as { name: string }[]).some((lock) => lock.name === name));
+});

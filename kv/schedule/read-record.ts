@@ -1,0 +1,59 @@
+/** Every node may write where the record of a schedule lies: what is found there is looked at before it is believed. */
+import {
+  isCount,
+  isFlag,
+  isName,
+  isPid,
+  isText,
+  listOf,
+  object,
+  optional,
+  orNull,
+  type Shape,
+} from '../server/shape.ts';
+import { CHOICES, INTERVAL_MS_MIN } from './options.ts';
+import { OUTCOMES, type Plan, type ScheduleRecord } from './record.ts';
+import { isReadable } from './ticks.ts';
+
+/** The parser of cron knows no later years. */
+const INSTANT_MS_MAX = Date.UTC(9999, 0);
+
+const isSpan: Shape = (value) => Number.isFinite(value) && (value as number) >= 0;
+const isInstant: Shape = (value) => isSpan(value) && (value as number) <= INSTANT_MS_MAX;
+const oneOf =
+  (choices: readonly unknown[]): Shape =>
+  (value) =>
+    choices.includes(value);
+
+const hasPlanFields = object({
+  when: (value) => isText(value) || (isCount(value) && (value as number) >= INTERVAL_MS_MIN),
+  timeZone: isText,
+  missed: oneOf(CHOICES.missed),
+  overlap: oneOf(CHOICES.overlap),
+  onDeath: oneOf(CHOICES.onDeath),
+  jitterMs: isSpan,
+  timeoutMs: orNull(isSpan),
+  keptIn: optional(isName),
+});
+
+const TICK = { id: isText, plannedMs: isInstant, attempt: isCount };
+const RUN = { runner: isPid, claim: isCount, lock: isText, isReplaced: isFlag, isPending: optional(isFlag) };
+const PAST = { outcome: oneOf(OUTCOMES), node: orNull(isText), endedMs: isInstant, error: orNull(isText) };
+
+const isRecord = object({
+  name: isText,
+  plan: (plan) => hasPlanFields(plan) && isReadable(plan as Plan),
+  sinceMs: isInstant,
+  delayMs: isSpan,
+  decidedMs: isInstant,
+  isPaused: isFlag,
+  version: isSpan,
+  due: listOf(object(TICK)),
+  running: listOf(object({ ...TICK, ...RUN, startedMs: isInstant })),
+  past: listOf(object({ ...TICK, ...PAST, startedMs: orNull(isInstant) })),
+});
+
+/** Anything else counts as none. */
+export function readRecord(value: unknown): ScheduleRecord | null {
+  return isRecord(value) ? (value as ScheduleRecord) : null;
+}

@@ -1,0 +1,93 @@
+/** Every node may write where the store's own parts keep their records: that costs the record, and ends nothing. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Cluster, Leader, Paxtor, Register, Schedule } from '../../kv/index.ts';
+import { proclaimedKeyOf } from '../../kv/leader/proclaimed.ts';
+import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
+import type { ScheduleRecord } from '../../kv/schedule/record.ts';
+import { recordKeyOf } from '../../kv/schedule/register.ts';
+import { CLUSTER } from '../../kv/server/cast.ts';
+import { lockKeyOf } from '../../kv/singletons/messages.ts';
+import { atom, Exit, isDown, tuple, type Pid } from '../../runtime/index.ts';
+import { givenBy } from '../../runtime/term/pid.ts';
+import { Agent } from '../../supervisors/index.ts';
+import { eventually, withInside } from './kit/cluster-inside.ts';
+
+const ALONE = { clusterSize: 1, join: () => [] };
+const OWN = { bucket: LOCK_BUCKET };
+
+const SPOILERS: readonly ((record: ScheduleRecord) => unknown)[] = [
+  () => 'hello',
+  (record) => ({ ...record, running: [], due: 7 }),
+  (record) => ({ ...record, running: [{ runner: 'nobody' }] }),
+  (record) => ({ ...record, past: [null] }),
+  (record) => ({ ...record, sinceMs: -1e18, decidedMs: -1e18 }),
+  (record) => ({ ...record, plan: { ...record.plan, when: 0 } }),
+  (record) => ({ ...record, plan: { ...record.plan, when: 'at times' } }),
+  (record) => ({ ...record, plan: { ...record.plan, when: '* * * * * *', timeZone: 'Atlantis' } }),
+];
+
+test('a schedule whose record is spoilt says so, and goes on', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    await quorate.node.run(async () => {
+      let runs = 0;
+      const schedule = Schedule.start('job', 100, () => void (runs += 1));
+      await eventually(() => runs > 0);
+      for (const spoil of SPOILERS) {
+        await Register.change<unknown>(recordKeyOf('job'), (record) => spoil(record as ScheduleRecord), OWN);
+        await Schedule.list();
+        const before = runs;
+        await eventually(() => runs > before + 1);
+      }
+      await schedule.stop();
+    });
+    assert.equal(cluster.log.filter((line) => line.includes('job has lost its past')).length, SPOILERS.length);
+  }));
+
+test('an election and a singleton begin without what they cannot read', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    await quorate.node.run(async () => {
+      await Register.set(proclaimedKeyOf('vote'), 7, OWN);
+      await using _ = await Leader.campaign('vote', 'me');
+      for await (const { value } of Leader.observe('vote')) if (value === 'me') break;
+      await Register.set(tuple(atom('$handed_over'), 'one'), { casts: 7 }, OWN);
+      const one = Paxtor.name('one', (self) => Agent.startLink(() => 1, { self }));
+      assert.ok(await Paxtor.whereis(one));
+    });
+  }));
+
+test("a singleton that turns out to be the store's supervisor, as a peer named it, takes none of its children along", () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    await quorate.node.run(async (self) => {
+      const server = self.whereis(CLUSTER) as Pid;
+      const store = givenBy(atom('peer@127.0.0.1'), quorate.node.scheduler.find(server)?.server?.parent as Pid);
+      await Paxtor.whereis(Paxtor.name('echo', () => store));
+      const { holders } = (await Paxtor.query())[0] ?? assert.fail('it has no lock');
+      const runner = self.monitor(holders[0]?.pid as Pid);
+      await Paxtor.withLock(lockKeyOf('echo'), { steal: true }, () => self.receive(isDown(runner))).catch(() => null);
+      assert.equal(self.whereis(CLUSTER), server);
+    });
+  }));
+
+test('members whose cluster processes were started again know their client', () =>
+  withInside(async (cluster) => {
+    const member = await cluster.start(1, ALONE);
+    await member.ready();
+    const client = await cluster.start(2, { clusterSize: 1, founders: [member.node.name], join: [member.node.name] });
+    const hasClient = async (): Promise<boolean> =>
+      (await member.node.run(() => Cluster.status()).catch(() => null))?.clients.includes(client.node.name) === true;
+    await client.ready();
+    await eventually(hasClient);
+    await member.node.run(async (self) => {
+      const ref = self.monitor(CLUSTER);
+      self.exit(self.whereis(CLUSTER) as Pid, Exit.kill);
+      await self.receive(isDown(ref));
+    });
+    await eventually(hasClient);
+  }));
