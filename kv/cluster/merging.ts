@@ -31,15 +31,20 @@ export function mergingMembers(state: ClusterState, own: Config, bucket: string)
   });
 }
 
+/** For as long as that lasts it is as good as down: no waiting makes it vote. */
+export function isUnwritable(state: ClusterState, own: Config, bucket: string, name: NodeName): boolean {
+  if (name === state.record.name) return troubleOf(state.running.get(bucket)) !== null;
+  const member = own.members.find((m) => m.name === name);
+  return member !== undefined && bucketThere(state, bucket, member)?.unwritable === true;
+}
+
 /** What its disk keeps from voting is not merging. */
 function whyNotVoting(state: ClusterState, own: Config, bucket: string, members: readonly Merging[]): string {
   const { name: me } = state.record;
   const trouble = troubleOf(state.running.get(bucket));
-  const isUnwritable = (name: NodeName): boolean => {
-    const member = own.members.find((m) => m.name === name);
-    return member !== undefined && bucketThere(state, bucket, member)?.unwritable === true;
-  };
-  const unwritable = members.filter(({ name }) => name !== me && isUnwritable(name)).map(({ name }) => name);
+  const unwritable = members
+    .map(({ name }) => name)
+    .filter((name) => name !== me && isUnwritable(state, own, bucket, name));
   const merging = members.filter(({ name }) => !unwritable.includes(name) && (name !== me || trouble === null));
   const reasons: string[] = [];
   if (trouble !== null) reasons.push(`${me} does not vote, it ${trouble}`);

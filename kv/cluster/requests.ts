@@ -23,7 +23,7 @@ import {
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
 import { askHeirs, explainUnfinished, isSourceOfJoiner, noteProgress } from './heirs.ts';
-import { explainMerging, mergingMembers } from './merging.ts';
+import { explainMerging, isUnwritable, mergingMembers, type Merging } from './merging.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {
   ClusterEffect,
@@ -162,12 +162,12 @@ function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null
       if (Math.abs(own.seats - clusterSize) > Math.abs(before - clusterSize)) {
         return refusal('resize_conflict', `resizing to ${clusterSize}: another resize made it ${own.seats} meanwhile`);
       }
-      return own.seats === clusterSize && haveFollowed(state, own) ? DONE : null;
+      return own.seats === clusterSize && haveFollowed(state, own, newlySeated(own)) ? DONE : null;
     }
     case 'replaceMember': {
       const { leaving, joining } = request;
       if (memberNamed(own, joining) !== undefined && memberNamed(own, leaving) === undefined)
-        return haveFollowed(state, own) ? DONE : null;
+        return haveFollowed(state, own, [joining]) ? DONE : null;
       if (memberNamed(own, joining) !== undefined)
         return refusal('member_already', `cannot replace ${leaving} by ${joining}: ${joining} has a seat of its own`);
       if (memberNamed(own, leaving) === undefined && vacantSeats(own) === 0)
@@ -184,9 +184,9 @@ function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null
 
 /**
  * The buckets that run here have the cluster's seats, no members that it dropped, and all who have a seat vote: a step
- * is over when the next loss may come.
+ * is over when the next loss may come. Who cannot write is not waited for, unless it is among those `awaited`.
  */
-function haveFollowed(state: ClusterState, own: Config): boolean {
+function haveFollowed(state: ClusterState, own: Config, awaited: readonly NodeName[] = []): boolean {
   const isMerging = (name: NodeName): boolean =>
     name === state.record.name ? !state.record.active : helloOf(state, name)?.active !== true;
   if (reachableMembers(state, own).some(isMerging)) return false;
@@ -194,8 +194,13 @@ function haveFollowed(state: ClusterState, own: Config): boolean {
     const newest = newestOf(chainOf(state.record, bucket));
     if (newest === null) return true;
     const isAlike = newest.seats === own.seats && newest.members.every((m) => own.members.some((o) => o.id === m.id));
-    return isAlike && isComplete(state, bucket) && mergingMembers(state, own, bucket).length === 0;
+    const isLeftOut = ({ name }: Merging): boolean => !awaited.includes(name) && isUnwritable(state, own, bucket, name);
+    return isAlike && isComplete(state, bucket) && mergingMembers(state, own, bucket).every(isLeftOut);
   });
+}
+
+function newlySeated({ members, prev }: Config): readonly NodeName[] {
+  return members.filter((member) => prev !== null && !hasMember(prev, member)).map(({ name }) => name);
 }
 
 /** This node stops, and its seat in the cluster can still be handed over. */
@@ -253,7 +258,7 @@ export function explainRequest(state: ClusterState, request: Request): string {
     const counts = `${reachable.length} of ${own.seats} are connected, ${quorumSize(own.seats)} are needed`;
     return `${what} waits for a quorum: ${counts}; start ${missing}, or go on without for good (quorate force-reset)`;
   }
-  if (!haveFollowed(state, own)) {
+  if (!haveFollowed(state, own, newlySeated(own))) {
     const merging = [...state.running.keys()].flatMap((bucket) => explainMerging(state, own, bucket) ?? []);
     return `${what} waits for a bucket to follow the last step${merging.map((text) => `; ${text}`).join('')}`;
   }

@@ -154,7 +154,8 @@ export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unkno
   const registry = registryOf(ref);
   if (registry.send !== undefined) return void registry.send(keyOf(ref), message, self);
   const target = targetOfKept(self, ref);
-  if (!(target instanceof Promise)) return void (target && self.send(target, message));
+  if (target === undefined) return;
+  if (!(target instanceof Promise)) return self.send(target, message);
   const found = target.catch(() => undefined);
   const copy = copyTerm(message);
   const { scheduler, sender } = innerOf(self);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, Cluster, PaxosKV, type BucketStatus, type Quorate } from '../../kv/index.ts';
+import { createMemoryStorage } from '../../kv/cluster/record/record-storage.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
@@ -149,3 +150,15 @@ test('a whole cluster that was stopped cleanly begins anew when the last members
     assertAnswer(await again[0].node.run(() => PaxosKV.get('key 1')), { ok: false, error: 'not_found' });
   });
 });
+
+test('a member that runs with a new state folder is not asked to be started', () =>
+  withInside(async (cluster) => {
+    const [a, b, c] = await startedThree(cluster);
+    await Promise.all([b, c].map((node) => cluster.crash(node)));
+    const waits = (): string => a.status?.waits.join('\n') ?? '';
+    await cluster.start(2, { recordStorage: createMemoryStorage() });
+    await eventually(() => /n2@\S+ came back with a new state folder.*; start n3@\S+;/.test(waits()));
+    await cluster.start(3, { recordStorage: createMemoryStorage() });
+    await eventually(() => /n2@\S+ and n3@\S+ came back .* give them their former folders/.test(waits()));
+    assert.doesNotMatch(waits(), /start n/);
+  }));

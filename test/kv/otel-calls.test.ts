@@ -100,12 +100,11 @@ test('requests whose answer is fetched later, and names that a registry has to l
   );
   assert.deepEqual(linesOf(spans()), [
     'CLIENT call < INTERNAL request',
-    'CLIENT call < INTERNAL request',
     'CONSUMER Witness.handleCast < PRODUCER cast < INTERNAL request',
     'INTERNAL request',
     'PRODUCER cast < INTERNAL request',
     'SERVER Witness.handleCall < CLIENT call < INTERNAL request',
-    'SERVER Witness.handleCall < CLIENT call < INTERNAL request',
+    'SERVER Witness.handleCall < INTERNAL request',
     'SERVER Witness.handleCall < INTERNAL request',
   ]);
   await GenServer.stop(witness);

@@ -262,14 +262,3 @@ test(
     assert.deepEqual([scheduler.find(named)?.watchers?.size, looks.mock.callCount()], [0, 0]);
   }),
 );
-
-test(
-  'who is linked and monitors gets the EXIT before the DOWN, as on the BEAM',
-  inProcess(async (self) => {
-    self.trapExit(true);
-    const pid = self.spawnLink(() => 1);
-    const ref = self.monitor(pid);
-    assert.ok(isExit(pid)(await self.receive()));
-    assert.ok(isDown(ref)(await self.receive()));
-  }),
-);

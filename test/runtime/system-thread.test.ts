@@ -81,7 +81,7 @@ test('a link that is made before its thread has heard of a lost connection is no
   const [busy, other] = [await start(t, 'busy@127.0.0.1', port, 1), await start(t, 'other@127.0.0.1', port, 0)];
   const far = await other.run(async (self) => {
     const pid = self.spawn(async (own) => {
-      for (;;) own.send((await own.receive()) as Pid, tuple((await own.processInfo())?.links.length));
+      for (;;) own.send((await own.receive()) as Pid, tuple(own.processInfo().links.length));
     });
     return new Pid(pid.nodeAtom, pid.id, pid.serial, pid.creation);
   });

@@ -30,7 +30,6 @@ import { gatherPart, writePart } from '../listing.ts';
 import { isSelector, type Selector } from '../selector.ts';
 import { announceTable } from './take-boot.ts';
 import { catchUp } from './catch-up.ts';
-import type { Acceptor } from '../../paxos/acceptor.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { isSnapshotTerm, readSnapshot, readSnapshotAsk } from './snapshots.ts';
 import { assertEntry } from './storable.ts';
@@ -84,6 +83,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
   #bucket = '';
   #shared!: Partition;
   #attachment!: Attachment;
+  #catchUps = 0;
   /** One after the other, beside its votes: many at once would fill the heap. */
   #listing: Promise<void> = Promise.resolve();
 
@@ -110,19 +110,23 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     // start of the node.
     if (!this.#engine.onView(view)) self.send(self.pid, tuple2(GEN_CAST, { kind: 'view', view }));
     self.sendAfter(SWEEP_MS, self.pid, SWEEP);
-    if (table.isBehind) this.#catchUp(shared, table.core);
+    this.#catchUp();
     return Next.ok(null);
   }
 
-  /** In a process of its own: it waits for answers. */
-  #catchUp(shared: Partition, { config, keys }: Acceptor): void {
-    const { signal } = this.self;
-    const { upkeep } = this.#engine;
-    shared.table.isBehind = false;
+  /** When it is behind and can write. In a process of its own: it waits for answers. */
+  #catchUp(): void {
+    const { self } = this;
+    const { table } = this.#shared;
+    const { upkeep, core } = this.#engine;
+    const { config, keys } = core;
+    if (!table.isBehind || table.disk?.trouble != null) return;
+    table.isBehind = false;
     if (config === null) return;
+    const turn = ++this.#catchUps;
+    const isOver = (): boolean => self.signal.aborted || table.isBehind || turn !== this.#catchUps;
     const fetch = (key: Key, acceptedAt: Ballot): void => upkeep.fetchLater(key, acceptedAt);
-    const missing = { keys: keys as KeyTable, isOver: () => signal.aborted, fetch };
-    this.self.spawn((self) => catchUp(self, shared, config, missing));
+    self.spawn((own) => catchUp(own, this.#shared, config, { keys: keys as KeyTable, isOver, fetch }));
   }
 
   protected override onCall({ selector, from }: RequestOf<AcceptorCall>, asker: From): CallResult<null, Uint8Array> {
@@ -161,6 +165,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
   override handleInfo(message: unknown): CastResult<null> | Promise<CastResult<null>> {
     if (message === SWEEP) {
       this.#engine.sweep();
+      this.#catchUp();
       this.self.sendAfter(SWEEP_MS, this.self.pid, SWEEP);
     } else if (this.#attachment.isOurs(message)) return this.#attachAgain();
     else takeOrDrop(this.self, this.#bucket, () => this.#take(message));

@@ -1,5 +1,5 @@
 /**
- * What was written while a member with a disk was away. It votes without it, as whoever missed a message does; but what
+ * What was written while a member with a disk was away, or could not write. It votes without it, as whoever missed a message does; but what
  * only the others have has one copy fewer than it could have. So the member looks through what they hold, a part at a
  * time, and fetches what is newer there.
  */
@@ -8,8 +8,9 @@ import { nameAtom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
 import { CallError, GenServer } from '../../../supervisors/index.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
-import { isLower } from '../../paxos/ballot.ts';
-import type { Ballot, Config, Key, NodeName } from '../../paxos/messages.ts';
+import { isLower, sameBallot } from '../../paxos/ballot.ts';
+import { historyOf } from '../../paxos/change.ts';
+import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { guard } from '../../server/gate.ts';
 import { ENTRIES_A_TURN, readPart } from '../listing.ts';
@@ -25,7 +26,7 @@ const PAUSE_MS = 5;
 
 export interface Missing {
   readonly keys: KeyTable;
-  /** The member has ended. */
+  /** The member has ended, or begins anew with this. */
   readonly isOver: () => boolean;
   /** Others accepted it at that ballot. */
   fetch(key: Key, acceptedAt: Ballot): void;
@@ -61,10 +62,9 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
       const request = { kind: 'keys', selector: null, from } as const;
       const answer = await GenServer.call(acceptor, request, { self, timeoutMs: ANSWER_MS });
       const { next, entries } = readPart(answer);
-      for (const [i, [key, { acceptedAt }]] of entries.entries()) {
+      for (const [i, [key, theirs]] of entries.entries()) {
         if ((i + 1) % ENTRIES_A_TURN === 0) await self.receive({ timeoutMs: 1, otherwise: null });
-        const own = missing.keys.peek(key);
-        if (own === undefined || isLower(own.acceptedAt, acceptedAt)) missing.fetch(key, acceptedAt);
+        if (isBehind(missing.keys.peek(key), theirs)) missing.fetch(key, theirs.acceptedAt);
       }
       from = next;
       await self.receive({ timeoutMs: PAUSE_MS, otherwise: null });
@@ -74,4 +74,12 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
     if (error instanceof CallError) return false;
     throw error;
   }
+}
+
+/** Not for what was only written again, as by the fetch of another member: they would keep each other at it. */
+function isBehind(own: Entry | undefined, theirs: Entry): boolean {
+  if (own === undefined) return true;
+  const [here, there] = [own, theirs].map(({ cell }) => (cell?.live === true ? historyOf(cell)[0] : undefined));
+  const isSame = here !== undefined && there !== undefined && sameBallot(here, there);
+  return !isSame && isLower(own.acceptedAt, theirs.acceptedAt);
 }

@@ -114,7 +114,7 @@ export async function keepTable(
   found: Recovered | null,
   me: Incarnation,
   env: Env,
-  onTrouble: (why: string | null) => void,
+  tell: (why: string | null) => void,
 ): Promise<void> {
   const newest = await tidy(folder).catch((error: unknown) => Promise.reject(unusable(folder, error)));
   const isFound = table.core === null && found !== null && sameIncarnation(found.acceptor.me, me);
@@ -123,6 +123,10 @@ export async function keepTable(
   }
   table.core ??= isFound ? found.acceptor : createAcceptor(me, true, new KeyTable());
   const kept = { acceptor: table.core, doubts: table.doubts };
+  const onTrouble = (why: string | null): void => {
+    table.isBehind ||= why !== null;
+    tell(why);
+  };
   const disk = new AcceptorDisk({ folder, share, env, kept, number: Math.max(newest, usedUpTo), onTrouble });
   table.disk = disk;
   table.isBehind = isFound;

@@ -7,6 +7,7 @@
  * Nothing here is needed for safety, and nothing must be kept: the sweep finds again what was lost.
  */
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import { Fifo } from '../../../runtime/fifo.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
@@ -19,6 +20,8 @@ import { Sweep } from './sweep.ts';
 import type { LocalUpkeep, Needs } from '../partition.ts';
 
 const AT_ONCE = 192;
+/** A fetch has its value written again by all members: so much of that is under way, as far as can be foreseen. */
+const FETCH_BYTES = 1 << 20;
 /** In one turn: those that another member has done take no time on the wire, and there may be any number. */
 const LOOKS_MAX = 512;
 /** What is due at about the same time is done together. */
@@ -39,7 +42,7 @@ type Chore =
   /** Others accepted it at that ballot while this member could not. */
   | { readonly kind: 'fetch'; readonly key: Key; readonly acceptedAt: Ballot };
 
-type Shared = Needs<'env' | 'sweepTimes' | 'proposer' | 'locks'>;
+type Shared = Needs<'env' | 'sweepTimes' | 'proposer' | 'locks' | 'table'>;
 
 export class Upkeep implements LocalUpkeep {
   readonly #shared: Shared;
@@ -52,6 +55,11 @@ export class Upkeep implements LocalUpkeep {
   #due: Chore[] = [];
   #next = 0;
   #running = 0;
+  /** Those that are due: they wait for each other, and hold up nothing else. */
+  readonly #fetches: Fifo<Chore> = new Fifo();
+  #fetching = 0;
+  /** Nobody knows the size of a value before: it grows while they are small. */
+  #fetchingMax = 1;
   #timer: TimerHandle | null = null;
   #timerMs = Infinity;
   #isWorking = false;
@@ -162,12 +170,15 @@ export class Upkeep implements LocalUpkeep {
   #work(): void {
     if (this.#isWorking) return; // without a quorum chores end as they begin
     this.#isWorking = true;
-    for (let left = LOOKS_MAX; this.#running < AT_ONCE && this.#next < this.#due.length && !this.#isClosed; left--) {
+    for (let left = LOOKS_MAX; this.#running < AT_ONCE && !this.#isClosed; left--) {
       if (left === 0) return this.#shared.env.yieldTurn(this.#workOn);
-      const chore = this.#due[this.#next++] as Chore;
+      const isDue = this.#next < this.#due.length;
+      const mayFetch = this.#fetching < this.#fetchingMax;
+      const chore = isDue ? this.#due[this.#next++] : mayFetch ? this.#fetches.shift() : undefined;
+      if (chore === undefined) break;
       if (this.#wanted.get(chore.key) !== chore) continue; // another one came
-      this.#wanted.delete(chore.key);
-      this.#begin(chore);
+      if (isDue && chore.kind === 'fetch') this.#fetches.push(chore);
+      else this.#begin(chore);
     }
     this.#isWorking = false;
     if (this.#next < this.#due.length) return;
@@ -181,6 +192,7 @@ export class Upkeep implements LocalUpkeep {
   };
 
   #begin(chore: Chore): void {
+    this.#wanted.delete(chore.key);
     const { proposer } = this.#shared;
     if (proposer === null || !this.#isNeeded(chore)) return;
     if (chore.kind === 'erase') {
@@ -189,19 +201,32 @@ export class Upkeep implements LocalUpkeep {
     }
     if (chore.kind === 'collect' && !proposer.isWhole()) return; // nothing can be forgotten now: the sweep comes again
     this.#running += 1;
+    if (chore.kind === 'fetch') this.#fetching += 1;
     proposer.run(operationOf(chore, this.#shared.env, (settled) => this.#onDone(chore, settled)));
   }
 
   #onDone(chore: Chore, settled: Settled): void {
     this.#running -= 1;
+    if (chore.kind === 'fetch') this.#onFetched(settled);
     if (chore.kind === 'erase' && settled.kind === 'ok' && settled.cell !== null)
       this.#shared.locks?.onErased(chore.key, settled.cell);
     this.#work();
   }
 
+  #onFetched(settled: Settled): void {
+    this.#fetching -= 1;
+    const value = settled.kind === 'ok' ? settled.cell?.value : undefined;
+    const fitting = settled.kind === 'ok' ? FETCH_BYTES / (typeof value === 'string' ? value.length : 0) : 1;
+    this.#fetchingMax = Math.max(1, Math.min(AT_ONCE, this.#fetchingMax + 1, Math.floor(fitting)));
+  }
+
   #isNeeded(chore: Chore): boolean {
     const entry = this.#acceptor.keys.get(chore.key);
-    if (chore.kind === 'fetch') return entry === undefined || isLower(entry.acceptedAt, chore.acceptedAt);
+    if (chore.kind === 'fetch') {
+      // who cannot write would not take it, and catches up when he can
+      const canTake = this.#shared.table.disk?.trouble == null;
+      return canTake && (entry === undefined || isLower(entry.acceptedAt, chore.acceptedAt));
+    }
     if (entry === undefined) return false; // forgotten meanwhile
     switch (chore.kind) {
       case 'erase':

@@ -8,6 +8,7 @@ import {
   bucketRunners,
   bucketThere,
   everyStateIsGone,
+  helloOf,
   isGone,
   isRemoved,
   ownBoot,
@@ -48,19 +49,31 @@ export const explainCluster: (state: ClusterState) => string | null = remembered
   const also = refused.length === 0 ? '' : `; refused: ${refused.join('; ')}`;
   if (own === null) return explainFounding(state) + also;
   const connected = reachableMembers(state, own);
-  if (connected.length < quorumSize(own.seats)) {
-    const missing = own.members
-      .map((m) => m.name)
-      .filter((member) => !connected.includes(member))
-      .sort();
-    return (
-      `no quorum: ${connected.length} of ${own.seats} nodes are connected, ${quorumSize(own.seats)} are needed${startText(state, missing)}` +
-      `; if they run, see what keeps them apart. Only if they are lost for good: reset the cluster by force (quorate force-reset)${also}`
-    );
-  }
+  if (connected.length < quorumSize(own.seats)) return explainNoQuorum(state, own, connected) + also;
   const open = state.requests.find(({ request }) => request.kind !== 'leave');
   return open === undefined ? explainSeat(state, own) : explainRequest(state, open.request);
 });
+
+function explainNoQuorum(state: ClusterState, own: Config, connected: readonly NodeName[]): string {
+  const missing = own.members.flatMap(({ name }) => (connected.includes(name) ? [] : [name])).sort();
+  const blank = missing.filter((name) => isBlank(state, name));
+  const counts = `no quorum: ${connected.length} of ${own.seats} nodes are connected, ${quorumSize(own.seats)} are needed`;
+  const lost =
+    blank.length === 0
+      ? ''
+      : `; ${list(blank)} came back with a new state folder, and can vote again only when a quorum agrees`;
+  const force = 'reset the cluster by force (quorate force-reset)';
+  if (blank.length > 0 && own.members.length - blank.length < quorumSize(own.seats))
+    return `${counts}${lost}: give them their former folders, or, if those are lost for good, ${force}`;
+  return `${counts}${lost}${startText(state, missing)}; if they run, see what keeps them apart. Only if they are lost for good: ${force}`;
+}
+
+/** It runs, with another boot record than the one that has its seat. */
+function isBlank(state: ClusterState, name: NodeName): boolean {
+  const own = newestOf(state.record.system);
+  const id = name === state.record.name ? state.record.id : helloOf(state, name)?.id;
+  return own !== null && id !== undefined && (memberNamed(own, name)?.id ?? id) !== id;
+}
 
 function explainSeat(state: ClusterState, own: Config): string | null {
   const { record } = state;
@@ -98,9 +111,9 @@ function explainFounding(state: ClusterState): string {
   return `${there}, ${needed} are needed${startText(state, missing)}`;
 }
 
-/** Those of them that run, and are kept out, are named by `explainUnreachable`. */
+/** Those of them that run are named elsewhere: by `explainUnreachable` and `explainNoQuorum`. */
 function startText(state: ClusterState, missing: readonly NodeName[]): string {
-  const absent = missing.filter((name) => unreachableText(state, name) === null);
+  const absent = missing.filter((name) => unreachableText(state, name) === null && !isBlank(state, name));
   return absent.length === 0 ? '' : `; start ${list(absent)}`;
 }
 

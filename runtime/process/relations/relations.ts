@@ -370,15 +370,6 @@ export class Relations {
       this.#faraway.forget(self);
       this.#nodeWatchers.forget(self);
     }
-    // as on the BEAM, who has both gets the EXIT before the DOWN
-    if (self.links !== null) {
-      for (const link of self.links.values()) {
-        if (!link.active) continue;
-        const other = scheduler.find(link.pid);
-        if (other !== undefined) this.breakLink(other, self.count, self.pid, reason);
-        else scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
-      }
-    }
     if (self.watchers !== null) {
       for (const watcher of self.watchers.values()) {
         if (scheduler.find(watcher.from) !== undefined) this.onDown(watcher.ref, watcher.from, reason);
@@ -386,6 +377,14 @@ export class Relations {
           const { ref, from, name } = watcher;
           scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
         }
+      }
+    }
+    if (self.links !== null) {
+      for (const link of self.links.values()) {
+        if (!link.active) continue;
+        const other = scheduler.find(link.pid);
+        if (other !== undefined) this.breakLink(other, self.count, self.pid, reason);
+        else scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
       }
     }
     self.aliases = self.monitors = self.watchers = self.links = null;

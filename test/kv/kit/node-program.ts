@@ -26,6 +26,7 @@ export interface Command {
     | 'pid'
     | 'load'
     | 'resize'
+    | 'replace'
     | 'putUntilTold'
     | 'told'
     | 'stop'
@@ -98,6 +99,9 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
     }
     case 'load':
       return load(key as string, value as number, args[2] as number);
+    case 'replace':
+      await Cluster.replaceMember(key as string, value as string, { timeoutMs: 60_000 });
+      return true;
     case 'resize':
       await Cluster.resizeCluster(key as number, { timeoutMs: 120_000 });
       return true;
