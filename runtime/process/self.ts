@@ -216,7 +216,10 @@ export interface Self {
    */
   spawnRequest(module: string, exported: string, args?: readonly unknown[], options?: SpawnRequestOptions): Ref;
 
-  /** Sends `message` to `to` after `delayMs`, unless that is a process of this thread and ends first. Returns the timer. */
+  /**
+   * Sends `message` to `to` after `delayMs`, unless that is the pid of a process of this thread which ends before.
+   * Returns the timer's reference.
+   */
   sendAfter(delayMs: number, to: Destination, message: unknown): Ref;
   /** Milliseconds that were left; false when it had run or never was. That of another thread ends soon: false. */
   cancelTimer(timer: Ref): number | false;

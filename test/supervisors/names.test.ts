@@ -119,7 +119,10 @@ test('no process is left of a request to a name that was given up, or whose send
     const before = count();
     assert.equal(await Counter.receiveResponse(Counter.sendRequest(name, 'get'), { timeoutMs: 0 }), undefined);
     self.spawn(() => void Counter.sendRequest(name, 'get'));
-    await until(async () => (await self.processInfo(deaf))?.messageQueueLen === 2 && count() <= before, 'only the requests');
+    await until(
+      async () => (await self.processInfo(deaf))?.messageQueueLen === 2 && count() <= before,
+      'only the requests',
+    );
   }));
 
 test('a registry that fails is the error of a call to an agent, and of nothing else', async () => {

@@ -1,7 +1,7 @@
 /**
- * What was written while a member with a disk was away, or could not write. It votes without it, as whoever missed a message does; but what
- * only the others have has one copy fewer than it could have. So the member looks through what they hold, a part at a
- * time, and fetches what is newer there.
+ * What was written while a member with a disk was away, or could not write. It votes without it, as whoever missed a
+ * message does; but what only the others have has one copy fewer than it could have. So the member looks through what
+ * they hold, a part at a time, and fetches what is newer there.
  */
 import type { RemoteName, Self } from '../../../runtime/process/self.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
