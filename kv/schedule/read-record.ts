@@ -19,7 +19,7 @@ import { isReadable } from './ticks.ts';
 const INSTANT_MS_MAX = Date.UTC(9999, 0);
 
 const isSpan: Shape = (value) => Number.isFinite(value) && (value as number) >= 0;
-const isInstant: Shape = (value) => isSpan(value) && (value as number) <= INSTANT_MS_MAX;
+const isInstant: Shape = (value) => typeof value === 'number' && Math.abs(value) <= INSTANT_MS_MAX;
 const oneOf =
   (choices: readonly unknown[]): Shape =>
   (value) =>

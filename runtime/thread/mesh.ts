@@ -183,14 +183,15 @@ export class Mesh {
     return this.#write(thread, writeAnswer, id, answer) > 0;
   }
 
-  /** Tells every other thread that a node came or went. */
-  announce(node: Atom, up: boolean, connectionId: number): void {
+  tellUp(thread: number, node: Atom): void {
+    this.#write(thread, writeNode, Kind.NODE_UP, node);
+  }
+
+  /** To every other thread. */
+  tellLost(node: Atom, connectionId: number): void {
     for (const [thread, { unseen }] of this.#connections) {
-      if (up) this.#write(thread, writeNode, Kind.NODE_UP, node);
-      else {
-        this.#write(thread, writeNumbered, Kind.NODE_LOST, node, connectionId);
-        unseen.set(node, (unseen.get(node) ?? 0) + 1);
-      }
+      this.#write(thread, writeNumbered, Kind.NODE_LOST, node, connectionId);
+      unseen.set(node, (unseen.get(node) ?? 0) + 1);
     }
   }
 

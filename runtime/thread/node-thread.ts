@@ -66,6 +66,8 @@ export class NodeThread implements Outside {
   /** Work that other threads have offloaded through this one. */
   readonly #offloaded = new Map<string, AbortController>();
   readonly #nodes = new Set<Atom>();
+  /** Those that the system thread was asked to reach, connected or not: they are lost with it. */
+  readonly #wanted = new Set<Atom>();
   readonly #upListeners = new Set<(node: Atom) => void>();
   readonly #losses = new ThreadLosses((thread, reason) => this.#onThreadLost(thread, reason));
   readonly #farRelations = new FarRelations();
@@ -138,6 +140,7 @@ export class NodeThread implements Outside {
   toNode(node: Atom, signal: Signal): boolean {
     if (this.network !== null) return this.network.send(node, signal);
     const bytes = this.#isSystem ? 0 : this.mesh.forward(this.#options.systemThread, node, signal);
+    this.#wanted.add(node);
     if (bytes > 0) return this.#window.forwarded(node, bytes);
     this.#loseLater(node);
     return true;
@@ -171,8 +174,9 @@ export class NodeThread implements Outside {
   }
 
   watchNode(node: Atom): void {
-    if (this.network !== null) this.network.watch(node);
-    else if (this.#isSystem || !this.mesh.watchNode(this.#options.systemThread, node)) this.#loseLater(node);
+    if (this.network !== null) return this.network.watch(node);
+    this.#wanted.add(node);
+    if (this.#isSystem || !this.mesh.watchNode(this.#options.systemThread, node)) this.#loseLater(node);
   }
 
   async connect(node: Atom): Promise<boolean> {
@@ -217,6 +221,7 @@ export class NodeThread implements Outside {
   attach(thread: number, port: MessagePort, table: SharedArrayBuffer): void {
     this.#views[thread] = new Float64Array(table);
     this.mesh.attach(thread, port);
+    if (this.#isSystem) for (const node of this.#nodes) this.mesh.tellUp(thread, node);
   }
 
   #isIsolated(thread: number): boolean {
@@ -297,18 +302,19 @@ export class NodeThread implements Outside {
 
   onConnected(node: Atom): void {
     this.#addNode(node);
-    if (this.#isSystem) this.mesh.announce(node, true, 0);
+    if (this.#isSystem) for (const thread of this.mesh.threads) this.mesh.tellUp(thread, node);
   }
 
   /** @param connectionId the connection that ended; 0 when there was none */
   onNodeLost(node: Atom, connectionId = 0): void {
     this.#nodes.delete(node);
+    this.#wanted.delete(node);
     this.#window.lost(node);
     this.mesh.forgetConnection(connectionId);
     this.#farRelations.onNodeLost(node);
     this.scheduler.relations.onNodeLost(node);
     this.scheduler.spawner.onLost(node);
-    if (this.#isSystem) this.mesh.announce(node, false, connectionId);
+    if (this.#isSystem) this.mesh.tellLost(node, connectionId);
   }
 
   #onMalformed(connectionId: number): void {
@@ -369,6 +375,7 @@ export class NodeThread implements Outside {
     this.scheduler.spawner.onLost(thread);
     if (thread === this.#options.systemThread) this.#window.lostAll();
     this.#questions.onThreadLost(thread);
-    if (thread === this.#options.systemThread) for (const node of [...this.#nodes]) this.onNodeLost(node);
+    if (thread === this.#options.systemThread)
+      for (const node of new Set([...this.#nodes, ...this.#wanted])) this.onNodeLost(node);
   }
 }

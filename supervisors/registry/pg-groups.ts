@@ -2,7 +2,7 @@
  * The members of process groups, as one scope sees them: a pure table of who joined what how often, by the scope that
  * told of it.
  */
-import { canonicalId } from '../server/canonical-id.ts';
+import { canonicalId } from '../start/canonical-id.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { PidTable, type PidEntry } from './pid-table.ts';

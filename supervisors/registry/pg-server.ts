@@ -3,7 +3,7 @@
  * Groups}`; after that each tells the others `{join, Scope, Group, Pids}` and `{leave, Scope, Pids, Groups}`, and
  * monitors them: with a scope or its node go its members.
  */
-import { canonicalId } from '../server/canonical-id.ts';
+import { canonicalId } from '../start/canonical-id.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown, type Down } from '../../runtime/process/message.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';

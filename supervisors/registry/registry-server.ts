@@ -4,7 +4,7 @@
  */
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
-import { canonicalId } from '../server/canonical-id.ts';
+import { canonicalId } from '../start/canonical-id.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isExit } from '../../runtime/process/message.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';

@@ -11,6 +11,7 @@ import { follower } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { explainReason, nameOf } from '../../runtime/term/explain.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -22,6 +23,7 @@ import { ALIAS, DOWN, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts
 import { CallError, type CallErrorCode } from '../errors.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
 import {
+  holdLane,
   isKeptName,
   isRevived,
   keptTerm,
@@ -29,6 +31,8 @@ import {
   successorOf,
   targetOfKept,
   type DirectRef,
+  type GlobalName,
+  type ViaName,
 } from '../start/names.ts';
 
 export const CALL_TIMEOUT_MS = 5000;
@@ -102,8 +106,10 @@ function askServer(
     const target = resolveServer(self, server);
     if (!(target instanceof Promise) && !isRevived(server))
       return askTarget(self, target, label, request, timeoutMs, fail);
-    return askPatiently(self, server, target, timeoutMs, fail, (pid, leftMs, failNow) =>
-      askTarget(self, pid, label, request, leftMs, failNow),
+    if (target instanceof Promise) target.catch(() => undefined); // also when the request cannot be sent
+    const copy = copyTerm(request);
+    return askPatiently(self, server as ViaName | GlobalName, target, timeoutMs, fail, (pid, leftMs, failNow) =>
+      askTarget(self, pid, label, copy, leftMs, failNow),
     );
   } catch (error) {
     return Promise.reject(error as Error);
@@ -116,7 +122,7 @@ function askServer(
  */
 async function askPatiently(
   self: Self,
-  server: ServerRef,
+  server: ViaName | GlobalName,
   found: DirectRef | undefined | Promise<Pid | undefined>,
   timeoutMs: number,
   fail: Fail,
@@ -127,7 +133,14 @@ async function askPatiently(
   const leftMs = (): number => Math.max(0, deadline - env.now());
   let next: DirectRef | undefined | Promise<Pid | undefined> = found;
   for (let triesLeft = TRIES_MAX; ; triesLeft--) {
-    const target: DirectRef | undefined = next instanceof Promise ? await inTime(env, next, leftMs(), fail) : next;
+    // what waits for this to go on runs later than the `ask` below
+    const release = next instanceof Promise ? holdLane(self, server) : null;
+    let target: DirectRef | undefined;
+    try {
+      target = next instanceof Promise ? await inTime(env, next, leftMs(), fail) : next;
+    } finally {
+      release?.();
+    }
     let isGone = false;
     try {
       return await ask(target, leftMs(), (failed) => {

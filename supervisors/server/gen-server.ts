@@ -177,8 +177,12 @@ export class GenServer<
     options?: CallOptions,
   ): Promise<ReplyTo<Calls<ServerOf<Ref, InstanceOf<T>>>, Request>> {
     type Reply = ReplyTo<Calls<ServerOf<Ref, InstanceOf<T>>>, Request>;
-    return inProcess(options, 'GenServer.call', CALL_OPTIONS, (self) =>
-      callServer(self, server, request, options?.timeoutMs),
+    return inProcess(
+      options,
+      'GenServer.call',
+      CALL_OPTIONS,
+      (self, _, sent) => callServer(self, server, sent, options?.timeoutMs),
+      request,
     ) as Promise<Reply>;
   }
 
@@ -241,11 +245,12 @@ export class GenServer<
     options: CallOptions & { readonly nodes?: readonly (string | Atom)[] } = {},
   ): Promise<MultiCallResult<ReplyTo<Calls<InstanceOf<T>>, Request>>> {
     type Replies = MultiCallResult<ReplyTo<Calls<InstanceOf<T>>, Request>>;
-    return inProcess(options, 'GenServer.multiCall', MULTI_CALL, (self) => {
+    const ask = (self: Self, _: boolean, sent: unknown): Promise<MultiCallResult> => {
       const { env } = innerOf(self).scheduler;
       const nodes = nodesOf(self, options.nodes);
-      return multiCallFrom(self, nodes, toAtom(name), request, options.timeoutMs ?? Infinity, () => env.now());
-    }) as Promise<Replies>;
+      return multiCallFrom(self, nodes, toAtom(name), sent, options.timeoutMs ?? Infinity, () => env.now());
+    };
+    return inProcess(options, 'GenServer.multiCall', MULTI_CALL, ask, request) as Promise<Replies>;
   }
 
   /**

@@ -25,19 +25,22 @@ export const CALL_OPTIONS: OptionNames = { ...CALLER_OPTIONS, timeoutMs: true };
 
 /**
  * For a function that is called `what` and takes options of these names. Rejects with `badarg` when there are others,
- * and with `no_node` when there is neither a process nor a node in this thread.
+ * and with `no_node` when there is neither a process nor a node in this thread. `fn` gets `message` as it is now, also
+ * where it runs a little later.
  */
 export function inProcess<T>(
   options: CallerOptions | undefined,
   what: string,
   names: OptionNames,
-  fn: (self: Self, outside: boolean) => Promise<T>,
+  fn: (self: Self, outside: boolean, message: unknown) => Promise<T>,
+  message?: unknown,
 ): Promise<T> {
   try {
     if (options !== undefined) assertKnown(options, names, what);
     const self = options?.self ?? currentSelf();
-    if (self !== undefined) return fn(self, false);
-    return runProcess(scheduler(), (own) => fn(standIn(own), true));
+    if (self !== undefined) return fn(self, false, message);
+    const copy = copyTerm(message);
+    return runProcess(scheduler(), (own) => fn(standIn(own), true, copy));
   } catch (error) {
     return Promise.reject(error as Error);
   }

@@ -16,6 +16,7 @@ import { isForeign } from '../../runtime/term/foreign.ts';
 import { Pid } from '../../runtime/term/pid.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { loadExport } from './load.ts';
+import { canonicalId } from './canonical-id.ts';
 
 /** What a name of a `{ via }` is looked up in. All of it works on any thread that has the registry. */
 export interface NameRegistry {
@@ -132,8 +133,14 @@ export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undef
  */
 const onTheirWay: Map<string, Promise<unknown>> = new Map();
 
-const laneOf = (self: Self, ref: ViaName | GlobalName): string =>
-  `${innerOf(self).sender.key} ${describeTerm(keyOf(ref))}`;
+function laneOf(self: Self, ref: ViaName | GlobalName): string {
+  const { key } = innerOf(self).sender;
+  try {
+    return `${key} ${canonicalId(keyOf(ref))}`;
+  } catch {
+    return key; // a registry of the program's own may have names that are no terms
+  }
+}
 
 /** What the process sends to that name from now on waits until the function that this gives is called. */
 export function holdLane(self: Self, ref: ViaName | GlobalName): () => void {

@@ -7,7 +7,7 @@
  * the postponed ones, oldest first, then what was queued, then timeouts of 0. An event timeout of 0 comes only when
  * nothing is queued. A change of state cancels the state timeout, any event the event timeout.
  */
-import { canonicalId } from '../server/canonical-id.ts';
+import { canonicalId } from '../start/canonical-id.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { ProcessError, ProcessExit } from '../../runtime/process/exit.ts';
 import type { Self } from '../../runtime/process/self.ts';

@@ -145,12 +145,12 @@ export class GenStateMachine<
   ): Promise<ReplyTo<CallsOf<ServerOf<Ref, InstanceOf<T>>>, Request>> {
     type Reply = ReplyTo<CallsOf<ServerOf<Ref, InstanceOf<T>>>, Request>;
     const timeoutMs = options?.timeoutMs ?? Infinity;
-    return inProcess(options, 'GenStateMachine.call', CALL_OPTIONS, (self) =>
-      requestReply(self, machine, GEN_CALL, request, timeoutMs, (failed) => {
-        const args = [serverTerm(machine), request, timeoutTerm(timeoutMs)];
+    const ask = (self: Self, _: boolean, sent: unknown): Promise<unknown> =>
+      requestReply(self, machine, GEN_CALL, sent, timeoutMs, (failed) => {
+        const args = [serverTerm(machine), sent, timeoutTerm(timeoutMs)];
         return createCallError(failed, machine, { module: MODULE, fn: CALL, args }, timeoutMs);
-      }),
-    ) as Promise<Reply>;
+      });
+    return inProcess(options, 'GenStateMachine.call', CALL_OPTIONS, ask, request) as Promise<Reply>;
   }
 }
 

@@ -3,8 +3,9 @@
  * never notice more than `noconnection`.
  */
 import assert from 'node:assert/strict';
+import { createServer, type AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { atom, Exit, isDown, isExit, isTuple, LocalNode, Pid, tuple } from '../../runtime/index.ts';
+import { atom, Exit, isDown, isExit, isTuple, LocalNode, Pid, tuple, type Self } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
 
@@ -16,6 +17,9 @@ async function start(t: TestContext, name: string, port: number, threads: number
   t.after(() => node.stop());
   return node;
 }
+
+/** As another node would name it. */
+const afar = ({ nodeAtom, id, serial, creation }: Pid): Pid => new Pid(nodeAtom, id, serial, creation);
 
 /** Resolves at the next event of that name. */
 function once(node: LocalNode, event: 'nodeup' | 'nodedown', from: string): Promise<void> {
@@ -79,12 +83,11 @@ test('an Erlang node finds a node of ours again whose system thread died', async
 test('a link that is made before its thread has heard of a lost connection is not left over on the next one', async (t) => {
   const port = await freePort();
   const [busy, other] = [await start(t, 'busy@127.0.0.1', port, 1), await start(t, 'other@127.0.0.1', port, 0)];
-  const far = await other.run(async (self) => {
-    const pid = self.spawn(async (own) => {
+  const far = afar(
+    other.spawn(async (own) => {
       for (;;) own.send((await own.receive()) as Pid, tuple(own.processInfo().links.length));
-    });
-    return new Pid(pid.nodeAtom, pid.id, pid.serial, pid.creation);
-  });
+    }),
+  );
   await busy.run(async (self) => {
     self.trapExit(true);
     assert.equal(await busy.connect(other.nodeAtom), true);
@@ -98,5 +101,51 @@ test('a link that is made before its thread has heard of a lost connection is no
       assert.deepEqual(await self.receive(isTuple, PATIENCE), tuple(links));
       self.link(far);
     }
+  });
+});
+
+test('a thread that begins later knows the nodes that are connected, and loses them with the system thread', async (t) => {
+  const port = await freePort();
+  const [other, node] = [await start(t, 'other@127.0.0.1', port, 0), await start(t, 'late@127.0.0.1', port, 1)];
+  const far = afar(other.spawn((self) => self.receive()));
+  assert.equal(await node.connect(other.nodeAtom), true);
+  await node.run(async (self) => {
+    const placed = new URL('../fixtures/placed.js', import.meta.url).href;
+    await self.spawn(placed, 'watchFar', [far, self.pid], { isolated: true });
+    assert.equal(await self.receive(PATIENCE), atom('seen'));
+    node.killThread(1);
+    assert.equal(await self.receive(PATIENCE), Exit.noconnection);
+  });
+});
+
+test('who waits for a node that is being dialled hears when the system thread dies', async (t) => {
+  const silent = createServer((socket) => socket.on('error', () => undefined).resume());
+  await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
+  t.after(() => silent.close());
+  const address = { host: '127.0.0.1', port: (silent.address() as AddressInfo).port };
+  const node = await LocalNode.start({ name: 'dials@127.0.0.1', cookie, resolve: () => address, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    const ref = self.monitor(tuple(atom('anybody'), atom('silent@127.0.0.1')));
+    await new Promise((resolve) => silent.once('connection', resolve));
+    node.killThread(1);
+    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+  });
+});
+
+test('processes that end with a connection do not have its node dialled again', async (t) => {
+  const port = await freePort();
+  const [other, node] = [await start(t, 'other@127.0.0.1', port, 0), await start(t, 'linked@127.0.0.1', port, 0)];
+  const far = [1, 2].map(() => afar(other.spawn((self) => self.receive(() => false), { trapExit: true })));
+  const linkToAll = async (self: Self): Promise<void> => {
+    for (const pid of far) self.link(pid);
+    await self.receive();
+  };
+  await node.run(async (self) => {
+    const [, ref] = self.spawnMonitor((own) => (own.spawnLink(linkToAll), linkToAll(own)));
+    assert.equal(await node.connect(other.nodeAtom), true);
+    await node.disconnect(other.nodeAtom);
+    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+    assert.deepEqual([await node.connecting(), node.nodes()], [[], []]);
   });
 });

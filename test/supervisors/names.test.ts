@@ -1,6 +1,7 @@
 /** Names that registries keep, starts with a monitor, and calls of one name on many nodes. */
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { isNodeDown } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown } from '../../runtime/process/message.ts';
@@ -22,6 +23,7 @@ import {
   type From,
   type InitResult,
   type NameRegistry,
+  type ServerRef,
   type ViaName,
 } from '../../supervisors/index.ts';
 import { until } from '../kit/wait.ts';
@@ -99,6 +101,43 @@ test('a stop comes after the casts before it', (t) =>
     await Counter.stop(slow);
     assert.equal(handled.mock.callCount(), 1);
   }));
+
+test('from outside of a process a stop comes after the call before it', async () => {
+  const { slow, answer } = await startSlow();
+  setImmediate(answer);
+  assert.deepEqual(await Promise.all([Counter.call(slow, 'get'), Counter.stop(slow)]), [0, undefined]);
+});
+
+test('a name is the same however its fields are ordered', () =>
+  node.run(async () => {
+    const counter = await Counter.start(0);
+    const delays = [5, 0];
+    const via = { ...createRegistry(true), whereis: () => delay(delays.shift(), counter) };
+    Counter.cast({ via, name: { a: 1, b: 2 } }, 'inc');
+    assert.equal(await Counter.call({ via, name: { b: 2, a: 1 } }, 'stop'), 1);
+  }));
+
+class Echo extends GenServer<null, Call<number[], number[]>> {
+  override init(): InitResult<null> {
+    return Next.ok(null);
+  }
+  override handleCall(request: number[]): CallResult<null, number[]> {
+    return Next.reply(request, null);
+  }
+}
+
+test('a request is what it was when the call was made, also where it leaves later', async () => {
+  const name = { via: createRegistry(true), name: 'echo' };
+  const echo = await Echo.start(undefined, { name });
+  const ask = async (server: ServerRef): Promise<void> => {
+    const request = [1];
+    const answer = Echo.call(server, request);
+    request.push(2);
+    assert.deepEqual(await answer, [1]);
+  };
+  await ask(echo);
+  await node.run(() => ask(name));
+});
 
 test('a cast comes after the request before it', () =>
   node.run(async () => {

@@ -123,7 +123,10 @@ export class Relations {
     const link = self.links?.get(key);
     if (link === undefined) return;
     self.links?.delete(key);
-    if (!link.active) return;
+    if (link.active) this.#onLinkBroken(self, from, reason);
+  }
+
+  #onLinkBroken(self: ProcessState, from: Pid, reason: unknown): void {
     const effect = effectOfLinkExit(reason, self.trapping);
     if (effect.kind === 'message') self.deliver(createExitMessage(from, reason));
     else if (effect.kind === 'terminate') this.#scheduler.terminate(self, effect.reason);
@@ -336,11 +339,14 @@ export class Relations {
     this.#onLost(thread, reason);
   }
 
+  /** Nobody ends before all is cut: an end would tell those there of it, and so have the node dialled again. */
   #onLost(place: number | Atom, reason: unknown): void {
-    for (const process of this.#faraway.take(place)) if (process.alive) this.#cut(process, place, reason);
+    const broken = [...this.#faraway.take(place)].flatMap((self) => (self.alive ? this.#cut(self, place, reason) : []));
+    for (const { self, from } of broken) if (self.alive) this.#onLinkBroken(self, from, reason);
   }
 
-  #cut(self: ProcessState, place: number | Atom, reason: unknown): void {
+  /** Gives the links that were active. */
+  #cut(self: ProcessState, place: number | Atom, reason: unknown): { self: ProcessState; from: Pid }[] {
     for (const [key, watcher] of self.watchers ?? []) {
       if (this.#faraway.isAt(watcher.from, place)) self.watchers?.delete(key);
     }
@@ -348,9 +354,9 @@ export class Relations {
       const there = held.target === null ? held.node === place : this.#faraway.isAt(held.target, place);
       if (there) this.onDown(held.ref, self.pid, reason);
     }
-    for (const [key, link] of [...(self.links ?? [])]) {
-      if (this.#faraway.isAt(link.pid, place)) this.breakLink(self, key, link.pid, reason);
-    }
+    const cut = [...(self.links ?? [])].filter(([, link]) => this.#faraway.isAt(link.pid, place));
+    for (const [key] of cut) self.links?.delete(key);
+    return cut.flatMap(([, link]) => (link.active ? [{ self, from: link.pid }] : []));
   }
 
   // The end of a process
