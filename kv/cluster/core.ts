@@ -37,6 +37,7 @@ import {
 import { answerSnapshot, joinStep, takeSnapshot } from './join.ts';
 import { connectedHellos, hangsOnJoiner, hasMergedQuorum, hasVotingQuorum, ownHello, resizingTo } from './evidence.ts';
 import { noteLate } from './late.ts';
+import { tryDisk } from './heirs.ts';
 import { knowPeer, peersToTry } from './peers.ts';
 import { remembered } from './remembered.ts';
 import { finishResize, openRequest, settleRequests, withdrawRequest } from './requests.ts';
@@ -170,6 +171,7 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
   const peer = knowPeer(state, from);
   const before = peer.refusal;
   const wasBlank = newestOf(state.record.system) === null;
+  if (hello.stopping && peer.hello?.stopping !== true) tryDisk(state, from);
   peer.hello = hello;
   peer.owesAnswer = false;
   peer.refusal = helloRefusal(state.record, state.settings, hello);
@@ -194,6 +196,7 @@ function onDown(state: ClusterState, name: NodeName, context: StepContext): void
   const peer = state.peers.get(name);
   if (peer === undefined) return;
   finishResize(state, peer.hello?.resizing ?? null, context);
+  if (peer.hello !== null) tryDisk(state, name);
   peer.hasLeft = peer.hello?.stopping === true;
   peer.hello = null;
   peer.told = '';
@@ -341,7 +344,7 @@ function sayHello(state: ClusterState, peer: Peer, ask: boolean, effects: Cluste
 
 const summaryOf: (state: ClusterState) => string = remembered((state) => {
   const { record } = state;
-  let text = `${record.id} ${epochOf(record.system)} ${record.active} ${state.isStopping} ${resizingTo(state)}`;
+  let text = `${record.id} ${epochOf(record.system)} ${record.active} ${state.isStopping} ${resizingTo(state)} ${state.unsaved === null}`;
   for (const [bucket, chain] of Object.entries(record.buckets))
     text += `, ${bucket} ${epochOf(chain)} ${completeSince(chain)}`;
   for (const [bucket, here] of state.running) text += `; ${bucket} ${here.boot} ${here.activeIn} ${mergedOf(here)}`;

@@ -7,7 +7,7 @@ import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { sourcesOf } from '../paxos/transfer.ts';
 import { hasMember, hasRecord, memberNamed } from './config.ts';
-import { describeSelf, isGuest, saidOf, type BucketHello, type Hello } from './messages/hello.ts';
+import { cannotWrite, describeSelf, isGuest, saidOf, type BucketHello, type Hello } from './messages/hello.ts';
 import { chainOf, completeSince, idleBoot, newestOf, systemMember } from './record/record.ts';
 import { remembered } from './remembered.ts';
 import type { ClusterState } from './state.ts';
@@ -51,15 +51,15 @@ export function reachableFounders(state: ClusterState): readonly NodeName[] {
 }
 
 /**
- * Nodes that are here or connected, stay, and have no seat, as the members that they would be. One that lost its seat
- * is none until it has taken another id: the old one is about to be given up, and nobody would answer to it.
+ * Nodes that are here or connected, stay, can write and have no seat, as the members that they would be. One that lost
+ * its seat is none until it has taken another id: the old one is about to be given up, and nobody would answer.
  */
 export function newcomers(state: ClusterState, config: Config): readonly Incarnation[] {
   const { configs } = state.record.system;
   const here = [
     systemMember(state.record),
     ...connectedHellos(state)
-      .filter((h) => !isGuest(h) && !h.stopping)
+      .filter((h) => !isGuest(h) && !h.stopping && !cannotWrite(h))
       .map((h) => ({ name: h.name, id: h.id, boot: 0 })),
   ];
   const isNew = (m: Incarnation): boolean =>

@@ -1,9 +1,10 @@
 /** Who gets the seat of a member that stops or is gone, and how long one that stops stays for that. */
-import type { Config, Incarnation } from '../paxos/messages.ts';
-import { hasMember, hasRecord } from './config.ts';
-import { bucketThere, isKept, newcomers, presentMembers, votingMembers } from './evidence.ts';
+import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
+import { hasMember, hasRecord, memberNamed } from './config.ts';
+import { bucketThere, isKept, newcomers, ownBoot, presentMembers, votingMembers } from './evidence.ts';
 import { mergingMembers } from './merging.ts';
-import { bucketsThatList, isRetired, newestOf } from './record/record.ts';
+import { isGuest } from './messages/hello.ts';
+import { bucketsThatList, chainOf, isRetired, newestOf } from './record/record.ts';
 import type { ClusterState, OpenRequest, StepContext } from './state.ts';
 
 /** For how long a node that stops stays when its heir gets no further. */
@@ -26,6 +27,16 @@ export function askHeirs(state: ClusterState, own: Config): void {
 }
 
 /**
+ * A member stops or is lost, and this node may get its seat. It saves its record once more, which the answer waits for:
+ * if that fails its Hello says so, and the seat is not given to a node that could not take it.
+ */
+export function tryDisk(state: ClusterState, member: NodeName): void {
+  const own = newestOf(state.record.system);
+  const isHeir = own !== null && !hasRecord(own, state.record) && !isGuest(state.settings) && !state.isStopping;
+  if (isHeir && state.unsaved === null && memberNamed(own, member) !== undefined) state.record = { ...state.record };
+}
+
+/**
  * Does who got the seat of this boot still merge? The others would do for that, but then none of them may be lost, and
  * a deploy stops the next one as soon as this one is gone.
  */
@@ -43,7 +54,7 @@ export function explainUnfinished(state: ClusterState, open: OpenRequest): reado
   if (own === null || !isStop(open)) return [];
   // somebody got its seat: these buckets still count on what it holds
   if (isRetired(record))
-    return bucketsThatList(record).flatMap((bucket) => (running.has(bucket) ? unfinishedText(state, bucket) : []));
+    return [...running.keys()].flatMap((bucket) => (isCountedOn(state, bucket) ? unfinishedText(state, bucket) : []));
   const wasUnable = unsaved !== null && hasRecord(own, record) && newcomers(state, own).length > 0;
   return wasUnable ? [`${record.name} stops without a hand-over, as it cannot save its boot record`] : [];
 }
@@ -61,6 +72,12 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   const progress = JSON.stringify([own.epoch, merging]);
   if (progress !== open.progress) open.until = now + HAND_OVER_MS;
   open.progress = progress;
+}
+
+function isCountedOn(state: ClusterState, bucket: string): boolean {
+  const [newest, me] = [newestOf(chainOf(state.record, bucket)), ownBoot(state, bucket)];
+  const isSource = newest !== null && me !== null && isSourceOfJoiner(state, bucket, newest, me);
+  return isSource || bucketsThatList(state.record).includes(bucket);
 }
 
 function isStop({ request }: OpenRequest): boolean {

@@ -24,6 +24,7 @@ import {
 import { seatToGiveUp } from './bucket-plan.ts';
 import { askHeirs, explainUnfinished, isSourceOfJoiner, noteProgress } from './heirs.ts';
 import { explainMerging, isUnwritable, mergingMembers, type Merging } from './merging.ts';
+import { cannotWrite } from './messages/hello.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {
   ClusterEffect,
@@ -263,9 +264,10 @@ export function explainRequest(state: ClusterState, request: Request): string {
     return `${what} waits for a bucket to follow the last step${merging.map((text) => `; ${text}`).join('')}`;
   }
   if (request.kind === 'replaceMember') {
-    return helloOf(state, request.joining) === null
-      ? `${what} waits for ${request.joining}: start it with a node of the cluster to join`
-      : `${what} waits for ${request.joining}, which had a seat before: it can take one again when everything has followed`;
+    const hello = helloOf(state, request.joining);
+    if (hello === null) return `${what} waits for ${request.joining}: start it with a node of the cluster to join`;
+    if (cannotWrite(hello)) return `${what} waits for ${request.joining}, which cannot write to its disk: see its log`;
+    return `${what} waits for ${request.joining}, which had a seat before: it can take one again when everything has followed`;
   }
   if (request.kind !== 'resize' || own.seats === request.clusterSize) return `${what} waits for other members`;
   if (own.seats < request.clusterSize) return explainGrowth(own, reachable, what);

@@ -3,6 +3,7 @@
  * change it has the tick. Who runs one is watched by the others.
  */
 import type { TimerHandle } from '../../runtime/env.ts';
+import { hasCode } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -14,6 +15,7 @@ import { StoreError } from '../errors.ts';
 import { LOCK_BUCKET, STOPPING } from '../locks/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { onAbort, pause } from '../operations/run-request.ts';
+import { castTo, CLUSTER } from '../server/cast.ts';
 import { guard, shielded } from '../server/gate.ts';
 import { runJob, takeForDead, type Job } from './job.ts';
 import {
@@ -106,7 +108,7 @@ export class Instance {
   async #follow(own: Self): Promise<void> {
     const { name } = this.#wanted;
     guard(own, `who follows schedule ${name}`);
-    while (!own.signal.aborted) {
+    for (let isTold = false; !own.signal.aborted;) {
       try {
         await this.#agree(own);
         this.#wanted.onAgreed();
@@ -118,6 +120,11 @@ export class Instance {
         }
       } catch (error) {
         unlessOfStore(error);
+        if (hasCode(error, 'write_once') && !isTold) {
+          const text = `schedule ${name} cannot run, since somebody has put a value for good in its place: give it another name`;
+          castTo(own, CLUSTER, { kind: 'said', level: 'error', text });
+          isTold = true;
+        }
       }
       // the store of this node ended, and is being started again
       await pause(this.#at.env, AGAIN_MS, own.signal);

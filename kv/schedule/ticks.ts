@@ -26,7 +26,10 @@ const GAP_MS_MAX = 24 * HOUR_MS;
 
 /** The first tick after that instant; null: there is none any more. */
 export function tickAfter({ plan: { when, timeZone }, sinceMs }: Timing, afterMs: number): number | null {
-  if (typeof when === 'number') return sinceMs + (Math.max(0, Math.floor((afterMs - sinceMs) / when)) + 1) * when;
+  if (typeof when === 'number') {
+    const next = sinceMs + (Math.max(0, Math.floor((afterMs - sinceMs) / when)) + 1) * when;
+    return next > afterMs ? next : next + when; // fractions of a millisecond are rounded
+  }
   const next = cronOf(when, timeZone).nextRun(new Date(afterMs))?.getTime() ?? null;
   return tickOfGap(when, timeZone, afterMs, next ?? afterMs + 366 * GAP_STEP_MS) ?? next;
 }
@@ -35,11 +38,18 @@ export function tickAfter({ plan: { when, timeZone }, sinceMs }: Timing, afterMs
 export function newestTicks(timing: Timing, fromMs: number, toMs: number, countMax: number): number[] {
   const ticks = firstTicks(timing, fromMs, toMs, countMax + 1);
   if (ticks.length <= countMax) return ticks;
-  // they are close together: it takes few steps back to have enough of them
-  for (let spanMs = MINUTE_MS; ; spanMs *= 2) {
-    const newest = firstTicks(timing, Math.max(fromMs, toMs - spanMs), toMs, Infinity);
-    if (newest.length >= countMax) return newest.slice(-countMax);
+  // From the end, a stretch at a time: longer while there are few in it, shorter where there are too many to list.
+  let newest: number[] = [];
+  for (let [endMs, spanMs] = [toMs, MINUTE_MS]; newest.length < countMax && endMs > fromMs;) {
+    const found = firstTicks(timing, Math.max(fromMs, endMs - spanMs), endMs, countMax + 1);
+    if (found.length > countMax) spanMs /= 2;
+    else {
+      newest = [...found, ...newest];
+      endMs -= spanMs;
+      spanMs *= 2;
+    }
   }
+  return newest.slice(-countMax);
 }
 
 function firstTicks(timing: Timing, fromMs: number, toMs: number, countMax: number): number[] {

@@ -1,4 +1,7 @@
-/** A member with a disk fetches what it has missed: without a storm at the others, and not while it cannot write. */
+/**
+ * A member with a disk fetches what it has missed, without a storm at the others. While it cannot write it is not
+ * counted on.
+ */
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -79,3 +82,28 @@ test('a member whose disk is full is replaced while it runs', { skip: skipWithou
   );
   free();
 });
+
+test(
+  'a member that stops keeps its seat when the only client cannot write',
+  { skip: skipWithoutMounts() },
+  async (t) => {
+    const disk = mountDisk('1m');
+    t.after(() => disk.remove());
+    const cluster = await ClusterProgram.create({ storage: 'disk' });
+    t.after(() => cluster.end());
+    const members = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
+    await Promise.all(members.map((node) => node.ask('wholeReady', PATIENCE_MS)));
+    const client = await cluster.start(4, { join: [cluster.name(1)], stateDir: join(disk.folder, '4') });
+    await client.ask('ready', PATIENCE_MS);
+    await client.ask('put', 'key', 1);
+    assert.throws(() => writeFileSync(join(disk.folder, 'filler'), Buffer.alloc(2 ** 20)), { code: 'ENOSPC' });
+    await members[0].stop();
+    const back = await cluster.start(1);
+    await back.ask('wholeReady', PATIENCE_MS);
+    assert.deepEqual(
+      [...(await back.status()).members].sort(),
+      [1, 2, 3].map((number) => cluster.name(number)),
+    );
+    assert.match(client.stderr, /cannot save the boot record/);
+  },
+);

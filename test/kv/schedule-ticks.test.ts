@@ -72,3 +72,18 @@ test('what node-cron takes can be said: whole names, and a day that is both of t
   assert.equal(first('0 6 1 * 1'), Date.UTC(2027, 0, 4, 6));
   assert.equal(first('0 6 1 * +1'), Date.UTC(2027, 1, 1, 6));
 });
+
+test('the newest ticks are found without listing the millions before them, and from any fraction of a millisecond', () => {
+  const nowMs = Date.parse('2026-12-01T00:00:00Z');
+  const january = newestTicks({ plan: { when: '* * * * 1 *', timeZone: BERLIN }, sinceMs: 0 }, 0, nowMs, 100);
+  const lastMs = Date.parse('2026-01-31T22:59:59Z');
+  assert.deepEqual(
+    january,
+    Array.from({ length: 100 }, (_, i) => lastMs - (99 - i) * 1000),
+  );
+  const odd = newestTicks({ plan: { when: 1000, timeZone: 'UTC' }, sinceMs: 1e12 + 2 ** -13 }, 0, nowMs + 500, 100);
+  assert.deepEqual(
+    odd.map(Math.round),
+    Array.from({ length: 100 }, (_, i) => nowMs - (99 - i) * 1000),
+  );
+});

@@ -1,7 +1,7 @@
 /** Every node may write where the store's own parts keep their records: that costs the record, and ends nothing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, Leader, Paxtor, Register, Schedule } from '../../kv/index.ts';
+import { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule } from '../../kv/index.ts';
 import { proclaimedKeyOf } from '../../kv/leader/proclaimed.ts';
 import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
 import type { ScheduleRecord } from '../../kv/schedule/record.ts';
@@ -42,6 +42,9 @@ test('a schedule whose record is spoilt says so, and goes on', () =>
         await eventually(() => runs > before + 1);
       }
       await schedule.stop();
+      await PaxosKV.put(recordKeyOf('barred'), 1, OWN);
+      Schedule.start('barred', 100, () => undefined);
+      await eventually(() => cluster.log.some((line) => line.includes('schedule barred cannot run')));
     });
     assert.equal(cluster.log.filter((line) => line.includes('job has lost its past')).length, SPOILERS.length);
   }));

@@ -4,7 +4,7 @@
  * a lost one is repaired by the next. It carries the configurations that the receiver has not said it knows.
  */
 import type { Config, NodeName, RecordId } from '../../paxos/messages.ts';
-import { describeConfig } from '../config.ts';
+import { describeConfig, hasRecord } from '../config.ts';
 import { chainOf, completeSince, epochOf, idleBoot, newestOf, type BootRecord } from '../record/record.ts';
 
 export interface BucketHello {
@@ -15,7 +15,7 @@ export interface BucketHello {
   readonly active: boolean;
   /** How much of what it has to take over before it votes it has, in percent. */
   readonly merged: number;
-  /** It does not vote since it cannot write to its disk. */
+  /** It does not vote, or cannot take a seat, since it cannot write to its disk. */
   readonly unwritable?: true;
   /** It runs, and keeps its values on a disk. */
   readonly onDisk?: true;
@@ -91,11 +91,14 @@ export function describeSelf(
     readonly leaving: ReadonlySet<string>;
     readonly isStopping: boolean;
     readonly resizing: number | null;
+    readonly unsaved: string | null;
   },
   knows: readonly NodeName[],
 ): Hello {
   const buckets: [name: string, BucketHello][] = [];
-  const { running, unannounced, leaving, isStopping, resizing } = here;
+  const { running, unannounced, leaving, isStopping, resizing, unsaved } = here;
+  const own = newestOf(record.system);
+  const cannotSit = unsaved !== null && own !== null && !hasRecord(own, record);
   for (const bucket of new Set([...Object.keys(record.buckets), ...running.keys()])) {
     if (unannounced.has(bucket)) continue;
     const present = running.get(bucket);
@@ -105,7 +108,7 @@ export function describeSelf(
       running: present !== undefined,
       active: present !== undefined && present.activeIn > 0 && present.activeIn === epochOf(chain),
       merged: present === undefined ? 0 : mergedOf(present),
-      ...(troubleOf(present) === null ? {} : { unwritable: true }),
+      ...(troubleOf(present) === null && !cannotSit ? {} : { unwritable: true }),
       ...(present?.isKept === true ? { onDisk: true } : {}),
       leaving: present !== undefined && (isStopping || leaving.has(bucket)),
       partitions: present?.partitions ?? 1,
@@ -190,6 +193,10 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
 /** A node of a command, which is gone again soon: it knows no founders, and never gets a seat. */
 export function isGuest({ founders }: Settings): boolean {
   return founders.length === 0;
+}
+
+export function cannotWrite({ buckets }: Hello): boolean {
+  return Object.values(buckets).some(({ unwritable }) => unwritable === true);
 }
 
 /** What a node says of a bucket; nothing for a name that only every object has. */
