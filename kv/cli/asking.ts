@@ -17,11 +17,11 @@ import { ClusterServer } from '../cluster/cluster-server.ts';
 import { randomId } from '../cluster/random-id.ts';
 import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
-import { tlsOf } from '../node/settings.ts';
+import { readVariable, tlsOf } from '../node/settings.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { givenCookie, keptCookie } from './cookie.ts';
 import { CommandError } from './exit-codes.ts';
-import { rememberedNodes, stateFolder } from './local-state.ts';
+import { nodesIn, stateFolder } from './local-state.ts';
 import type { AskedNode } from './commands.ts';
 import { runShielded } from '../server/gate.ts';
 
@@ -40,8 +40,8 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   // who names the node and the cookie needs no folder
   const folder = (): string => stateFolder(asked.stateDir);
   const cookie = givenCookie(asked) ?? keptCookie(folder());
-  const names =
-    asked.name === undefined ? rememberedNodes(folder()).filter((name) => name.includes('@')) : [asked.name];
+  const told = asked.name !== undefined ? [asked.name] : asked.stateDir === undefined ? await nodesByVariables() : [];
+  const names = told.length > 0 ? told : await nodesIn(folder());
   if (cookie === null) {
     if (names.length === 0) throw nobody(names);
     const remedy = 'give theirs by QUORATE_COOKIE or --cookie-file, or their --state-dir';
@@ -77,6 +77,13 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   }
 }
 
+/** The program of this environment. */
+async function nodesByVariables(): Promise<string[]> {
+  const name = readVariable('QUORATE_NAME', process.env);
+  const stateDir = readVariable('QUORATE_STATE_DIR', process.env);
+  return name !== null ? [name] : stateDir === null ? [] : nodesIn(stateDir);
+}
+
 /** Says where it runs, as it may be seen among those who hold locks; and two machines may have the same numbers. */
 function ownName(): string {
   const host = hostname()
@@ -105,8 +112,11 @@ async function findAnswering(
   );
 }
 
-function nobody(names: readonly string[], remedy = 'start one, or name one with --name'): CommandError {
-  const tried = names.length === 0 ? 'no node was ever started here' : `tried ${names.join(', ')}`;
+function nobody(
+  names: readonly string[],
+  remedy = 'start one, or name one with --name or by its --state-dir',
+): CommandError {
+  const tried = names.length === 0 ? 'the state folder tells of none' : `tried ${names.join(', ')}`;
   return new CommandError('unreachable', `no running node answers (${tried}): ${remedy}`);
 }
 

@@ -6,6 +6,7 @@ import { accessSync, constants, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/errors.ts';
+import { ownerOf } from '../cluster/record/record-file.ts';
 import { userStateFolder } from '../cluster/record/state-folder.ts';
 import { makeFolder } from '../../runtime/files.ts';
 import { CommandError } from './exit-codes.ts';
@@ -32,6 +33,12 @@ export async function openStateFolder(folder: string): Promise<void> {
     const found = (error as Error).message;
     throw new CommandError('state', `cannot use ${folder} for state (${found}): give another with --state-dir`, error);
   }
+}
+
+/** Whose folder it is, and whose those in it are, whatever they are called. */
+export async function nodesIn(folder: string): Promise<string[]> {
+  const below = rememberedNodes(folder).map(async (name) => (name.includes('@') ? name : ownerOf(join(folder, name))));
+  return (await Promise.all([ownerOf(folder), ...below])).filter((name) => name !== null);
 }
 
 /** The nodes that have left something in the folder. */

@@ -17,7 +17,8 @@ export async function runSchedulesCommand({ act, json, ...asked }: SchedulesComm
   const guest = await startGuest(asked);
   try {
     if (act?.kind === 'run') {
-      tell(`${act.name} is to run now; this command waits for its end`);
+      if ((await Schedule.list()).some(({ name }) => name === act.name))
+        tell(`${act.name} is to run now; this command waits for its end`);
       assertDone(await Schedule.run(act.name));
     } else if (act !== undefined) await Schedule[act.kind](act.name);
     const all = await Schedule.list();

@@ -81,6 +81,7 @@ function look(at: Scheduler, named: Named, all: Map<Key, Known>): Known {
   const known: Known = { found, pid: null, waiting: 0 };
   const forget = (): void => void (all.get(named.lockKey) === known && all.delete(named.lockKey));
   const look = async (self: Self): Promise<void> => {
+    innerOf(self).duty = 'servant';
     self.signal.addEventListener('abort', () => {
       forget();
       fail(new StoreError('stopped', 'not-applied', `this node stops: ${describeValue(named.key)} is not looked for`));

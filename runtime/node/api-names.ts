@@ -83,7 +83,8 @@ export function whereis(name: string | Atom): Pid | undefined {
 }
 
 /**
- * Sends a message after `delayMs`, unless it is cancelled or this node ends before.
+ * Sends a message after `delayMs`, unless it is cancelled or this thread ends before, as that of an isolated process
+ * does with it.
  *
  * ```ts
  * const timer = sendAfter(1000, self().pid, 'tick');

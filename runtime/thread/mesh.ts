@@ -52,7 +52,7 @@ export interface MeshEvents {
   onMalformed(connectionId: number): void;
   onNodeUp(node: Atom): void;
   onNodeLost(node: Atom, connectionId: number): void;
-  onQuestion(thread: number, id: number, question: unknown): void;
+  onQuestion(question: unknown): Promise<unknown>;
   onAnswer(id: number, answer: unknown): void;
   /** The port to a thread closed: all it sent has been delivered, and nothing more will come. */
   onClosed(thread: number): void;
@@ -117,11 +117,14 @@ export class Mesh {
     this.#endFormer(thread);
     this.#connections.set(thread, { port, writer: new TermWriter(BATCH_BYTES_FIRST), unseen: new Map() });
     port.on('message', (batch: Batch) => this.#onBatch(thread, bytesOf(batch)));
-    port.on('close', () => {
+    const onClose = (): void => {
       if (this.#connections.get(thread)?.port !== port) return;
       this.#connections.delete(thread);
       this.#events.onClosed(thread);
-    });
+    };
+    port.on('close', onClose);
+    // That thread may have ended while this one loaded, and the event be past: a closed port takes no reference.
+    if (!(port as MessagePort & { hasRef(): boolean }).hasRef()) onClose();
     port.unref();
   }
 
@@ -177,10 +180,6 @@ export class Mesh {
   /** False when there is no such thread. */
   ask(thread: number, id: number, question: unknown): boolean {
     return this.#write(thread, writeQuestion, id, question) > 0;
-  }
-
-  answer(thread: number, id: number, answer: unknown): boolean {
-    return this.#write(thread, writeAnswer, id, answer) > 0;
   }
 
   tellUp(thread: number, node: Atom): void {
@@ -370,8 +369,12 @@ export class Mesh {
     const id = reader.u32();
     const read = readSized(reader, this.#node);
     const term = read === UNREADABLE ? undefined : read;
-    if (kind === Kind.QUESTION) this.#events.onQuestion(thread, id, term);
-    else this.#events.onAnswer(id, term);
+    if (kind === Kind.ANSWER) return this.#events.onAnswer(id, term);
+    const asker = this.#connections.get(thread);
+    void this.#events.onQuestion(term).then((answer) => {
+      // a thread that has taken its place counts its own questions
+      if (this.#connections.get(thread) === asker) this.#write(thread, writeAnswer, id, answer);
+    });
   }
 
   #onForward(reader: TermReader, batch: Uint8Array, source: number, node: Atom, start: number): void {

@@ -114,9 +114,7 @@ export class NodeThread implements Outside {
         onMalformed: (connectionId) => this.#onMalformed(connectionId),
         onNodeUp: (node) => this.#addNode(node),
         onNodeLost: (node, connectionId) => this.onNodeLost(node, connectionId),
-        onQuestion: (from, id, question) => {
-          void answerTo(question, this.#answers).then((answer) => this.mesh.answer(from, id, answer));
-        },
+        onQuestion: (question) => answerTo(question, this.#answers),
         onAnswer: (id, answer) => this.#questions.answer(id, answer),
         onClosed: (lost) => this.#losses.onClosed(lost),
       },
@@ -131,10 +129,14 @@ export class NodeThread implements Outside {
   // Outside
 
   toThread(thread: number, signal: Signal): void {
+    const doomed = this.#doomedBy(thread, signal);
     if (!this.mesh.sendSignal(thread, signal)) answerForDead(this.scheduler, signal);
-    else if (this.#isIsolated(thread) && signal.kind === 'exit' && signal.reason === Exit.kill) {
-      this.#enforceKill(signal.to);
-    }
+    else if (doomed !== null && 'reason' in signal && signal.reason === Exit.kill) this.#enforceKill(doomed);
+  }
+
+  /** The isolated process that an exit is for. Not one that has ended: its thread may be another's by now. */
+  #doomedBy(thread: number, signal: Signal): Pid | null {
+    return signal.kind === 'exit' && this.#isIsolated(thread) && this.isAlive(signal.to) ? signal.to : null;
   }
 
   toNode(node: Atom, signal: Signal): boolean {
@@ -288,15 +290,16 @@ export class NodeThread implements Outside {
     payload: Uint8Array | null,
     decode: DecodeOptions,
   ): void {
+    const doomed = this.#doomedBy(thread, pending.signal);
     if (!this.mesh.passOn(thread, origin, pending, payload, decode.keepFloats === true)) {
       answerForDead(this.scheduler, pending.signal);
       return;
     }
     // The thread that started the node ends with it.
     if (thread !== 0) this.#farRelations.onIncoming(thread, origin.node, pending.signal);
-    if (this.#isIsolated(thread) && pending.signal.kind === 'exit') {
+    if (doomed !== null && 'reason' in pending.signal) {
       const reason = payload ? new TermReader(payload, 0, payload.length, decode).term() : pending.signal.reason;
-      if (reason === Exit.kill) this.#enforceKill(pending.signal.to);
+      if (reason === Exit.kill) this.#enforceKill(doomed);
     }
   }
 

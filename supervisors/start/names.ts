@@ -166,7 +166,9 @@ export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unkno
   const found = target.catch(() => undefined);
   const copy = copyTerm(message);
   const { scheduler, sender } = innerOf(self);
-  void found.then((pid) => pid && sendFollowed(scheduler, sender, pid, copy)).finally(holdLane(self, ref));
+  const sent = found.then((pid) => pid && sendFollowed(scheduler, sender, pid, copy)).finally(holdLane(self, ref));
+  // the thread of an isolated process ends with the last of its processes
+  scheduler.spawn(() => sent);
 }
 
 /** Gives `self` the name; who has it when it is taken, null when it worked. */

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, startQuorate, type Hold, type Quorate } from '../../kv/index.ts';
-import { isDown } from '../../runtime/index.ts';
+import { isDown, type Pid } from '../../runtime/index.ts';
+import { GenServer, Next, type CastResult, type InitResult } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
-import { standStill } from './kit/busy-holder.ts';
+import { standStill, waitsForEver } from './kit/busy-holder.ts';
 
 const module = new URL('./kit/busy-holder.js', import.meta.url).href;
 
@@ -44,6 +45,30 @@ test('the thread of an isolated process that used the store and its locks ends w
     assert.equal((await kv.get('job')).ok, true);
     await until(async () => (await threads()) === before);
   }));
+
+class Listener extends GenServer<null, never, string, unknown, Pid> {
+  #owner!: Pid;
+  override init(owner: Pid): InitResult<null> {
+    this.#owner = owner;
+    return Next.ok(null);
+  }
+  override handleCast(message: string): CastResult<null> {
+    this.self.send(this.#owner, message);
+    return Next.noreply(null);
+  }
+}
+
+test('so does that of one that used a singleton, when its last cast to a global name has left', () =>
+  withNode(({ node }) =>
+    node.run(async (self) => {
+      const before = (await node.stats()).length;
+      await Paxtor.whereis(Paxtor.name('one', waitsForEver));
+      await Listener.start(self.pid, { name: { global: 'listener' } });
+      await self.spawn(module, 'useNamesAndEnd', [], { isolated: true });
+      assert.equal(await self.receive({ timeoutMs: 60_000 }), 'last');
+      await until(async () => (await node.stats()).length === before);
+    }),
+  ));
 
 test("a holder outlasts a standstill of its own thread, and ends by its own clock at one of the node's", async (t) => {
   const locks = { beatMs: 100, fenceMs: 1500, stopMs: 400, takeoverMs: 2000 };

@@ -313,3 +313,45 @@ test('a stop that cannot end a thread says so', { skip: unlessThorough }, async 
   await node.stop().finally(() => writer.close());
   assert.match(lines.join('\n'), /a thread has not ended in 10 s/);
 });
+
+test('a thread that takes the place of a lost one does not get the answers for that one', async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-'));
+  t.after(() => rm(folder, { recursive: true }));
+  // one after the other
+  const node = await LocalNode.start({ threads: 2, offloadThreads: 1, logger: false });
+  t.after(() => node.stop());
+  const path = join(folder, 'go');
+  await node.run(async (self) => {
+    await start(self, 'offloadWord', 2, 'former', path, self.pid);
+    assert.equal(await self.receive(PATIENCE), atom('asked'));
+    const replaced = new Promise((resolve) => node.on('thread', (_, what) => what === 'replaced' && resolve(what)));
+    node.killThread(2);
+    await replaced;
+    await start(self, 'offloadWord', 2, 'present', path, self.pid);
+    assert.equal(await self.receive(PATIENCE), atom('asked'));
+    await (await open(path, 'w')).close();
+    assert.equal(await self.receive(PATIENCE), 'present');
+  });
+});
+
+test('a kill of an isolated process that has ended does nothing to the next one on its thread', async (t) => {
+  const node = await LocalNode.start({ threads: 1 });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    const isolated = (exported: string, ...args: unknown[]): Promise<Pid> =>
+      self.spawn(placed, exported, args, { isolated: true });
+    const former = await isolated('exitNow', Exit.normal);
+    // its number is free again, although it ends while the next thread loads
+    const nextThere = async (left: number): Promise<Pid> => {
+      const pid = await isolated('blockWhenTold', self.pid);
+      await self.receive(PATIENCE);
+      assert.ok(left > 0, 'the number of the thread is not used again');
+      return pidThread(pid) === pidThread(former) ? pid : nextThere(left - 1);
+    };
+    const next = await nextThere(20);
+    self.monitor(next);
+    self.send(next, 1500);
+    self.exit(former, Exit.kill);
+    assert.equal(await self.receive(PATIENCE), atom('unblocked'));
+  });
+});

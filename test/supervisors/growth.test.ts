@@ -234,7 +234,7 @@ test('a supervisor that reports the end of a child does not copy its mailbox and
   }));
 
 test('a process registers under long keys that differ at their ends', () =>
-  assertLinearFar(100, (count) =>
+  assertLinearFar(250, (count) =>
     node.run(async (self) => {
       await Registry.startLink({ name: 'long', keys: 'unique' });
       for (const i of upTo(count)) await Registry.register('long', String(i).padStart(17_000), i, { self });

@@ -95,6 +95,11 @@ export async function removeRecord(stateDir: string): Promise<boolean> {
   return true;
 }
 
+/** The node whose folder that is, also while it runs; null when that cannot be told. */
+export async function ownerOf(stateDir: string): Promise<string | null> {
+  return (await loadRecord(stateDir).catch(() => null))?.name ?? null;
+}
+
 async function loadRecord(stateDir: string): Promise<BootRecord | null> {
   const path = join(stateDir, RECORD_FILE);
   const text = await readIfThere(path);

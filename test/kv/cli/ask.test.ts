@@ -1,8 +1,10 @@
 /** Commands that ask a running cluster: its status, another size, another member, and the last resort. */
 import assert from 'node:assert/strict';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import type { ClusterStatus } from '../../../kv/index.ts';
+import { startQuorate, type ClusterStatus } from '../../../kv/index.ts';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
+import { COMMAND } from '../../kit/package.ts';
 import { unlessThorough } from '../../kit/thorough.ts';
 import { Machine, type RunningCommand } from './command.ts';
 
@@ -93,7 +95,7 @@ test('where no node runs, or it has another cookie, asking ends with a line that
   const machine = await Machine.create(context);
   const nobody = await machine.run(['status']);
   assert.equal(nobody.status, EXIT_CODES.unreachable.code);
-  assert.match(nobody.stderr, /no running node answers \(no node was ever started here\)/);
+  assert.match(nobody.stderr, /no running node answers \(the state folder tells of none\)/);
   const unarmed = await machine.run(['status', '--name', 'n1@127.0.0.1']);
   assert.equal(unarmed.status, EXIT_CODES.state.code);
   assert.match(
@@ -106,4 +108,21 @@ test('where no node runs, or it has another cookie, asking ends with a line that
   assert.equal(stranger.status, EXIT_CODES.wrongCookie.code);
   const gone = await machine.run(['status', '--name', 'n5@127.0.0.1']);
   assert.equal(gone.status, EXIT_CODES.unreachable.code);
+});
+
+test('a program is found by its own state folder, and by its variables', async (context) => {
+  const machine = await Machine.create(context);
+  const stateDir = join(machine.folder, 'apps', 'one');
+  const options = { name: 'app@127.0.0.1', cookie: 'secret', clusterSize: 1, epmd: { port: machine.epmdPort } };
+  const quorate = await startQuorate({ ...options, stateDir, threads: 0, logger: false });
+  const command = `'${process.execPath}' '${COMMAND}' status`;
+  const lines = [
+    `${command} --state-dir '${stateDir}'`,
+    `${command} --state-dir '${dirname(stateDir)}'`,
+    `QUORATE_STATE_DIR='${stateDir}' ${command}`,
+    `QUORATE_NAME=app@127.0.0.1 ${command}`,
+  ];
+  const asked = lines.map((line) => machine.startShell(`QUORATE_COOKIE=secret ${line}`).ended);
+  for (const { stdout, stderr } of await Promise.all(asked).finally(() => quorate.stop()))
+    assert.match(stdout, /seen by app@127\.0\.0\.1/, stderr);
 });
