@@ -13,7 +13,8 @@ import type { Self } from '../../runtime/index.ts';
 import { Atom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isTagged, isTuple } from '../../runtime/term/tuple.ts';
-import { GEN_CALL, GEN_CAST } from '../../supervisors/atoms.ts';
+import { GEN_CALL } from '../../supervisors/atoms.ts';
+import { isCast } from '../../runtime/process/message.ts';
 import { describeServer } from '../../supervisors/server/call.ts';
 import type { ServerRef } from '../../supervisors/index.ts';
 
@@ -205,7 +206,7 @@ function describe({ kind, of, what, key }: Step): Described {
         attributes: { 'rpc.system.name': SYSTEM, 'quorate.server': describeReceiver(of) },
       };
     case 'send': {
-      const operation = isTagged(what, GEN_CAST, 2) ? 'cast' : 'send';
+      const operation = isCast(what) ? 'cast' : 'send';
       const attributes = {
         ...messaging(operation, 'send'),
         'messaging.destination.name': describeReceiver(of),
@@ -235,7 +236,7 @@ function describeHandling(by: string, message: unknown): Described {
     const name = `${by}.handleCall`;
     return { name, kind: SERVER, attributes: { 'rpc.system.name': SYSTEM, 'rpc.method': name } };
   }
-  const callback = isTagged(message, GEN_CAST, 2) ? '.handleCast' : '.handleInfo';
+  const callback = isCast(message) ? '.handleCast' : '.handleInfo';
   const name = message === undefined ? by : by + callback;
   return { name, kind: CONSUMER, attributes: messaging(name, 'process') };
 }

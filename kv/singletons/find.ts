@@ -8,9 +8,11 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged } from '../../runtime/term/tuple.ts';
+import { isTagged, type Tuple } from '../../runtime/term/tuple.ts';
 import { StartError } from '../../supervisors/index.ts';
 import { KeyMap } from '../key-map.ts';
 import { StoreError } from '../errors.ts';
@@ -22,6 +24,7 @@ import { placeFor, type SingletonPlacement } from './placement.ts';
 import { runWhenAsked } from './runner.ts';
 import { AGAIN_MS_MAX, AGAIN_MS_MIN, askRunner, runnerOf, startOn } from './runners.ts';
 import type { Job } from './spec.ts';
+import { Unheard } from './unheard.ts';
 import { shielded } from '../server/gate.ts';
 
 export interface Named extends Job {
@@ -37,6 +40,7 @@ interface Known {
   pid: Pid | null;
   /** Uses that wait for it. */
   waiting: number;
+  readonly unheard: Unheard;
 }
 
 const OK: Atom = nameAtom('ok');
@@ -56,6 +60,20 @@ export function whereIs(at: Scheduler, named: Named): Pid | Promise<Pid> {
   if (known.waiting >= named.waitingMax) return Promise.reject(overloaded(named));
   known.waiting += 1;
   return known.found;
+}
+
+/** What to send for a cast. Only of a class is it known that it runs as a server, which says what it has taken. */
+export function trackCast(at: Scheduler, { lockKey, start }: Named, to: Pid, sender: Pid, cast: unknown): unknown {
+  const known = knownOf.get(at)?.get(lockKey);
+  if (typeof start === 'function' || !('server' in start) || known?.pid?.equals(to) !== true) return cast;
+  return known.unheard.add(sender, copyTerm((cast as Tuple)[1]));
+}
+
+/** After an end in order. Of any other it is not known what was taken. */
+function sendAgain(at: Scheduler, named: Named, gone: Pid, unheard: Unheard): void {
+  Promise.resolve(whereIsNext(at, named, gone)).catch(() => undefined);
+  const next = knownOf.get(at)?.get(named.lockKey);
+  next?.unheard.inherit(unheard, at, next.pid);
 }
 
 /** As far as this thread knows: of another node only whether that is connected. */
@@ -78,7 +96,6 @@ function look(at: Scheduler, named: Named, all: Map<Key, Known>): Known {
     settle = resolve;
     fail = reject;
   });
-  const known: Known = { found, pid: null, waiting: 0 };
   const forget = (): void => void (all.get(named.lockKey) === known && all.delete(named.lockKey));
   const look = async (self: Self): Promise<void> => {
     innerOf(self).duty = 'servant';
@@ -91,14 +108,22 @@ function look(at: Scheduler, named: Named, all: Map<Key, Known>): Known {
       const { pid, runner } = await findOrStart(self, named);
       const isGone = isDown(self.monitor(pid));
       known.pid = pid;
+      // before all that waits for it
+      known.unheard.sendAll(at, pid);
       settle(pid);
-      await self.receive((message) => isGone(message) || isTakenFrom(runner, message));
+      let message = await self.receive();
+      for (; !isGone(message); message = await self.receive()) {
+        if (isTakenFrom(runner, message)) return;
+        known.unheard.onMessage(message);
+      }
+      const isInOrder = message.reason === Exit.shutdown || message.reason === Exit.noproc;
+      if (isInOrder && !known.unheard.isEmpty) sendAgain(at, named, pid, known.unheard);
     } catch (error) {
       forget();
       fail(error as Error);
     }
   };
-  at.spawn(shielded(look));
+  const known: Known = { found, pid: null, waiting: 0, unheard: new Unheard(at.spawn(shielded(look))) };
   return known;
 }
 

@@ -14,7 +14,7 @@ import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import type { Key } from '../paxos/messages.ts';
 import { presentScheduler } from '../operations/run-request.ts';
-import { lookUp, moveAway, whereIs, whereIsNext, type Named } from './find.ts';
+import { lookUp, moveAway, trackCast, whereIs, whereIsNext, type Named } from './find.ts';
 import { encodedLockKeyOf, lockKeyOf } from './messages.ts';
 import { readSingletonOptions, type SingletonOptions } from './options.ts';
 import { holdOf } from './runner.ts';
@@ -33,6 +33,10 @@ class SingletonName implements NameRegistry {
 
   constructor(named: Named) {
     this.named = named;
+  }
+
+  track(to: Pid, sender: Pid, cast: unknown): unknown {
+    return trackCast(presentScheduler(), this.named, to, sender, cast);
   }
 
   whereis(): Pid | Promise<Pid> {
@@ -120,7 +124,7 @@ export function lookup(given: ViaName): Promise<Pid | undefined> {
  * Moves the process of a name to another node, and resolves to the new one. It is asked to end within the `shutdown`
  * time of its child spec; what its `handOver` gives, 1 MiB at most, goes to the next `init`. Calls and casts that it
  * has not begun go to the next one; a call that it has begun and not answered rejects with `exit`. A cast that is on
- * its way from another node just then may be lost.
+ * its way just then is sent again, if the singleton is given by a class.
  *
  * ```ts
  * const pid = await Paxtor.move(Paxtor.name('visits', Counter));

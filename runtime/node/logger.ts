@@ -24,7 +24,7 @@ import type { Pid } from '../term/pid.ts';
 import { isTagged } from '../term/tuple.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { LogLimit } from './log-limit.ts';
-import { GEN_CALL, GEN_CAST } from '../process/message.ts';
+import { GEN_CALL, isCast } from '../process/message.ts';
 
 const TERM_CHARACTERS_MAX = 1000;
 const KNOWN_MAX = 100;
@@ -139,7 +139,7 @@ function describeWhy({ error, reason }: CrashReport): string {
 /** What a server handled, without what it came in. */
 function showMessage(message: unknown): string {
   if (isTagged(message, GEN_CALL, 3)) return `call ${show(message[2])}`;
-  return isTagged(message, GEN_CAST, 2) ? `cast ${show(message[1])}` : show(message);
+  return isCast(message) ? `cast ${show(message[1])}` : show(message);
 }
 
 export function describeSupervisorReport({

@@ -4,7 +4,7 @@
  */
 import type { Atom } from '../term/atom.ts';
 import { isAtom, nameAtom } from '../term/atom.ts';
-import { samePid, type Pid } from '../term/pid.ts';
+import { Pid, samePid } from '../term/pid.ts';
 import { Ref, sameRef } from '../term/ref.ts';
 import { isTagged, Tuple, tuple2, type TupleOf } from '../term/tuple.ts';
 import type { RemoteName } from './self.ts';
@@ -106,4 +106,14 @@ export function isExit(pid?: Pid): (message: unknown) => message is ExitMessage 
 export function isNodeDown(node?: string): (message: unknown) => message is TupleOf<readonly [Atom, Atom]> {
   return (message): message is TupleOf<readonly [Atom, Atom]> =>
     isTagged(message, NODEDOWN, 2) && isAtom(message[1]) && (node === undefined || message[1].name === node);
+}
+
+/** `{'$gen_cast', Message}`; or with a `From` behind it, of one who wants to hear that it was taken. */
+export function isCast(message: unknown): message is Tuple {
+  if (!(message instanceof Tuple) || message[0] !== GEN_CAST) return false;
+  const from: unknown = message[2];
+  return (
+    message.length === 2 ||
+    (message.length === 3 && from instanceof Tuple && from.length === 2 && from[0] instanceof Pid)
+  );
 }

@@ -5,7 +5,7 @@
  * it has not begun is not lost: `Casts` are for the next one, and who waits for the answer to a call gets `noproc`,
  * which tells him that nothing was done.
  */
-import { createDown, DOWN } from '../../runtime/process/message.ts';
+import { createDown, DOWN, isCast } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -13,7 +13,7 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple3, type Tuple } from '../../runtime/term/tuple.ts';
-import { GEN_CALL, GEN_CAST, SYSTEM } from '../atoms.ts';
+import { GEN_CALL, OK, SYSTEM } from '../atoms.ts';
 import { aliasOf, replyTo, sendRequestTo } from './call.ts';
 import type { From } from './gen-server-types.ts';
 import type { Shutdown } from '../start/child-spec.ts';
@@ -100,10 +100,16 @@ export class Rest {
   }
 }
 
+/** What a cast says. Who wants to know hears that it is not his to send again. */
+export function takeCast(self: Self, cast: Tuple): unknown {
+  if (cast.length === 3) replyTo(self, cast[2] as From, OK);
+  return cast[1];
+}
+
 /** The last thing that a server does, all in one go: nothing can come in between and be lost. */
 export function endHandedOver(self: Self, from: From, handed: unknown, reason: Atom = Exit.shutdown): void {
   const { messages } = self.processInfo();
-  const casts = messages.flatMap((message) => (isTagged(message, GEN_CAST, 2) ? [message[1]] : []));
+  const casts = messages.flatMap((message) => (isCast(message) ? [takeCast(self, message)] : []));
   replyTo(self, from, tuple3(HANDED_OVER, handed, casts));
   for (const message of messages) if (isTagged(message, GEN_CALL, 3)) refuse(self, message[1] as From);
   innerOf(self).end(reason);

@@ -11,13 +11,14 @@ import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
 import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { isCast } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { Pid, samePid } from '../../runtime/term/pid.ts';
 import { isTagged, Tuple, tuple2 } from '../../runtime/term/tuple.ts';
-import { BAD_RETURN_VALUE, EXIT, GEN_CALL, GEN_CAST, SYSTEM, TIMEOUT } from '../atoms.ts';
+import { BAD_RETURN_VALUE, EXIT, GEN_CALL, SYSTEM, TIMEOUT } from '../atoms.ts';
 import { replyTo } from './call.ts';
-import { endHandedOver, limitEnd, readArgs, readHandOver, Rest } from './hand-over.ts';
+import { endHandedOver, limitEnd, readArgs, readHandOver, Rest, takeCast } from './hand-over.ts';
 import { Outcome, type After, type AnyOutcome, type From } from './gen-server-types.ts';
 import type { ServerName } from '../start/names.ts';
 import { isAfter, outcomeTerm } from './outcome-term.ts';
@@ -192,7 +193,7 @@ class ServerProcess implements ServerFace, SystemTarget {
       if (!(message instanceof Tuple)) return this.#info(message);
       const tag = message[0];
       if (tag === GEN_CALL && message.length === 3 && isFrom(message[1])) return this.#call(message[1], message[2]);
-      if (tag === GEN_CAST && message.length === 2) return this.#cast(message[1]);
+      if (isCast(message)) return this.#cast(takeCast(this.self, message));
       if (tag === EXIT && this.#isParentExit(message)) return this.#terminate(message[2], undefined, true);
       return this.#info(message);
     } catch (thrown) {

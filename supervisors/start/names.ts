@@ -39,6 +39,8 @@ export interface NameRegistry {
    * late for the one then goes to the other.
    */
   after?(name: unknown, gone: Pid): Pid | Promise<Pid>;
+  /** @internal What is to be sent for a cast to the process that `whereis` gave: a registry may want to hear of it. */
+  track?(to: Pid, sender: Pid, cast: unknown): unknown;
   /** For casts, instead of `whereis` and a send. Same rule as `whereis`. */
   send?(name: unknown, message: unknown, self: Self): unknown;
 }
@@ -162,11 +164,14 @@ export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unkno
   if (registry.send !== undefined) return void registry.send(keyOf(ref), message, self);
   const target = targetOfKept(self, ref);
   if (target === undefined) return;
-  if (!(target instanceof Promise)) return self.send(target, message);
+  const { scheduler, sender } = innerOf(self);
+  const tracked = (pid: Pid, cast: unknown): unknown => registry.track?.(pid, sender, cast) ?? cast;
+  if (!(target instanceof Promise)) return self.send(target, tracked(target, message));
   const found = target.catch(() => undefined);
   const copy = copyTerm(message);
-  const { scheduler, sender } = innerOf(self);
-  const sent = found.then((pid) => pid && sendFollowed(scheduler, sender, pid, copy)).finally(holdLane(self, ref));
+  const sent = found
+    .then((pid) => pid && sendFollowed(scheduler, sender, pid, tracked(pid, copy)))
+    .finally(holdLane(self, ref));
   // the thread of an isolated process ends with the last of its processes
   scheduler.spawn(() => sent);
 }

@@ -171,3 +171,29 @@ test('one that cannot run elsewhere stays where it is', async () => {
   assert.equal(await on(1, () => Agent.get(name, (n: number) => n)), 1);
   await on(1, () => Agent.stop(name));
 });
+
+test('casts that are on their way as it moves go to the next one, each once, before the call that follows', async () => {
+  const name = Paxtor.name('under way', Diary);
+  const lines: string[] = [];
+  let moves = 0;
+  const write = (number: number): Promise<void> =>
+    on(number, async () => {
+      for (let i = 0; moves < 6; i++) {
+        const line = `${number} ${i}`;
+        lines.push(line);
+        Diary.cast(name, line);
+        if (i % 50 !== 49) await new Promise(setImmediate);
+        else assert.ok(((await Diary.call(name, 'read')) as Lines).includes(line));
+      }
+      await Diary.call(name, 'read');
+    });
+  const written = Promise.all([1, 2, 3].map(write));
+  for (; moves < 6; moves++) await on(1, () => Paxtor.move(name));
+  await written;
+  const all = await read(name);
+  for (const number of ['1', '2', '3']) {
+    const isOwn = (line: string): boolean => line.startsWith(number);
+    assert.deepEqual(all.filter(isOwn), lines.filter(isOwn));
+  }
+  await end(name);
+});
