@@ -8,6 +8,7 @@
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { sendFollowed } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { RemoteName, Self } from '../../runtime/process/self.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -125,7 +126,8 @@ export function successorOf(ref: DirectRef | ViaName | GlobalName, gone: Pid): P
 /** As `whereisKept`, for something that the process sends next: what it has sent to that name before goes first. */
 export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
   const found = whereisKept(ref);
-  const before = onTheirWay.size === 0 ? undefined : onTheirWay.get(laneOf(self, ref));
+  const lanes = onTheirWay.get(innerOf(self).scheduler);
+  const before = lanes === undefined || lanes.size === 0 ? undefined : lanes.get(laneOf(self, ref));
   return before === undefined ? found : Promise.all([found, before]).then(([pid]) => pid);
 }
 
@@ -133,7 +135,7 @@ export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undef
  * Of messages that wait until a registry has said where to: settles when they have gone. By sender and name, so that
  * a name that is slow holds up no other.
  */
-const onTheirWay: Map<string, Promise<unknown>> = new Map();
+const onTheirWay: WeakMap<Scheduler, Map<string, Promise<unknown>>> = new WeakMap();
 
 function laneOf(self: Self, ref: ViaName | GlobalName): string {
   const { key } = innerOf(self).sender;
@@ -147,11 +149,13 @@ function laneOf(self: Self, ref: ViaName | GlobalName): string {
 /** What the process sends to that name from now on waits until the function that this gives is called. */
 export function holdLane(self: Self, ref: ViaName | GlobalName): () => void {
   const lane = laneOf(self, ref);
-  const before = onTheirWay.get(lane);
+  const { scheduler } = innerOf(self);
+  const lanes = onTheirWay.get(scheduler) ?? new Map<string, Promise<unknown>>();
+  const before = lanes.get(lane);
   let release: () => void;
   const gone = new Promise<void>((resolve) => (release = resolve)).then(() => before);
-  onTheirWay.set(lane, gone);
-  void gone.then(() => onTheirWay.get(lane) === gone && onTheirWay.delete(lane));
+  onTheirWay.set(scheduler, lanes.set(lane, gone));
+  void gone.then(() => lanes.get(lane) === gone && lanes.delete(lane));
   return () => release();
 }
 
