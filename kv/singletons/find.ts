@@ -3,7 +3,7 @@
  * it; until that is known all uses of the thread wait for the same answer, in their order. Then it is remembered until
  * the process ends.
  */
-import { isDown } from '../../runtime/process/message.ts';
+import { isDown, type Down } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -12,7 +12,7 @@ import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged, type Tuple } from '../../runtime/term/tuple.ts';
+import { isTagged } from '../../runtime/term/tuple.ts';
 import { StartError } from '../../supervisors/index.ts';
 import { KeyMap } from '../key-map.ts';
 import { StoreError } from '../errors.ts';
@@ -24,7 +24,7 @@ import { placeFor, type SingletonPlacement } from './placement.ts';
 import { runWhenAsked } from './runner.ts';
 import { AGAIN_MS_MAX, AGAIN_MS_MIN, askRunner, runnerOf, startOn } from './runners.ts';
 import type { Job } from './spec.ts';
-import { Unheard } from './unheard.ts';
+import { Unheard, type Send, type Way } from './unheard.ts';
 import { shielded } from '../server/gate.ts';
 
 export interface Named extends Job {
@@ -37,43 +37,52 @@ export interface Named extends Job {
 
 interface Known {
   readonly found: Promise<Pid>;
-  pid: Pid | null;
+  way: Way | null;
   /** Uses that wait for it. */
   waiting: number;
+  /** Taken over from the one before. */
   readonly unheard: Unheard;
+  /** Settles when it is known which of these have to be sent again. */
+  readonly ended: Promise<void>;
 }
 
 const OK: Atom = nameAtom('ok');
 const ERROR: Atom = nameAtom('error');
 const IGNORE: Atom = nameAtom('ignore');
 
+const TAKEN: Atom = nameAtom('$taken_over');
+const GIVE_UP: Atom = nameAtom('$giveUp');
+/** An end in order is heard of much sooner; a node that stands still says nothing. */
+const END_MS = 1000;
+
 const knownOf: WeakMap<Scheduler, Map<Key, Known>> = new WeakMap();
 
-/** The process of that name, which is started when there is none. Rejects as the first use of a name does. */
-export function whereIs(at: Scheduler, named: Named): Pid | Promise<Pid> {
-  let all = knownOf.get(at);
-  if (all === undefined) knownOf.set(at, (all = new KeyMap()));
-  let known = all.get(named.lockKey);
-  const pid = known?.pid ?? null;
-  if (pid !== null && isThere(at, pid)) return pid;
-  if (known === undefined || pid !== null) all.set(named.lockKey, (known = look(at, named, all)));
+/**
+ * The process of that name, which is started when there is none; the next one for who has seen that `gone` has ended.
+ * Rejects as the first use of a name does.
+ */
+export function whereIs(at: Scheduler, named: Named, gone?: Pid): Pid | Promise<Pid> {
+  const known = knownFor(at, named, gone);
+  if (known.way !== null) return known.way.to;
   if (known.waiting >= named.waitingMax) return Promise.reject(overloaded(named));
   known.waiting += 1;
   return known.found;
 }
 
-/** What to send for a cast. Only of a class is it known that it runs as a server, which says what it has taken. */
-export function trackCast(at: Scheduler, { lockKey, start }: Named, to: Pid, sender: Pid, cast: unknown): unknown {
-  const known = knownOf.get(at)?.get(lockKey);
-  if (typeof start === 'function' || !('server' in start) || known?.pid?.equals(to) !== true) return cast;
-  return known.unheard.add(sender, copyTerm((cast as Tuple)[1]));
+/** To the process that has the name now, which may be another than when the cast began to wait; or to the next. */
+export function castSurely(at: Scheduler, named: Named, message: unknown, send: Send): void {
+  const copy = copyTerm(message);
+  const { unheard, way } = knownFor(at, named);
+  unheard.add(copy, send, way);
 }
 
-/** After an end in order. Of any other it is not known what was taken. */
-function sendAgain(at: Scheduler, named: Named, gone: Pid, unheard: Unheard): void {
-  Promise.resolve(whereIsNext(at, named, gone)).catch(() => undefined);
-  const next = knownOf.get(at)?.get(named.lockKey);
-  next?.unheard.inherit(unheard, at, next.pid);
+function knownFor(at: Scheduler, named: Named, gone?: Pid): Known {
+  let all = knownOf.get(at);
+  if (all === undefined) knownOf.set(at, (all = new KeyMap()));
+  const known = all.get(named.lockKey);
+  if (known !== undefined && (known.way === null || (!known.way.to.equals(gone) && isThere(at, known.way.to))))
+    return known;
+  return look(at, named, all, known);
 }
 
 /** As far as this thread knows: of another node only whether that is connected. */
@@ -81,50 +90,71 @@ function isThere(at: Scheduler, pid: Pid): boolean {
   return pid.nodeAtom === at.nodeName ? at.isAlive(pid) : at.outside.nodes().includes(pid.nodeAtom);
 }
 
-/** The next one, for who has seen that this one has ended. */
-export function whereIsNext(at: Scheduler, named: Named, gone: Pid): Pid | Promise<Pid> {
-  const all = knownOf.get(at);
-  if (all?.get(named.lockKey)?.pid?.equals(gone) === true) all.delete(named.lockKey);
-  return whereIs(at, named);
-}
-
 /** One process looks, and stays as long as what it found. */
-function look(at: Scheduler, named: Named, all: Map<Key, Known>): Known {
+function look(at: Scheduler, named: Named, all: Map<Key, Known>, former: Known | undefined): Known {
   let settle: (pid: Pid) => void = () => undefined;
   let fail: (error: Error) => void = () => undefined;
+  let onEnded: () => void = () => undefined;
   const found = new Promise<Pid>((resolve, reject) => {
     settle = resolve;
     fail = reject;
   });
-  const forget = (): void => void (all.get(named.lockKey) === known && all.delete(named.lockKey));
-  const look = async (self: Self): Promise<void> => {
+  found.catch(() => undefined); // perhaps only casts wait
+  const { unheard = new Unheard(), ended: formerEnded } = former ?? {};
+  const known: Known = { found, way: null, waiting: 0, unheard, ended: new Promise((resolve) => (onEnded = resolve)) };
+  const isPresent = (): boolean => all.get(named.lockKey) === known;
+  const run = async (self: Self): Promise<void> => {
     innerOf(self).duty = 'servant';
     self.signal.addEventListener('abort', () => {
-      forget();
+      if (isPresent()) all.delete(named.lockKey);
       fail(new StoreError('stopped', 'not-applied', `this node stops: ${describeValue(named.key)} is not looked for`));
+      onEnded();
     });
     try {
       castTo(self, NAMES_SERVER, { kind: 'looks', key: named.lockKey, looker: self.pid });
       const { pid, runner } = await findOrStart(self, named);
+      await formerEnded;
       const isGone = isDown(self.monitor(pid));
-      known.pid = pid;
+      known.way = { to: pid, looker: self.pid };
       // before all that waits for it
-      known.unheard.sendAll(at, pid);
+      unheard.sendAll(known.way);
       settle(pid);
-      let message = await self.receive();
-      for (; !isGone(message); message = await self.receive()) {
-        if (isTakenFrom(runner, message)) return;
-        known.unheard.onMessage(message);
-      }
-      const isInOrder = message.reason === Exit.shutdown || message.reason === Exit.noproc;
-      if (isInOrder && !known.unheard.isEmpty) sendAgain(at, named, pid, known.unheard);
+      const reason = await watch(self, isGone, runner, unheard);
+      if (reason !== Exit.shutdown && reason !== Exit.noproc) unheard.dropSent();
+      if (isPresent() && !unheard.isEmpty) look(at, named, all, known);
     } catch (error) {
-      forget();
       fail(error as Error);
     }
+    if (isPresent()) all.delete(named.lockKey);
   };
-  const known: Known = { found, pid: null, waiting: 0, unheard: new Unheard(at.spawn(shielded(look))) };
+  at.spawn(shielded(run));
+  all.set(named.lockKey, known);
   return known;
+}
+
+/**
+ * Resolves to why the singleton has ended, or to null when another runner has its name. That news may outrun the end,
+ * which tells what became of the casts: while there are any it is waited for a moment.
+ */
+async function watch(
+  self: Self,
+  isGone: (message: unknown) => message is Down,
+  runner: Pid,
+  unheard: Unheard,
+): Promise<unknown> {
+  for (let isTaken = false; !isTaken || !unheard.isEmpty;) {
+    const message = await self.receive();
+    if (isGone(message)) return message.reason;
+    if (message === GIVE_UP) break;
+    if (message === TAKEN) isTaken = true;
+    else if (!isTakenFrom(runner, message)) unheard.onMessage(message);
+    else {
+      // it may be older than the answer: what has waited for that goes out first
+      self.sendAfter(0, self.pid, TAKEN);
+      self.sendAfter(END_MS, self.pid, GIVE_UP);
+    }
+  }
+  return null;
 }
 
 /** The process that has the name now, as the store knows it; nothing is started. */

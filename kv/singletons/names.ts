@@ -7,6 +7,7 @@ import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import type { Tuple } from '../../runtime/term/tuple.ts';
 import type { BehaviourClass, ChildSpec, NameOfServer, NameRegistry, ViaName } from '../../supervisors/index.ts';
 import { inProcess } from '../../supervisors/start/caller.ts';
 import { KeyMap } from '../key-map.ts';
@@ -14,7 +15,7 @@ import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import type { Key } from '../paxos/messages.ts';
 import { presentScheduler } from '../operations/run-request.ts';
-import { lookUp, moveAway, trackCast, whereIs, whereIsNext, type Named } from './find.ts';
+import { lookUp, moveAway, castSurely, whereIs, type Named } from './find.ts';
 import { encodedLockKeyOf, lockKeyOf } from './messages.ts';
 import { readSingletonOptions, type SingletonOptions } from './options.ts';
 import { holdOf } from './runner.ts';
@@ -35,8 +36,11 @@ class SingletonName implements NameRegistry {
     this.named = named;
   }
 
-  track(to: Pid, sender: Pid, cast: unknown): unknown {
-    return trackCast(presentScheduler(), this.named, to, sender, cast);
+  carry(to: Pid, cast: unknown, send: (to: Pid, cast: unknown) => void): void {
+    const { start } = this.named;
+    // only of a class is it known that it runs as a server, which says what it has taken
+    if (typeof start === 'function' || !('server' in start)) send(to, cast);
+    else castSurely(presentScheduler(), this.named, (cast as Tuple)[1], send);
   }
 
   whereis(): Pid | Promise<Pid> {
@@ -44,7 +48,7 @@ class SingletonName implements NameRegistry {
   }
 
   after(_name: unknown, gone: Pid): Pid | Promise<Pid> {
-    return whereIsNext(presentScheduler(), this.named, gone);
+    return whereIs(presentScheduler(), this.named, gone);
   }
 
   /** Nobody can be started under it: its own process has it from the first use on. */

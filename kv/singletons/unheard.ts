@@ -1,60 +1,57 @@
 /**
- * Casts of a thread that a singleton has not yet said it has taken. A server says so before it handles one or hands it
- * over, and its end comes after that: what is left here then was on its way, and is for the next one.
+ * Casts of a thread to one name that no singleton has said it has taken, in their order. A server says so before it
+ * handles one or hands it over, and its end comes after that: what is left here then is for the next one.
  */
 import { GEN_CAST } from '../../runtime/process/message.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 
-/** Of a name whose processes all end as soon as they have started. */
-const TRIES_MAX = 5;
+/** Of a name whose processes all end before they take anything. */
+const TRIES_MAX = 20;
 
-interface Cast {
-  /** It keeps its place among what that one sends. */
-  readonly sender: Pid;
-  readonly message: unknown;
-  readonly tries: number;
+/** In the name of who has cast it: so it keeps its place among what that one sends. */
+export type Send = (to: Pid, cast: unknown) => void;
+
+/** The present singleton, and who hears what it has taken. */
+export interface Way {
+  readonly to: Pid;
+  readonly looker: Pid;
 }
 
 export class Unheard {
-  /** Who hears what is taken. */
-  readonly #looker: Pid;
-  readonly #casts: Map<number, Cast> = new Map();
+  readonly #casts: Map<number, { readonly message: unknown; readonly send: Send }> = new Map();
   #count = 0;
-
-  constructor(looker: Pid) {
-    this.#looker = looker;
-  }
+  /** Those up to this number were sent to the present one. */
+  #sent = 0;
+  #tries = 0;
 
   get isEmpty(): boolean {
     return this.#casts.size === 0;
   }
 
-  /** Gives what is to be sent. */
-  add(sender: Pid, message: unknown): unknown {
-    this.#casts.set(++this.#count, { sender, message, tries: 1 });
-    return this.#termOf(this.#count, message);
+  /** Without a way it waits for `sendAll`. */
+  add(message: unknown, send: Send, way: Way | null): void {
+    this.#casts.set(++this.#count, { message, send });
+    if (way !== null) this.#send(this.#count, message, send, way);
+  }
+
+  sendAll(way: Way): void {
+    if (++this.#tries > TRIES_MAX) this.dropSent();
+    for (const [number, { message, send }] of this.#casts) this.#send(number, message, send, way);
   }
 
   onMessage(message: unknown): void {
-    if (isTuple(message)) this.#casts.delete(message[0] as number);
+    if (isTuple(message) && this.#casts.delete(message[0] as number)) this.#tries = 0;
   }
 
-  /** Those that a former process of the name has left; they are sent at once if the present one is known. */
-  inherit(former: Unheard, at: Scheduler, to: Pid | null): void {
-    for (const { sender, message, tries } of former.#casts.values()) {
-      if (tries === TRIES_MAX) continue;
-      this.#casts.set(++this.#count, { sender, message, tries: tries + 1 });
-      if (to !== null) at.send(sender, to, this.#termOf(this.#count, message));
-    }
+  /** It is not known whether they were taken. */
+  dropSent(): void {
+    for (const number of this.#casts.keys()) if (number <= this.#sent) this.#casts.delete(number);
+    this.#tries = 0;
   }
 
-  sendAll(at: Scheduler, to: Pid): void {
-    for (const [number, { sender, message }] of this.#casts) at.send(sender, to, this.#termOf(number, message));
-  }
-
-  #termOf(number: number, message: unknown): unknown {
-    return tuple3(GEN_CAST, message, tuple2(this.#looker, number));
+  #send(number: number, message: unknown, send: Send, { to, looker }: Way): void {
+    this.#sent = number;
+    send(to, tuple3(GEN_CAST, message, tuple2(looker, number)));
   }
 }

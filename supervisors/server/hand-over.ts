@@ -3,8 +3,9 @@
  * and no cast has come for so long (0: at once, after what came before) the server says what it hands over, runs
  * `terminate`, answers `{Handed, Casts}` and ends; `killed` when that takes longer than `LeaveMs` (null: it may). What
  * it has not begun is not lost: `Casts` are for the next one, and who waits for the answer to a call gets `noproc`,
- * which tells him that nothing was done.
+ * which tells him that nothing was done. Casts whose senders wait to hear of them are among `Casts` as far as they fit.
  */
+import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { createDown, DOWN, isCast } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -20,6 +21,9 @@ import type { Shutdown } from '../start/child-spec.ts';
 
 const HAND_OVER: Atom = nameAtom('$hand_over');
 const HANDED_OVER: Atom = nameAtom('$handed_over');
+
+/** They are kept beside what is handed over, which has a limit. */
+const CASTS_BYTES = 256 * 1024;
 
 export interface HandedOver {
   /** Undefined: nothing. */
@@ -109,7 +113,14 @@ export function takeCast(self: Self, cast: Tuple): unknown {
 /** The last thing that a server does, all in one go: nothing can come in between and be lost. */
 export function endHandedOver(self: Self, from: From, handed: unknown, reason: Atom = Exit.shutdown): void {
   const { messages } = self.processInfo();
-  const casts = messages.flatMap((message) => (isCast(message) ? [takeCast(self, message)] : []));
+  let bytes = 0;
+  // the others are sent again by who has not heard that they were taken
+  const isKept = (cast: Tuple): boolean =>
+    cast.length === 2 || (bytes <= CASTS_BYTES && (bytes += encodeTerm(cast).length) <= CASTS_BYTES);
+  const casts = messages
+    .filter(isCast)
+    .filter(isKept)
+    .map((cast) => takeCast(self, cast));
   replyTo(self, from, tuple3(HANDED_OVER, handed, casts));
   for (const message of messages) if (isTagged(message, GEN_CALL, 3)) refuse(self, message[1] as From);
   innerOf(self).end(reason);

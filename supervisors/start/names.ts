@@ -40,8 +40,8 @@ export interface NameRegistry {
    * late for the one then goes to the other.
    */
   after?(name: unknown, gone: Pid): Pid | Promise<Pid>;
-  /** @internal What is to be sent for a cast to the process that `whereis` gave: a registry may want to hear of it. */
-  track?(to: Pid, sender: Pid, cast: unknown): unknown;
+  /** @internal For a cast whose turn has come, and that `whereis` gave `to` for: the registry sees to it by `send`. */
+  carry?(to: Pid, cast: unknown, send: (to: Pid, cast: unknown) => void): void;
   /** For casts, instead of `whereis` and a send. Same rule as `whereis`. */
   send?(name: unknown, message: unknown, self: Self): unknown;
 }
@@ -169,13 +169,12 @@ export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unkno
   const target = targetOfKept(self, ref);
   if (target === undefined) return;
   const { scheduler, sender } = innerOf(self);
-  const tracked = (pid: Pid, cast: unknown): unknown => registry.track?.(pid, sender, cast) ?? cast;
-  if (!(target instanceof Promise)) return self.send(target, tracked(target, message));
+  const send = (to: Pid, cast: unknown): void => sendFollowed(scheduler, sender, to, cast);
+  const carry = (to: Pid, cast: unknown): void => (registry.carry ? registry.carry(to, cast, send) : send(to, cast));
+  if (!(target instanceof Promise)) return carry(target, message);
   const found = target.catch(() => undefined);
   const copy = copyTerm(message);
-  const sent = found
-    .then((pid) => pid && sendFollowed(scheduler, sender, pid, tracked(pid, copy)))
-    .finally(holdLane(self, ref));
+  const sent = found.then((pid) => pid && carry(pid, copy)).finally(holdLane(self, ref));
   // the thread of an isolated process ends with the last of its processes
   scheduler.spawn(() => sent);
 }

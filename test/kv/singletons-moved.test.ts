@@ -197,3 +197,23 @@ test('casts that are on their way as it moves go to the next one, each once, bef
   }
   await end(name);
 });
+
+test('casts that wait as it leaves may be more than can be handed over', async () => {
+  const name = Paxtor.name('large', Diary);
+  await on(2, () => Diary.call(name, 'first'));
+  const large = Array.from({ length: 15 }, (_, i) => String(i).padEnd(100_000));
+  const pid = await on(2, () => Paxtor.whereis(name));
+  const host = cluster.nodes.find(({ node }) => node.name === pid.node)?.node;
+  const before = Diary.leaving;
+  Diary.mayLeave = eventually(() => (host?.scheduler.find(pid)?.mailCount ?? 0) >= large.length);
+  const moved = on(1, () => Paxtor.move(name));
+  await eventually(() => Diary.leaving > before);
+  await on(2, async () => large.forEach((line) => Diary.cast(name, line)));
+  await moved;
+  const all = (await on(2, () => Diary.call(name, 'read'))) as Lines;
+  assert.deepEqual(
+    all.map((line) => line.trim()),
+    ['first', ...large.map((line) => line.trim())],
+  );
+  await end(name);
+});
