@@ -208,9 +208,11 @@ test('casts that wait as it leaves may be more than can be handed over', async (
   Diary.mayLeave = eventually(() => (host?.scheduler.find(pid)?.mailCount ?? 0) >= large.length);
   const moved = on(1, () => Paxtor.move(name));
   await eventually(() => Diary.leaving > before);
-  await on(2, async () => large.forEach((line) => Diary.cast(name, line)));
-  await moved;
-  const all = (await on(2, () => Diary.call(name, 'read'))) as Lines;
+  const all = await on(2, async () => {
+    for (const line of large) Diary.cast(name, line);
+    await moved;
+    return (await Diary.call(name, 'read')) as Lines;
+  });
   assert.deepEqual(
     all.map((line) => line.trim()),
     ['first', ...large.map((line) => line.trim())],
