@@ -208,7 +208,10 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
   for (const name of departed) {
     // what it holds may be needed by those that are away, when they come back
     const away = awayMembers(state, bucket, newest);
-    const isNeeded = away.length > 0 && !away.some((m) => m.name === name);
+    const others = away.filter((m) => m.name !== name);
+    // one that is away itself may be back in a moment: that counts where those who stay are too few without it
+    const isShort = newest.members.length - 1 - others.length < newest.mergeSize;
+    const isNeeded = others.length > 0 && (others.length === away.length || isShort);
     wished.push({ step: { kind: 'vacate', name }, afterMs: isNeeded ? BACK_SOON_MS : vacateMs() });
   }
   const keepsSeats = isKept(state, bucket);
