@@ -45,3 +45,8 @@ export const SWEEP_TIMES: SweepTimes = { collectAfterMs: 4000, settleAfterMs: 30
 export function createTable(): Table {
   return { core: null, isInStep: false, holder: null, owner: null, doubts: new Map(), disk: null, isBehind: false };
 }
+
+/** Why it cannot be written just now; null when it can, or lies in memory only. */
+export function troubleOf({ disk }: Table): string | null {
+  return disk?.trouble ?? null;
+}

@@ -7,6 +7,7 @@ import { writeOrLose } from '../../runtime/log.ts';
 import { Evaluator } from './evaluator.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { NodeCommand } from './commands.ts';
+import { jsonLine } from './print.ts';
 import { describeEvaluation } from './reply.ts';
 import type { Session, SessionEvents } from './session.ts';
 import { createJsonOutput, createTextOutput, runCode, runPiped } from './shell.ts';
@@ -20,7 +21,7 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
   const stopping = new AbortController();
   let show = (line: string): void => writeOrLose(`${line}\n`);
   const tell = (event: string, fields: object, line: string): void => {
-    if (command.json) writeOrLose(`${JSON.stringify({ event, ...fields })}\n`, process.stdout);
+    if (command.json) writeOrLose(jsonLine({ event, ...fields }), process.stdout);
     else show(line);
   };
   const onSignal = (): void => stopping.abort();

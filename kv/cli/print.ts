@@ -6,8 +6,12 @@ export function printLines(lines: readonly string[]): void {
 }
 
 /** Those characters are written as JSON may write any. */
+export function jsonLine(value: unknown): string {
+  return `${plainText(JSON.stringify(value), Infinity)}\n`;
+}
+
 export function printJson(value: unknown): void {
-  printLines([JSON.stringify(value)]);
+  process.stdout.write(jsonLine(value));
 }
 
 /** What is no result. */

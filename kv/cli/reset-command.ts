@@ -3,6 +3,7 @@ import { hasCode } from '../../runtime/errors.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { nodeFolder, rememberedNodes, stateFolder } from './local-state.ts';
+import { printLines } from './print.ts';
 import type { ResetCommand } from './commands.ts';
 
 /**
@@ -19,7 +20,7 @@ export async function runResetCommand(command: ResetCommand, removeRecord: Remov
     try {
       if (!(await removeRecord(own))) return;
       removed += 1;
-      process.stdout.write(`${name} is forgotten\n`);
+      printLines([`${name} is forgotten`]);
     } catch (error) {
       if (hasCode(error, 'state_in_use')) running.push(name);
       else throw new CommandError('state', (error as Error).message, error);
@@ -30,10 +31,10 @@ export async function runResetCommand(command: ResetCommand, removeRecord: Remov
   await forget(`the node in ${folder}`, folder);
   await Promise.all(below.map((name) => forget(name, nodeFolder(folder, name))));
   if (removed > 0) {
-    process.stdout.write(
-      'A node that is forgotten comes back as a new one. Where a majority of the founders is, another cluster may be founded.\n',
-    );
-  } else if (running.length === 0) process.stdout.write(`nothing to forget in ${folder}\n`);
+    printLines([
+      'A node that is forgotten comes back as a new one. Where a majority of the founders is, another cluster may be founded.',
+    ]);
+  } else if (running.length === 0) printLines([`nothing to forget in ${folder}`]);
   if (running.length > 0)
     throw new CommandError('state', `still running: ${running.sort().join(', ')}; stop them first`);
   return EXIT_CODES.ok.code;

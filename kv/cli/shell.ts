@@ -3,6 +3,7 @@
  */
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
+import { jsonLine } from './print.ts';
 import type { Reply } from './reply.ts';
 
 export type Evaluate = (code: string) => Promise<Reply>;
@@ -23,7 +24,7 @@ export function createTextOutput(stdout: Writable, stderr: Writable): Output {
 
 /** Every reply as a line of JSON: one for each line of input. */
 export function createJsonOutput(stdout: Writable): Output {
-  return { reply: (reply) => void stdout.write(`${JSON.stringify({ event: 'reply', ...reply })}\n`) };
+  return { reply: (reply) => void stdout.write(jsonLine({ event: 'reply', ...reply })) };
 }
 
 /** Runs one piece of code. True when it did not throw. */

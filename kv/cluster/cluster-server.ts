@@ -162,7 +162,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   }
 
   protected override async onCast(message: ClusterCast): Promise<CastResult<null>> {
-    if (message.kind === 'misunderstood') this.#logSparingly(message.text);
+    if (message.kind === 'trouble') this.#logSparingly(message.text);
     else if (message.kind === 'said') this.#log(message.level, message.text);
     else if (message.kind === 'withdraw') await this.#withdraw(message.token);
     else await this.#step(message);

@@ -46,20 +46,21 @@ export interface Run extends Tick {
 /** Which run of which instance. */
 export type Claim = Pick<Run, 'runner' | 'claim'>;
 
-export type Outcome =
-  | 'done'
+export const OUTCOMES = [
+  'done',
   /** The job threw. */
-  | 'failed'
+  'failed',
   /** The one before was still running. */
-  | 'skipped'
+  'skipped',
   /** Nobody was there to run it in time. */
-  | 'missed'
+  'missed',
   /** Its process, its node or its connection to the others was lost while it ran. */
-  | 'died'
+  'died',
   /** It was told to end, since the next tick came. */
-  | 'replaced';
+  'replaced',
+] as const;
 
-export const OUTCOMES: readonly Outcome[] = ['done', 'failed', 'skipped', 'missed', 'died', 'replaced'];
+export type Outcome = (typeof OUTCOMES)[number];
 
 /** What became of a tick. */
 export interface Past extends Tick {

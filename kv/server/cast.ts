@@ -17,7 +17,7 @@ export function takeOrDrop(self: Self, bucket: string, take: () => void): void {
     take();
   } catch (error) {
     if (!hasCode(error, 'bad_frame')) throw error;
-    castTo(self, CLUSTER, { kind: 'misunderstood', text: `bucket ${bucket}: ${(error as Error).message}` });
+    castTo(self, CLUSTER, { kind: 'trouble', text: `bucket ${bucket}: ${(error as Error).message}` });
   }
 }
 

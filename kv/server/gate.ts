@@ -101,6 +101,6 @@ export class Refusals {
     if (this.#count < this.#sayAt) return;
     this.#sayAt *= 10;
     const text = `${this.#what} refused what no process of the store says, now from ${from}; ${this.#count} so far`;
-    castTo(this.#self, CLUSTER, { kind: 'misunderstood', text });
+    castTo(this.#self, CLUSTER, { kind: 'trouble', text });
   }
 }

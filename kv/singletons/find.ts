@@ -11,7 +11,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { nobodyOf, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged } from '../../runtime/term/tuple.ts';
 import { StartError } from '../../supervisors/index.ts';
 import { KeyMap } from '../key-map.ts';
@@ -19,7 +19,7 @@ import { StoreError } from '../errors.ts';
 import type { Key } from '../paxos/messages.ts';
 import { pause } from '../operations/run-request.ts';
 import { isTakenFrom, MOVE, NAMES_SERVER, WHERE } from './messages.ts';
-import { castTo } from '../server/cast.ts';
+import { castTerm, castTo, CLUSTER } from '../server/cast.ts';
 import { placeFor, type SingletonPlacement } from './placement.ts';
 import { runWhenAsked } from './runner.ts';
 import { AGAIN_MS_MAX, AGAIN_MS_MIN, askRunner, runnerOf, startOn } from './runners.ts';
@@ -40,6 +40,8 @@ interface Known {
   way: Way | null;
   /** Uses that wait for it. */
   waiting: number;
+  /** For all that are too many. */
+  refusal?: StoreError;
   /** Taken over from the one before. */
   readonly unheard: Unheard;
   /** Settles when it is known which of these have to be sent again. */
@@ -56,6 +58,7 @@ const GIVE_UP: Atom = nameAtom('$giveUp');
 const END_MS = 1000;
 
 const knownOf: WeakMap<Scheduler, Map<Key, Known>> = new WeakMap();
+const told: WeakSet<Error> = new WeakSet();
 
 /**
  * The process of that name, which is started when there is none; the next one for who has seen that `gone` has ended.
@@ -64,7 +67,7 @@ const knownOf: WeakMap<Scheduler, Map<Key, Known>> = new WeakMap();
 export function whereIs(at: Scheduler, named: Named, gone?: Pid): Pid | Promise<Pid> {
   const known = knownFor(at, named, gone);
   if (known.way !== null) return known.way.to;
-  if (known.waiting >= named.waitingMax) return Promise.reject(overloaded(named));
+  if (known.waiting >= named.waitingMax) return Promise.reject((known.refusal ??= overloaded(named)));
   known.waiting += 1;
   return known.found;
 }
@@ -74,6 +77,15 @@ export function castSurely(at: Scheduler, named: Named, message: unknown, send: 
   const copy = copyTerm(message);
   const { unheard, way } = knownFor(at, named);
   unheard.add(copy, send, way);
+}
+
+/** One line for each error, however many casts have waited for the same answer. */
+export function tellLost(at: Scheduler, { key }: Named, error: Error): void {
+  if (told.has(error)) return;
+  told.add(error);
+  const text = `casts to ${describeValue(key)} are lost: ${error.message}`;
+  const to = at.whereis(CLUSTER);
+  if (to !== undefined) at.send(nobodyOf(at), to, castTerm({ kind: 'trouble', text }));
 }
 
 function knownFor(at: Scheduler, named: Named, gone?: Pid): Known {
@@ -116,6 +128,7 @@ function look(at: Scheduler, named: Named, all: Map<Key, Known>, former: Known |
       await formerEnded;
       const isGone = isDown(self.monitor(pid));
       known.way = { to: pid, looker: self.pid };
+      if (unheard.giveUp()) tellLost(at, named, new Error('it keeps ending before it has taken one'));
       // before all that waits for it
       unheard.sendAll(known.way);
       settle(pid);
@@ -123,6 +136,7 @@ function look(at: Scheduler, named: Named, all: Map<Key, Known>, former: Known |
       if (reason !== Exit.shutdown && reason !== Exit.noproc) unheard.dropSent();
       if (isPresent() && !unheard.isEmpty) look(at, named, all, known);
     } catch (error) {
+      if (!unheard.isEmpty) tellLost(at, named, error as Error);
       fail(error as Error);
     }
     if (isPresent()) all.delete(named.lockKey);

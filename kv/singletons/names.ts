@@ -10,12 +10,13 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import type { Tuple } from '../../runtime/term/tuple.ts';
 import type { BehaviourClass, ChildSpec, NameOfServer, NameRegistry, ViaName } from '../../supervisors/index.ts';
 import { inProcess } from '../../supervisors/start/caller.ts';
+import { inTurn, sendAs } from '../../supervisors/start/names.ts';
 import { KeyMap } from '../key-map.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import type { Key } from '../paxos/messages.ts';
 import { presentScheduler } from '../operations/run-request.ts';
-import { lookUp, moveAway, castSurely, whereIs, type Named } from './find.ts';
+import { lookUp, moveAway, castSurely, tellLost, whereIs, type Named } from './find.ts';
 import { encodedLockKeyOf, lockKeyOf } from './messages.ts';
 import { readSingletonOptions, type SingletonOptions } from './options.ts';
 import { holdOf } from './runner.ts';
@@ -36,11 +37,12 @@ class SingletonName implements NameRegistry {
     this.named = named;
   }
 
-  carry(to: Pid, cast: unknown, send: (to: Pid, cast: unknown) => void): void {
-    const { start } = this.named;
+  send(name: unknown, cast: unknown, self: Self): void {
+    const [at, { named }, send] = [presentScheduler(), this, sendAs(self)];
     // only of a class is it known that it runs as a server, which says what it has taken
-    if (typeof start === 'function' || !('server' in start)) send(to, cast);
-    else castSurely(presentScheduler(), this.named, (cast as Tuple)[1], send);
+    const isClass = typeof named.start !== 'function' && 'server' in named.start;
+    const surely = (_to: Pid, made: unknown): void => castSurely(at, named, (made as Tuple)[1], send);
+    inTurn(self, { via: this, name }, cast, isClass ? surely : send, (error) => tellLost(at, named, error as Error));
   }
 
   whereis(): Pid | Promise<Pid> {
@@ -73,7 +75,8 @@ class SingletonName implements NameRegistry {
  *
  * A use rejects with a StartError when the init of the process failed; the next one tries again. It waits while the
  * process starts, while it is taken over from a node that was lost, and without a quorum (`timeout` after `timeoutMs`);
- * it is refused with `overloaded` when more than `waitingMax` wait already.
+ * it is refused with `overloaded` when more than `waitingMax` wait already. A cast is lost where a call would reject,
+ * and the log says so.
  *
  * @throws `invalid_value`, `bad_child_spec`; with `eager`, `no_node`
  */

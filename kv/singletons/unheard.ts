@@ -35,8 +35,15 @@ export class Unheard {
     if (way !== null) this.#send(this.#count, message, send, way);
   }
 
+  /** Counts a try. True when it is one too many for casts that were sent before, which are dropped. */
+  giveUp(): boolean {
+    if (++this.#tries <= TRIES_MAX) return false;
+    const { size } = this.#casts;
+    this.dropSent();
+    return this.#casts.size < size;
+  }
+
   sendAll(way: Way): void {
-    if (++this.#tries > TRIES_MAX) this.dropSent();
     for (const [number, { message, send }] of this.#casts) this.#send(number, message, send, way);
   }
 

@@ -111,9 +111,10 @@ export function isNodeDown(node?: string): (message: unknown) => message is Tupl
 /** `{'$gen_cast', Message}`; or with a `From` behind it, of one who wants to hear that it was taken. */
 export function isCast(message: unknown): message is Tuple {
   if (!(message instanceof Tuple) || message[0] !== GEN_CAST) return false;
-  const from: unknown = message[2];
-  return (
-    message.length === 2 ||
-    (message.length === 3 && from instanceof Tuple && from.length === 2 && from[0] instanceof Pid)
-  );
+  return message.length === 2 || (message.length === 3 && isFrom(message[2]));
+}
+
+/** `{Pid, Tag}`: where an answer goes. */
+export function isFrom(value: unknown): value is TupleOf<readonly [Pid, unknown]> {
+  return value instanceof Tuple && value.length === 2 && value[0] instanceof Pid;
 }

@@ -11,7 +11,7 @@ import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
 import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
-import { isCast } from '../../runtime/process/message.ts';
+import { isCast, isFrom } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { Pid, samePid } from '../../runtime/term/pid.ts';
@@ -365,10 +365,6 @@ class ServerProcess implements ServerFace, SystemTarget {
       state: event === 'in' ? undefined : state,
     });
   }
-}
-
-function isFrom(value: unknown): value is From {
-  return value instanceof Tuple && value.length === 2 && value[0] instanceof Pid;
 }
 
 function isThenable(value: unknown): value is PromiseLike<unknown> {

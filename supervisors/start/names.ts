@@ -6,6 +6,7 @@
  * A registry frees a name when its holder ends; a server frees its own only when its init refuses to run.
  */
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { createDeadError } from '../../runtime/process/exit.ts';
 import { sendFollowed } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -40,8 +41,6 @@ export interface NameRegistry {
    * late for the one then goes to the other.
    */
   after?(name: unknown, gone: Pid): Pid | Promise<Pid>;
-  /** @internal For a cast whose turn has come, and that `whereis` gave `to` for: the registry sees to it by `send`. */
-  carry?(to: Pid, cast: unknown, send: (to: Pid, cast: unknown) => void): void;
   /** For casts, instead of `whereis` and a send. Same rule as `whereis`. */
   send?(name: unknown, message: unknown, self: Self): unknown;
 }
@@ -161,22 +160,37 @@ export function holdLane(self: Self, ref: ViaName | GlobalName): () => void {
 
 /**
  * Sends to whoever has the name, also when the process has ended before that is known; nobody, or a registry that
- * cannot tell, is no failure. @throws `not_sendable`, `no_global_registry`
+ * cannot tell, is no failure. @throws `noproc` when `self` has ended; `not_sendable`, `no_global_registry`
  */
 export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unknown): void {
+  if (!innerOf(self).alive) throw createDeadError('send');
   const registry = registryOf(ref);
-  if (registry.send !== undefined) return void registry.send(keyOf(ref), message, self);
+  if (registry.send !== undefined) registry.send(keyOf(ref), message, self);
+  else inTurn(self, ref, message, sendAs(self));
+}
+
+/** Sends in the name of the process, also after its end. */
+export function sendAs(self: Self): (to: Pid, message: unknown) => void {
+  const { scheduler, sender } = innerOf(self);
+  return (to, message) => sendFollowed(scheduler, sender, to, message);
+}
+
+/** Calls `send` when it is known who has the name, and what the process has sent there before has gone. */
+export function inTurn(
+  self: Self,
+  ref: ViaName | GlobalName,
+  message: unknown,
+  send: (to: Pid, message: unknown) => void,
+  onFailure: (error: unknown) => void = () => undefined,
+): void {
   const target = targetOfKept(self, ref);
   if (target === undefined) return;
-  const { scheduler, sender } = innerOf(self);
-  const send = (to: Pid, cast: unknown): void => sendFollowed(scheduler, sender, to, cast);
-  const carry = (to: Pid, cast: unknown): void => (registry.carry ? registry.carry(to, cast, send) : send(to, cast));
-  if (!(target instanceof Promise)) return carry(target, message);
-  const found = target.catch(() => undefined);
+  if (!(target instanceof Promise)) return send(target, message);
+  const found = target.catch(onFailure);
   const copy = copyTerm(message);
-  const sent = found.then((pid) => pid && carry(pid, copy)).finally(holdLane(self, ref));
+  const sent = found.then((pid) => pid && send(pid, copy)).finally(holdLane(self, ref));
   // the thread of an isolated process ends with the last of its processes
-  scheduler.spawn(() => sent);
+  innerOf(self).scheduler.spawn(() => sent);
 }
 
 /** Gives `self` the name; who has it when it is taken, null when it worked. */

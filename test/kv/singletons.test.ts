@@ -86,6 +86,21 @@ test('who has just heard of its end gets the next one', async () => {
   }
 });
 
+test('casts that are lost since it does not start, or since too many wait, leave one line each', async () => {
+  const [failing, slow] = [newKey(), newKey()];
+  await on(1, async () => {
+    const names = [
+      Paxtor.name(failing, Counter.childSpec({ key: failing, fails: true })),
+      Paxtor.name(slow, Counter.childSpec({ key: slow }), { waitingMax: 5 }),
+    ];
+    for (const name of names) for (let i = 0; i < 20; i++) Counter.cast(name, 'increment');
+  });
+  const linesOf = (key: string): string[] => cluster.log.filter((line) => line.includes(`casts to "${key}" are lost`));
+  await eventually(() => linesOf(failing).length > 0 && linesOf(slow).length > 0);
+  assert.match(linesOf(failing).join('\n'), /^.*not_today.*$/);
+  assert.match(linesOf(slow).join('\n'), /^.*5 uses wait for it.*$/);
+});
+
 test('an init that fails is told to all who wait, leaves nothing behind, and is tried again', async () => {
   const key = newKey();
   const name = Paxtor.name(key, Counter.childSpec({ key, fails: true }));

@@ -94,6 +94,17 @@ test('servers start, are called and are restarted under via names', () =>
     await Supervisor.stop(tree);
   }));
 
+test('a process that has ended can cast by a name as little as by a pid', () =>
+  node.run(async (self) => {
+    await Registry.startLink({ name: 'for_the_dead', keys: 'unique' });
+    const pid = await holder(self, 'for_the_dead', 'key');
+    let dead = self;
+    await self.receive(isDown(self.spawnMonitor((own) => void (dead = own))[1]));
+    for (const to of [pid, Registry.via('for_the_dead', 'key')])
+      assert.throws(() => GenServer.cast(to, 'late', { self: dead }), { code: 'noproc' });
+    await Registry.stop('for_the_dead');
+  }));
+
 test('what is registered ends with its registry when that is killed', () =>
   node.run(async (self) => {
     const registry = await Registry.startLink({ name: 'mortal', keys: 'unique' });

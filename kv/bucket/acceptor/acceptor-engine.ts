@@ -18,6 +18,7 @@ import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Turns } from '../../server/turns.ts';
 import { beatenTerm, OBSERVATIONS_MAX, type Beat } from '../beats.ts';
 import type { KeyTable } from '../memory/key-table.ts';
+import { troubleOf } from '../table.ts';
 import { Joining } from './joining.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
@@ -87,8 +88,7 @@ export class AcceptorEngine implements LocalAcceptor {
    * the disk.
    */
   local(message: RegisterRequest): RegisterReply | null {
-    const { disk } = this.#shared.table;
-    if (disk !== null && disk.trouble !== null) return this.#absent(message);
+    if (troubleOf(this.#shared.table) !== null) return this.#absent(message);
     this.#localReply = null;
     try {
       this.#step(message);
@@ -97,7 +97,7 @@ export class AcceptorEngine implements LocalAcceptor {
       if (!this.#self.signal.aborted) this.#self.exit(this.#self.pid, reasonOf(error));
     }
     const reply = this.#localReply as RegisterReply | null;
-    if (disk === null || reply === null) return reply;
+    if (this.#shared.table.disk === null || reply === null) return reply;
     this.#whenSafe(() => this.#shared.proposer?.heard(reply));
     return null;
   }
@@ -120,7 +120,7 @@ export class AcceptorEngine implements LocalAcceptor {
     const replies = this.#replies;
     replies.position = 0; // a batch that could not be read to its end is not answered
     if (batch.seal !== this.#seal) return this.#refuse(batch, replies);
-    const hasTrouble = this.#shared.table.disk?.trouble != null;
+    const hasTrouble = troubleOf(this.#shared.table) !== null;
     readRequests(batch, this.core.clock, (message) => {
       if (hasTrouble) {
         const absent = this.#absent(message);
@@ -367,7 +367,7 @@ export class AcceptorEngine implements LocalAcceptor {
     const { boot } = this.core.me;
     const e = this.#activeIn();
     const merged = e > 0 ? 100 : (this.#joining?.percent ?? 0);
-    const why = this.#shared.table.disk?.trouble ?? null;
+    const why = troubleOf(this.#shared.table);
     const trouble = why === null ? {} : { trouble: why };
     const tell = (): void =>
       this.#cast({ kind: 'bucketActive', bucket, boot, partition, epoch: e, merged, ...trouble });
@@ -376,7 +376,7 @@ export class AcceptorEngine implements LocalAcceptor {
   }
 
   #tellActive(): void {
-    const trouble = this.#shared.table.disk?.trouble ?? null;
+    const trouble = troubleOf(this.#shared.table);
     if (this.#activeIn() === this.#toldActive && trouble === this.#toldTrouble) return;
     this.#toldActive = this.#activeIn();
     this.#toldTrouble = trouble;
@@ -384,7 +384,7 @@ export class AcceptorEngine implements LocalAcceptor {
   }
 
   #activeIn(): number {
-    const canVote = this.core.active && this.#shared.table.disk?.trouble == null;
+    const canVote = this.core.active && troubleOf(this.#shared.table) === null;
     return canVote ? this.core.epoch : 0;
   }
 

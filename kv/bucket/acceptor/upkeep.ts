@@ -18,6 +18,7 @@ import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
 import type { Settle, Settled } from '../requests.ts';
 import { Sweep } from './sweep.ts';
 import type { LocalUpkeep, Needs } from '../partition.ts';
+import { troubleOf } from '../table.ts';
 
 const AT_ONCE = 192;
 /** A fetch has its value written again by all members: so much of that is under way, as far as can be foreseen. */
@@ -224,7 +225,7 @@ export class Upkeep implements LocalUpkeep {
     const entry = this.#acceptor.keys.get(chore.key);
     if (chore.kind === 'fetch') {
       // who cannot write would not take it, and catches up when he can
-      const canTake = this.#shared.table.disk?.trouble == null;
+      const canTake = troubleOf(this.#shared.table) === null;
       return canTake && (entry === undefined || isLower(entry.acceptedAt, chore.acceptedAt));
     }
     if (entry === undefined) return false; // forgotten meanwhile

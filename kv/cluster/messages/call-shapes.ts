@@ -59,7 +59,7 @@ export const isClusterCast: Shape = union({
   withdraw: { token: isText },
   discovered: { names: listOf(isName, MEMBERS_MAX) },
   said: { level: isLevel, text: isText },
-  misunderstood: { text: isText },
+  trouble: { text: isText },
 });
 
 export const isViewCast: Shape = union({

@@ -50,8 +50,8 @@ export type ClusterCast =
   | { readonly kind: 'discovered'; readonly names: readonly NodeName[] }
   /** For the log of this node. */
   | { readonly kind: 'said'; readonly level: 'info' | 'error'; readonly text: string }
-  /** A message that could not be read; logged once. */
-  | { readonly kind: 'misunderstood'; readonly text: string };
+  /** The same for what may come very often, such as a message that cannot be read: it is logged sparingly. */
+  | { readonly kind: 'trouble'; readonly text: string };
 
 /** Names of a bucket's processes: partition 0 has the plain ones, so that a bucket without partitions does. */
 export function acceptorName(bucket: string, partition = 0): string {

@@ -86,6 +86,19 @@ test('a shell process that is ended by a link is replaced', async (context) => {
   assert.equal(stdout, '0\ntrue\nfalse\n');
 });
 
+test('values and errors are shown without the characters that a terminal obeys', async (context) => {
+  const machine = await Machine.create(context);
+  const text = `decodeURI('${encodeURI('a\u001B[2J\u009B\u202E')}')`;
+  for (const flags of [[], ['--json']]) {
+    const { stdout, stderr } = await machine.run(
+      ['node', '1', '--wait', '0', ...flags],
+      `${text}\nthrow new Error(${text})\n`,
+    );
+    assert.equal((stdout + stderr).match(/u202e/g)?.length, 2);
+    assert.doesNotMatch(stdout + stderr, /(?!\n)[\p{Cc}\u202E]/u);
+  }
+});
+
 test('with --json every event and every result is a line of JSON', async (context) => {
   const machine = await Machine.create(context);
   const { stdout } = await machine.run(['node', '1', '--json', '--wait', '0'], '1 + 1\nthrow 1\n');
