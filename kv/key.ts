@@ -35,8 +35,9 @@ export function encodeKey(key: unknown): Checked<string> {
   return checked('key', () => storable('key', key, canonicalKey(key, true), decodeKey));
 }
 
+/** The term that is encoded to this key again: `float(1)` stays one. */
 export function decodeKey(key: string): unknown {
-  return decodeCanonicalKey(key);
+  return decodeCanonicalKey(key, { keepFloats: true });
 }
 
 /** The value as it is stored, small enough. */

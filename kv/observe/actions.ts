@@ -12,7 +12,7 @@ import { MOVE } from '../singletons/messages.ts';
 import { askRunner, runnerOf } from '../singletons/runners.ts';
 import type { Action, ActionAnswer } from './answers.ts';
 import { pidOf } from './census.ts';
-import { encodedOfId, keyOfId } from './ids.ts';
+import { encodedOfId, isTooLong, keyOfId, TOO_LONG_TEXT } from './ids.ts';
 
 const ANSWER_MS = 2500;
 /** As long as `quorate locks --release` keeps what it took: until who had it must have stopped. */
@@ -55,6 +55,7 @@ function stop(self: Self, node: string, id: string, nodes: readonly string[]): A
 
 /** Whoever has it is told to stop, and the next one gets it when he must have done so. */
 async function release(self: Self, id: string): Promise<ActionAnswer> {
+  if (isTooLong(id)) return refused(TOO_LONG_TEXT);
   const holder = await runnerOf(encodedOfId(id), ANSWER_MS);
   if (holder === null) return refused('nobody has it any more');
   const { env } = innerOf(self).scheduler;
@@ -63,6 +64,7 @@ async function release(self: Self, id: string): Promise<ActionAnswer> {
 }
 
 async function move(self: Self, id: string): Promise<ActionAnswer> {
+  if (isTooLong(id)) return refused(TOO_LONG_TEXT);
   const runner = await runnerOf(encodedOfId(id), ANSWER_MS);
   if (runner === null) return refused('it does not run any more');
   await askRunner(self, runner, MOVE, MOVE_MS);

@@ -7,7 +7,7 @@ import { liveCell } from '../operations/lifetime.ts';
 import { runRequest } from '../operations/run-request.ts';
 import type { Cell } from '../paxos/messages.ts';
 import type { KeyAnswer, KeysAnswer } from './answers.ts';
-import { encodedOfId, keyId, keyOfId } from './ids.ts';
+import { encodedOfId, isTooLong, keyId, keyOfId, TOO_LONG_TEXT } from './ids.ts';
 import { describeName, fitting } from './work.ts';
 
 const SHOWN_MAX = 200;
@@ -31,8 +31,10 @@ export function observeKeys(bucket: string, all: Awaited<ReturnType<typeof allKe
 }
 
 export async function observeKey(bucket: string, id: string): Promise<KeyAnswer> {
+  const unnamed = { bucket, id, name: '', value: null, isOnce: false, until: [], members: [] };
+  if (isTooLong(id)) return { ...unnamed, problem: TOO_LONG_TEXT };
   const key = keyOfId(id);
-  const none = { bucket, id, name: describeName(key), value: null, isOnce: false, until: [], members: [] };
+  const none = { ...unnamed, name: describeName(key) };
   const options = { bucket, timeoutMs: ANSWER_MS };
   const members = await PaxosKV.instanceStatus(key, options);
   if (!members.ok) return { ...none, problem: members.message };

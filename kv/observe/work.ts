@@ -10,7 +10,7 @@ import { isLockOfRun } from '../schedule/register.ts';
 import { Schedule } from '../schedule/schedule.ts';
 import type { ScheduleStatus } from '../schedule/status.ts';
 import { singletonOf } from '../singletons/messages.ts';
-import { keyId, keyOfId } from './ids.ts';
+import { isTooLong, keyId, keyOfId } from './ids.ts';
 import type { Holder, Listed, ObservedLeader, ObservedLock, ObservedSchedule, WorkAnswer } from './answers.ts';
 
 const LISTED_MAX = 500;
@@ -90,6 +90,7 @@ function holderOf({ node, pid, sinceMs, token, permits }: LockTicket): Holder {
 
 /** With what the leader says of itself. */
 async function withWords(lock: ObservedLock): Promise<ObservedLeader> {
+  if (isTooLong(lock.id)) return { ...lock, says: null };
   const election = leaderOf(keyOfId(lock.id));
   const options = { bucket: LOCK_BUCKET, timeoutMs: ANSWER_MS } as const;
   const said = await Register.get(proclaimedKeyOf(election?.name), options).catch(() => null);

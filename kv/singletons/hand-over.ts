@@ -14,7 +14,7 @@ import { isAnswerTo } from '../../supervisors/server/call.ts';
 import { argsAfter, askToHandOver, readHandedOver, type HandedOver } from '../../supervisors/server/hand-over.ts';
 import { loadFunction } from '../../supervisors/start/load.ts';
 import { isRunnable } from '../../supervisors/start/start-class.ts';
-import { endChild } from '../../supervisors/supervisor/start-child.ts';
+import { argumentOf, endChild } from '../../supervisors/supervisor/start-child.ts';
 import type { Hold } from '../locks/hold.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
@@ -85,5 +85,5 @@ export async function startAfter(self: Self, start: Start, handed: unknown): Pro
   if ('server' in start) return { ...start, args: argsAfter(start.args, handed) };
   const { args = [] } = start;
   const isClass = isRunnable(await loadFunction(self, start, 'start of a child'));
-  return { ...start, args: isClass ? [argsAfter(args[0], handed)] : [...args, handed] };
+  return { ...start, args: isClass ? [argsAfter(argumentOf(args), handed)] : [...args, handed] };
 }

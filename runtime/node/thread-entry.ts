@@ -81,6 +81,7 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof
   });
   const { scheduler } = thread;
   setDefaultScheduler(scheduler);
+  process.on('exit', thread.mesh.flush);
   // Nothing that others send comes in before; control does, since comlink drops what comes when nothing is exposed.
   const unloaded = preload(task.preload).then((failed) => {
     for (const [other, port] of task.ports) thread.mesh.attach(other, port);

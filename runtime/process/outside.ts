@@ -20,7 +20,7 @@ export interface Outside {
    * @throws `not_sendable`
    */
   toNode(node: Atom, signal: Signal): boolean;
-  /** What was sent to a node leaves now and not at the end of the turn, if this thread has its socket. */
+  /** What was sent to a node, this one too, leaves the thread now and not at the end of the turn. */
   hurry(node: Atom): void;
   /** Whether a connection is over its high-water mark. */
   isBusy(node: Atom): boolean;

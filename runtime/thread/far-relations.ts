@@ -13,6 +13,7 @@ import * as Tag from '../codec/tags.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
 import type { Atom } from '../term/atom.ts';
+import { Exit } from '../term/exit-reason.ts';
 import { Pid } from '../term/pid.ts';
 import type { Signal } from '../term/signal.ts';
 
@@ -30,14 +31,20 @@ const OF_RELATIONS: ReadonlySet<unknown> = new Set([
 export const isOfRelation = (control: Uint8Array): boolean => OF_RELATIONS.has(control[OPERATION_AT]);
 
 export class FarRelations {
-  readonly #threads = new Map<number, Map<Atom, Set<string>>>();
+  /** With each end: whether its process was dead before it was asked. */
+  readonly #threads = new Map<number, Map<Atom, Map<string, boolean>>>();
   readonly #writer = new TermWriter(256);
+  readonly #isAlive: (pid: Pid) => boolean;
+
+  constructor(isAlive: (pid: Pid) => boolean) {
+    this.#isAlive = isAlive;
+  }
 
   /** A signal from another node goes to a process of that thread. */
   onIncoming(thread: number, node: Atom, signal: Signal): void {
     switch (signal.kind) {
       case 'link':
-        return this.#add(thread, node, this.#breakLink(signal.to, signal.from));
+        return this.#add(thread, node, this.#breakLink(signal.to, signal.from), !this.#isAlive(signal.to));
       case 'unlink': {
         const { id, from, to } = signal;
         this.#delete(thread, node, this.#breakLink(to, from));
@@ -48,7 +55,8 @@ export class FarRelations {
         return this.#delete(thread, node, this.#breakLink(signal.to, signal.from));
       case 'monitor': {
         const { from, to, ref } = signal;
-        return this.#add(thread, node, this.#encode({ kind: 'down', from: to, to: from, ref, reason: undefined }));
+        const end = this.#encode({ kind: 'down', from: to, to: from, ref, reason: undefined });
+        return this.#add(thread, node, end, to instanceof Pid && !this.#isAlive(to));
       }
       case 'demonitor': {
         const { from, to, ref } = signal;
@@ -102,14 +110,15 @@ export class FarRelations {
   *take(thread: number, reason: unknown): Iterable<{ node: Atom; control: Uint8Array; payload: Uint8Array | null }> {
     const nodes = this.#threads.get(thread);
     this.#threads.delete(thread);
-    const why = new TermWriter();
+    const [why, noproc] = [new TermWriter(), new TermWriter()];
     why.term(reason, 'reason');
+    noproc.term(Exit.noproc, 'reason');
     for (const [node, ends] of nodes ?? []) {
-      for (const end of ends) {
+      for (const [end, wasDead] of ends) {
         const control = Buffer.from(end, 'latin1');
         const operation = control[OPERATION_AT];
         const hasReason = operation === Op.PAYLOAD_EXIT || operation === Op.PAYLOAD_MONITOR_P_EXIT;
-        yield { node, control, payload: hasReason ? why.copy() : null };
+        yield { node, control, payload: hasReason ? (wasDead ? noproc : why).copy() : null };
       }
     }
   }
@@ -125,12 +134,12 @@ export class FarRelations {
     return textOf(writer.buffer, 0, writer.position);
   }
 
-  #add(thread: number, node: Atom, end: string): void {
+  #add(thread: number, node: Atom, end: string, wasDead = false): void {
     let nodes = this.#threads.get(thread);
     if (nodes === undefined) this.#threads.set(thread, (nodes = new Map()));
     let ends = nodes.get(node);
-    if (ends === undefined) nodes.set(node, (ends = new Set()));
-    ends.add(end);
+    if (ends === undefined) nodes.set(node, (ends = new Map()));
+    if (!ends.has(end)) ends.set(end, wasDead);
   }
 
   #delete(thread: number, node: Atom, end: string): void {

@@ -85,7 +85,7 @@ type Batch = ArrayBuffer | Uint8Array | string;
 export class Mesh {
   readonly #scheduler: Scheduler;
   readonly #node: string;
-  readonly #env: Env;
+  readonly #endOfTurn: Env['endOfTurn'];
   readonly #events: MeshEvents;
   readonly #connections = new Map<number, Connection>();
   readonly #waiting: Connection[] = [];
@@ -101,10 +101,10 @@ export class Mesh {
   };
   #armed = false;
 
-  constructor(scheduler: Scheduler, env: Env, events: MeshEvents, atomsMax?: number) {
+  constructor(scheduler: Scheduler, endOfTurn: Env['endOfTurn'], events: MeshEvents, atomsMax?: number) {
     this.#scheduler = scheduler;
     this.#node = scheduler.nodeName.name;
-    this.#env = env;
+    this.#endOfTurn = endOfTurn;
     this.#events = events;
     this.#atomsMax = atomsMax;
   }
@@ -205,7 +205,7 @@ export class Mesh {
   }
 
   close(): void {
-    this.#flush();
+    this.flush();
     for (const { port } of this.#connections.values()) port.close();
     this.#connections.clear();
   }
@@ -244,10 +244,10 @@ export class Mesh {
     this.#waiting.push(connection);
     if (this.#armed) return;
     this.#armed = true;
-    this.#env.endOfTurn(this.#flush);
+    this.#endOfTurn(this.flush);
   }
 
-  readonly #flush = (): void => {
+  readonly flush: () => void = () => {
     this.#armed = false;
     for (const connection of this.#waiting) this.#post(connection);
     this.#waiting.length = 0;

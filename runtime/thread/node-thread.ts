@@ -70,7 +70,7 @@ export class NodeThread implements Outside {
   readonly #wanted = new Set<Atom>();
   readonly #upListeners = new Set<(node: Atom) => void>();
   readonly #losses = new ThreadLosses((thread, reason) => this.#onThreadLost(thread, reason));
-  readonly #farRelations = new FarRelations();
+  readonly #farRelations = new FarRelations((pid) => this.isAlive(pid));
   readonly #window = new ForwardWindow();
   readonly #accounts: ForwardAccounts;
   readonly #questions = new OpenQuestions();
@@ -106,7 +106,8 @@ export class NodeThread implements Outside {
     this.scheduler.spawner.isAway = this.#placer.isAway;
     this.mesh = new Mesh(
       this.scheduler,
-      env,
+      // an isolated process may never get to the end of its turn
+      this.#isIsolated(options.thread) ? (flush) => flush() : (flush) => env.endOfTurn(flush),
       {
         onForward: (source, bytes, node, control, payload) => this.#forwarded(source, bytes, node, control, payload),
         onAccepted: (node, bytes, large) => this.#window.accepted(node, bytes, large),
@@ -149,7 +150,8 @@ export class NodeThread implements Outside {
   }
 
   hurry(node: Atom): void {
-    this.network?.hurry(node);
+    if (this.network === null || node === this.scheduler.nodeName) this.mesh.flush();
+    else this.network.hurry(node);
   }
 
   isBusy(node: Atom): boolean {

@@ -9,6 +9,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import { isExit } from '../../runtime/process/message.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, OK } from '../atoms.ts';
@@ -27,7 +28,10 @@ export interface RegistryOptions {
   readonly name: string | Atom;
   /** `unique`: a key has one holder. `duplicate`: any number, also of one process. */
   readonly keys: 'unique' | 'duplicate';
-  /** Registered names that get `{register, Registry, Key, Pid, Value}` and `{unregister, Registry, Key, Pid}`. */
+  /**
+   * Registered names that get `{register, Registry, Key, Pid, Value}` and `{unregister, Registry, Key, Pid}`; unlike in
+   * Elixir the latter also when the process has ended.
+   */
   readonly listeners?: readonly (string | Atom)[];
 }
 
@@ -100,6 +104,18 @@ export class RegistryServer extends GenServer<
     return Next.noreply(state);
   }
 
+  /** Links pass on every reason but this one, and nobody may live on in the belief that it has its key. */
+  override terminate(reason: unknown): void {
+    if (reason !== Exit.normal) return;
+    const pids = new Map(
+      [...this.#entries.groups()].flatMap((group) => Array.from(group, ({ pid }) => [pid.key, pid])),
+    );
+    for (const pid of pids.values()) {
+      this.self.unlink(pid);
+      this.self.exit(pid, Exit.shutdown);
+    }
+  }
+
   #answer(request: readonly unknown[], caller: Pid): unknown {
     const [what, subject, value] = Array.isArray(request) ? (request as unknown[]) : [];
     switch (what) {
@@ -108,7 +124,7 @@ export class RegistryServer extends GenServer<
       case 'unregister':
         return this.#unregister(subject, caller);
       case 'update':
-        return this.#update(subject, caller, value);
+        return this.#unique ? this.#update(subject, caller, value) : REFUSED;
       case 'lookup':
         return this.lookup(subject);
       case 'whereis':
@@ -194,6 +210,6 @@ export class RegistryServer extends GenServer<
   }
 }
 
-export function notUnique(): BadArgumentError {
-  return new BadArgumentError('only a registry with unique keys can name processes');
+export function notUnique(what = 'name processes'): BadArgumentError {
+  return new BadArgumentError(`only a registry with unique keys can ${what}`);
 }

@@ -202,6 +202,7 @@ export class Registry {
 
   /**
    * Changes the value of the caller's entry under a unique key; resolves to the new one, or undefined when it has none.
+   * Rejects with `badarg` where keys are `duplicate`.
    *
    * ```ts
    * await Registry.updateValue('rooms', 'lobby', (room: { seats: number }) => ({ ...room, seats: 5 }));
@@ -218,7 +219,7 @@ export class Registry {
     const own = entries.find(({ pid }) => pid.equals(self.pid));
     if (own === undefined) return undefined;
     const value = change(own.value as Value);
-    await callServer(self, registry, ['update', key, value]);
+    if (isTagged(await callServer(self, registry, ['update', key, value]), ERROR, 2)) throw notUnique('update a value');
     return value;
   }
 
@@ -240,14 +241,19 @@ export class Registry {
   }
 
   /**
-   * Ends the registry, and with it the processes that are registered with it and do not trap exits.
+   * Ends the registry, and with it the processes that are registered with it and do not trap exits, with the reason
+   * `shutdown`. The caller lives on.
    *
    * ```ts
    * await Registry.stop('rooms');
    * ```
    */
   static stop(registry: RegistryRef, options?: CallerOptions): Promise<void> {
-    return inProcess(options, 'Registry.stop', CALLER_OPTIONS, (self) => stopServer(self, registry));
+    return inProcess(options, 'Registry.stop', CALLER_OPTIONS, async (self) => {
+      for (const key of await Registry.keys(registry, self.pid, { self }))
+        await Registry.unregister(registry, key, { self });
+      await stopServer(self, registry);
+    });
   }
 }
 

@@ -22,7 +22,7 @@ import { endHandedOver, limitEnd, readArgs, readHandOver, Rest, takeCast } from 
 import { Outcome, type After, type AnyOutcome, type From } from './gen-server-types.ts';
 import type { ServerName } from '../start/names.ts';
 import { isAfter, outcomeTerm } from './outcome-term.ts';
-import { acknowledge, claimName, failedStart, parentOf, releaseName, type Starter } from '../start/start.ts';
+import { acknowledge, hurryTo, claimName, failedStart, parentOf, releaseName, type Starter } from '../start/start.ts';
 import { answerSystem, type SystemTarget } from './system-requests.ts';
 
 /** What the loop needs of a server. */
@@ -222,6 +222,7 @@ class ServerProcess implements ServerFace, SystemTarget {
   #continue(): Promise<void> | null {
     const term = this.#continuation;
     this.#continuation = NONE;
+    if (this.#from !== null) hurryTo(this.self, this.#from[0]);
     this.#from = null;
     try {
       return this.#take(this.#server.handleContinue(term, this.state));

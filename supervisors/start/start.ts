@@ -150,6 +150,8 @@ export async function startAndWait(
     if (link) self.unlink(pid);
     self.exit(pid, Exit.kill);
     await inner.receiveAfter(mark, isDownOfIt, Infinity);
+    // what it said too late, and an end of its own that came before the unlink
+    inner.takeAll((message): message is unknown => isAckOrDown(message) || isExit(pid)(message), mark);
     return failedStart(TIMEOUT);
   }
   if (!isDownOfIt(answer)) {
@@ -171,6 +173,13 @@ export function acknowledge(self: Self, starter: Starter, result: StartResult): 
     if (result.kind !== 'error' || !hasCode(error, 'not_sendable')) throw error;
     self.send(starter[0], tuple3(ACK, starter[1], startTerm(failedStart(describeTerm(result.reason)))));
   }
+  hurryTo(self, starter[0]);
+}
+
+/** An answer leaves the thread now: what the process does next, as in `handleContinue`, may take long. */
+export function hurryTo(self: Self, pid: Pid): void {
+  const { scheduler } = innerOf(self);
+  if (scheduler.locate(pid) !== scheduler.thread) scheduler.outside.hurry(pid.nodeAtom);
 }
 
 /** Who has the name. */

@@ -10,7 +10,6 @@ import type { ChildCounts, ChildKeeper, KeeperContext } from './child-keeper.ts'
 import { checkChildSpec, specTerm, type CheckedSpec, type Start } from '../start/child-spec.ts';
 import { ChildSpecError } from '../errors.ts';
 import { PidChildren } from './pid-children.ts';
-import { endChild } from './start-child.ts';
 import { startTerm } from '../start/start.ts';
 
 const NOT_FOUND: Atom = nameAtom('not_found');
@@ -47,8 +46,7 @@ export class BoundedChildren extends PidChildren implements ChildKeeper {
   async terminateChild(id: unknown): Promise<unknown> {
     const child = isPid(id) ? this.children.get(id.key) : undefined;
     if (child === undefined) return tuple2(ERROR, NOT_FOUND);
-    this.children.delete(child.pid.key);
-    if (!child.restarting) await endChild(this.self, child.pid, child.spec.shutdown);
+    await this.end(child);
     return OK;
   }
 
@@ -69,7 +67,6 @@ export class BoundedChildren extends PidChildren implements ChildKeeper {
   }
 }
 
-/** A class has one argument: with extra ones its init gets the list of all. */
 function withExtra(start: Start, extra: readonly unknown[]): Start {
   if (extra.length === 0) return start;
   if (typeof start === 'function') return (self, ...more) => start(self, ...extra, ...more);

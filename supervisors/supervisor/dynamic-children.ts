@@ -10,7 +10,6 @@ import { ERROR, OK } from '../atoms.ts';
 import type { ChildCounts, ChildKeeper, KeeperContext } from './child-keeper.ts';
 import { specTerm, type CheckedSpec } from '../start/child-spec.ts';
 import { PidChildren } from './pid-children.ts';
-import { endChild } from './start-child.ts';
 import { readyTerm } from './static-children.ts';
 
 const NOT_FOUND: Atom = nameAtom('not_found');
@@ -38,8 +37,7 @@ export class DynamicChildren extends PidChildren implements ChildKeeper {
     if (!isPid(id)) return tuple2(ERROR, SIMPLE_ONE_FOR_ONE);
     const child = this.children.get(id.key);
     if (child === undefined) return this.context.isAlive(id) ? tuple2(ERROR, NOT_FOUND) : OK;
-    if (!child.restarting) await endChild(this.self, child.pid, this.#template.shutdown);
-    this.children.delete(id.key);
+    await this.end(child);
     return OK;
   }
 

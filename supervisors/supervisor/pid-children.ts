@@ -5,14 +5,15 @@
  */
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { describeTerm } from '../../runtime/term/describe.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { TOO_MANY_RESTARTS } from '../atoms.ts';
 import type { KeeperContext } from './child-keeper.ts';
 import { CHILD_TYPES, type CheckedSpec, type Restart } from '../start/child-spec.ts';
 import { planExit, type PlannedChild } from './plan.ts';
-import { isEndReported } from './report.ts';
-import { endChildren, startChildProcess } from './start-child.ts';
+import { isEndReported, isShutdownError } from './report.ts';
+import { endChild, endChildren, startChildProcess } from './start-child.ts';
 import type { StartResult } from '../start/start.ts';
 
 const RESTARTING: Atom = nameAtom('restarting');
@@ -59,11 +60,27 @@ export class PidChildren {
   async endAll(): Promise<void> {
     const running = [...this.children.values()].filter((child) => !child.restarting);
     this.children.clear();
-    await endChildren(
+    const reasons = await endChildren(
       this.self,
       running.map(({ pid, spec }) => ({ pid, shutdown: spec.shutdown })),
       () => this.context.now(),
     );
+    // as in OTP one report for each reason, however many children have it
+    const told = new Set<string>();
+    for (const { pid, spec } of running) {
+      const reason = reasons.get(pid.key);
+      if (!isShutdownError(spec.shutdown, spec.restart, reason) || told.has(describeTerm(reason))) continue;
+      told.add(describeTerm(reason));
+      this.context.report('shutdown_error', reason, spec.id, pid);
+    }
+  }
+
+  protected async end({ pid, spec, restarting }: PidChild): Promise<void> {
+    this.children.delete(pid.key);
+    if (restarting) return;
+    const reason = await endChild(this.self, pid, spec.shutdown);
+    if (isShutdownError(spec.shutdown, spec.restart, reason))
+      this.context.report('shutdown_error', reason, spec.id, pid);
   }
 
   async onExit(pid: Pid, reason: unknown): Promise<boolean> {

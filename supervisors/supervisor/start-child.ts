@@ -40,7 +40,7 @@ export async function startChildProcess(
       const { name: packed, ...place } = placeOf(start);
       const name = await unpackName(self, packed);
       const named = name === undefined ? place : { ...place, name };
-      return await startClassChild(self, { server: exported, args: start.args?.[0], ...named }, extra);
+      return await startClassChild(self, { server: exported, args: argumentOf(start.args), ...named }, extra);
     }
     return readStartTerm(await exported(self, ...(start.args ?? []), ...extra));
   } catch (thrown) {
@@ -48,6 +48,11 @@ export async function startChildProcess(
   } finally {
     starting.delete(self);
   }
+}
+
+/** A class has one argument: of several its init gets the list. */
+export function argumentOf(args: readonly unknown[] = []): unknown {
+  return args.length > 1 ? args : args[0];
 }
 
 function startClassChild(self: Self, start: ClassStart, extra: readonly unknown[]): Promise<StartResult> {
@@ -97,19 +102,23 @@ export async function endChild(self: Self, pid: Pid, shutdown: Shutdown, takeExi
   return exit !== null && down.reason === Exit.noproc ? exit.reason : down.reason;
 }
 
-/** Ends many at once: all are told, and each has its own shutdown time from now on. */
+/**
+ * Ends many at once: all are told, and each has its own shutdown time from now on. Resolves to their exit reasons, by
+ * the key of the pid.
+ */
 export async function endChildren(
   self: Self,
   children: readonly { readonly pid: Pid; readonly shutdown: Shutdown }[],
   now: () => number,
-): Promise<void> {
+): Promise<ReadonlyMap<string, unknown>> {
   const startedAt = now();
   const waiting = children.map(({ pid, shutdown }) => {
     self.exit(pid, shutdown === 'brutalKill' ? Exit.kill : Exit.shutdown);
     const endsAt = typeof shutdown === 'number' ? startedAt + shutdown : Infinity;
     return { pid, monitor: self.monitor(pid).key, endsAt };
   });
-  const running = new Set(waiting.map(({ monitor }) => monitor));
+  const running = new Map(waiting.map(({ monitor, pid }) => [monitor, pid.key]));
+  const reasons = new Map<string, unknown>();
   const [isAnyDown, isAnyExit] = [isDown(), isExit()];
   const nextGone = gatherer(self, (message): message is Down => isAnyDown(message) && running.has(message.ref.key));
   // Who has the least time is waited for first, so that nobody's time passes unseen.
@@ -117,13 +126,18 @@ export async function endChildren(
   for (const child of waiting) {
     while (running.has(child.monitor)) {
       const gone = await nextGone(Math.max(0, child.endsAt - now()));
-      for (const { ref } of gone) running.delete(ref.key);
+      for (const { ref, reason } of gone) {
+        reasons.set(running.get(ref.key) as string, reason);
+        running.delete(ref.key);
+      }
       if (gone.length > 0) continue;
       self.exit(child.pid, Exit.kill);
       child.endsAt = Infinity;
     }
     self.unlink(child.pid);
   }
-  const ended = new Set(children.map(({ pid }) => pid.key));
-  innerOf(self).takeAll((message): message is ExitMessage => isAnyExit(message) && ended.has(message.pid.key), null);
+  const isOfThem = (message: unknown): message is ExitMessage => isAnyExit(message) && reasons.has(message.pid.key);
+  for (const { pid, reason } of innerOf(self).takeAll(isOfThem, null))
+    if (reasons.get(pid.key) === Exit.noproc) reasons.set(pid.key, reason);
+  return reasons;
 }

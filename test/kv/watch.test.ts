@@ -5,6 +5,7 @@ import { localBucket } from '../../kv/bucket/local.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { atom } from '../../runtime/term/atom.ts';
+import { float } from '../../runtime/term/opaque.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { eventually, withInside, type InsideCluster } from './kit/cluster-inside.ts';
@@ -354,3 +355,12 @@ test('with partitions, and from another thread than the bucket', async () => {
     await quorate.stop();
   }
 });
+
+test('a key with a whole float is told and listed as that, and not as the key with the integer', () =>
+  withInside(async (cluster) => {
+    const [one] = await startThree(cluster);
+    const key = ['t', float(1)];
+    await one.node.run(() => PaxosKV.put(key, 'float'));
+    assert.deepEqual(await told(watchOn(one, key)), [key, 'float']);
+    assert.deepEqual(await one.node.run(() => PaxosKV.keys()), [key]);
+  }));

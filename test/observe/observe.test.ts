@@ -66,6 +66,15 @@ test('the whole cluster is told; a node that is lost is shown as that, and the p
     assert.ok(happened.some(({ kind, subject }) => kind === 'down' && subject === 'n3@127.0.0.1'));
   }));
 
+test('long keys are listed in a few bytes each', () =>
+  withPage(async ([first], ask) => {
+    for (const end of 'ab') await first?.node.run(() => PaxosKV.put('x'.repeat(100_000) + end, 1));
+    const { shown } = await ask<KeysAnswer>('keys');
+    assert.ok(JSON.stringify(shown).length < 1000);
+    assert.equal(new Set(shown.map(({ id }) => id)).size, 2);
+    assert.match((await ask<KeyAnswer>(`key?id=${shown[0]?.id}`)).problem ?? '', /more than 4096 bytes/);
+  }));
+
 test('keys with their life and who holds them; locks, leaders and schedules', () =>
   withPage(async ([first], ask) => {
     const { node } = first as Quorate;

@@ -1,8 +1,10 @@
 /** Servers and supervisors that tests start on other threads by their module. */
+import { existsSync } from 'node:fs';
 import type { Self } from '../../runtime/process/self.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { DynamicSupervisor, GenServer, Next, Supervisor } from '../../supervisors/index.ts';
-import type { Call, CallResult, From, InitResult, SupervisorInit } from '../../supervisors/index.ts';
+import type { Call, CallResult, CastResult, From, InitResult } from '../../supervisors/index.ts';
+import type { DynamicSupervisorInit, SupervisorInit } from '../../supervisors/index.ts';
 
 export type PlacedCall = Call<'get', number> | Call<'thread', number> | Call<'crash', never>;
 
@@ -34,4 +36,64 @@ export class PlacedDynamic extends DynamicSupervisor {
 /** Calls a counter by its global name and says on which thread it is. */
 export async function askByName(self: Self, to: Pid, name: unknown): Promise<void> {
   self.send(to, ['thread', await PlacedCounter.call({ global: name }, 'thread'), pidThread(self.pid)]);
+}
+
+/** Answers with what its init was given. */
+export class PlacedEcho extends GenServer<unknown, Call<'get', unknown>, never, unknown, unknown> {
+  static readonly module: string = import.meta.url;
+
+  override init(args: unknown): InitResult<unknown> {
+    return Next.ok(args);
+  }
+
+  override handleCall(_request: 'get', _from: From, args: unknown): CallResult<unknown, unknown> {
+    return Next.reply(args, args);
+  }
+}
+
+/** Holds its thread until the file is there: in `init`, or after its start and after each answer. */
+export class PlacedBlocker extends GenServer<
+  string,
+  Call<string, 'ok'>,
+  never,
+  unknown,
+  { file: string; isInit?: true }
+> {
+  static readonly module: string = import.meta.url;
+
+  override init({ file, isInit }: { file: string; isInit?: true }): InitResult<string> {
+    if (isInit) blockUntil(file);
+    return Next.ok(file, { continue: 'block' });
+  }
+
+  override handleCall(file: string): CallResult<string, 'ok'> {
+    return Next.reply('ok', file, { continue: 'block' });
+  }
+
+  override handleContinue(_term: unknown, file: string): CastResult<string> {
+    blockUntil(file);
+    return Next.noreply(file);
+  }
+}
+
+function blockUntil(file: string): void {
+  while (!existsSync(file)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+}
+
+export class PlacedExtra extends DynamicSupervisor {
+  static readonly module: string = import.meta.url;
+
+  override init(): DynamicSupervisorInit {
+    return { extraArguments: ['extra'] };
+  }
+}
+
+export function sendAndExit(self: Self, to: Pid): void {
+  self.send(to, 'last');
+  process.exit(1);
+}
+
+export function sendAndLoop(self: Self, to: Pid): void {
+  for (const message of ['one', 'two']) self.send(to, message);
+  blockUntil('');
 }

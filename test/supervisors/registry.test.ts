@@ -115,6 +115,28 @@ test('what is registered ends with its registry when that is killed', () =>
     assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, Exit.killed);
   }));
 
+test('what is registered ends with its registry when that is stopped', () =>
+  node.run(async (self) => {
+    await Registry.startLink({ name: 'stopped', keys: 'unique' });
+    const monitor = self.monitor(await holder(self, 'stopped', 'key'));
+    await Registry.stop('stopped');
+    assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, Exit.shutdown);
+  }));
+
+test('values under duplicate keys cannot be updated', () =>
+  node.run(async () => {
+    await Registry.startLink({ name: 'twice', keys: 'duplicate' });
+    for (const value of [1, 10]) await Registry.register('twice', 'key', value);
+    await assert.rejects(
+      Registry.updateValue('twice', 'key', () => 2),
+      { code: 'badarg' },
+    );
+    assert.deepEqual(
+      (await Registry.lookup('twice', 'key')).map(({ value }) => value),
+      [1, 10],
+    );
+  }));
+
 test('listeners are told of each entry that comes and goes', () =>
   node.run(async (self) => {
     self.register('listener');

@@ -188,6 +188,25 @@ test('a supervisor reports children that end, that do not start, and that it giv
     assert.equal(reports.reports[0]?.registeredName, atom('seen_tree'));
   }));
 
+test('dynamic children that do not end as told are reported: each by itself, and once for all at the end', (t) =>
+  node.run(async (self) => {
+    const reports = watch(t, supervisorChannel);
+    const deaf = (own: Self): Pid => own.spawnLink((child) => child.receive(() => false), { trapExit: true });
+    const willing = (own: Self): Pid => own.spawnLink((child) => child.receive(() => false));
+    for (const start of [willing, deaf]) {
+      const children = [{ id: start.name, start, shutdown: 1 }];
+      const tree = await Supervisor.startLink({ strategy: 'simpleOneForOne', children }, { self });
+      const pids = [];
+      for (let i = 0; i < 3; i++) pids.push(await Supervisor.startDynamicChild(tree));
+      await Supervisor.terminateChild(tree, pids[0]);
+      await Supervisor.stop(tree);
+    }
+    const seen = reports.reports.map(
+      ({ context, reason, child: { id } }) => `${context} ${String(reason)} ${String(id)}`,
+    );
+    assert.deepEqual(seen, ['shutdown_error killed deaf', 'shutdown_error killed deaf']);
+  }));
+
 test('a traced server on a worker thread reports what it takes and answers, until it is told not to', (t) =>
   node.run(async (self) => {
     const reports = watch(t, traceChannel);

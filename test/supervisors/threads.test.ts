@@ -32,7 +32,7 @@ test('a class that its module does not export fails its start on another thread 
     class Unexported extends GenServer {
       static readonly module: string = PlacedCounter.module;
     }
-    await assert.rejects(Unexported.start(undefined, { thread: 1 }), /exports no Unexported; it has PlacedCounter/);
+    await assert.rejects(Unexported.start(undefined, { thread: 1 }), /exports no Unexported; it has .*PlacedCounter/);
   }));
 
 test('a class without a module cannot be placed, and says what is missing', () =>
