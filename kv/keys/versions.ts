@@ -11,6 +11,7 @@ import { presentEnv } from '../../runtime/node/default.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isTagged, tuple } from '../../runtime/term/tuple.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { CASPaxos } from './cas-paxos.ts';
 import { StoreError } from '../errors.ts';
 import { decodeValue, encodeKey, encodeValue } from '../key.ts';
@@ -19,6 +20,7 @@ import { liveCell } from '../operations/lifetime.ts';
 import type { Key } from '../paxos/messages.ts';
 import { plain } from '../operations/results.ts';
 import { presentScheduler, runRequest } from '../operations/run-request.ts';
+import { isCount, listOf, object, type Shape } from '../server/shape.ts';
 import { ThreadCache } from './thread-cache.ts';
 
 export interface Version<T = unknown> {
@@ -42,6 +44,7 @@ const NONE = -1;
 /** With more announced versions than that a writer says at once that its own is written. */
 const OPEN_MAX = 8;
 const NOTHING: Head = { done: NONE, open: [] };
+const isHead: Shape = object({ done: (done) => done === NONE || isCount(done), open: listOf(isCount) });
 const NO_NEXT = 'cannot append: the highest version that there can be is announced, there is none after it';
 
 /** The highest version of a key that this thread knows to be written. */
@@ -212,7 +215,14 @@ class VersionsOf {
   }
 
   async head(): Promise<Head | null> {
-    return (await this.#read<Head>(this.#headKey))?.value ?? null;
+    return this.#asHead((await this.#read(this.#headKey))?.value ?? null);
+  }
+
+  /** Whoever uses the bucket can write there. */
+  #asHead(found: unknown): Head | null {
+    if (found === null || isHead(found)) return found as Head | null;
+    const text = `Versions: something else was written to ${describeValue(tuple(VERSIONS, this.#key))}, where it is kept which versions there are`;
+    throw new StoreError('invalid_value', 'not-applied', text);
   }
 
   /** The highest of the announced versions that is written. */
@@ -243,7 +253,12 @@ class VersionsOf {
     options: RegisterOptions = { ...this.#options, timeoutMs: this.#leftMs },
   ): Promise<Head> {
     const key = tuple(VERSIONS, this.#key);
-    return CASPaxos.changeQuery<Head, Head>(key, change, (head) => head ?? NOTHING, options);
+    return CASPaxos.changeQuery<Head, Head>(
+      key,
+      (head) => change(this.#asHead(head)),
+      (head) => head ?? NOTHING,
+      options,
+    );
   }
 }
 

@@ -112,7 +112,8 @@ async function take(name: unknown, owner: Pid, keeper: Pid): Promise<boolean> {
   for (;;) {
     const put = await PaxosKV.put(globalKey(name), owner, { bucket: LOCK_BUCKET, pid: keeper });
     if (!put.ok) throw refused('register', name, put.error);
-    const holder = put.value as Pid;
+    const holder = put.value;
+    if (!isPid(holder)) throw refused('register', name, 'something that is no pid was written to its key');
     if (owner.equals(holder)) return true;
     if (former !== holder.key) {
       former = holder.key;

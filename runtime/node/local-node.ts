@@ -66,10 +66,12 @@ export class LocalNode {
   readonly #formerPeers = new Set<string>();
   readonly #control: NodeControl = {
     nodeUp: (node, hidden) => {
+      this.#thread.mesh.catchUp(this.systemThread, () => this.nodes().includes(node));
       this.#peers.add(node);
       this.#emit('nodeup', node, hidden);
     },
     nodeDown: (node, reason) => {
+      this.#thread.mesh.catchUp(this.systemThread, () => !this.nodes().includes(node));
       this.#peers.delete(node);
       this.#emit('nodedown', node, reason);
     },

@@ -65,11 +65,13 @@ export async function startNetwork(
       decodes.set(peer.connectionId, { pid, keepFloats: keepFloats || isOurKind(peer), atoms: peer.atoms });
       if (reserved.has(peer.node)) reserved.set(peer.node, null);
       thread.onConnected(peer.node);
+      thread.mesh.flush(); // who hears the event finds it in `nodes()`
       events.nodeUp(peer.node.name, peer.hidden);
     },
     onDown(peer, reason) {
       decodes.delete(peer.connectionId);
       thread.onNodeLost(peer.node, peer.connectionId);
+      thread.mesh.flush();
       events.nodeDown(peer.node.name, reason);
     },
     onUnreachable(node, reason) {

@@ -135,12 +135,17 @@ export class Mesh {
   #endFormer(thread: number): void {
     const former = this.#connections.get(thread);
     if (former === undefined) return;
-    for (let next = receiveMessageOnPort(former.port); next !== undefined; next = receiveMessageOnPort(former.port)) {
-      this.#onBatch(thread, bytesOf(next.message as Batch));
-    }
+    this.catchUp(thread);
     this.#connections.delete(thread);
     former.port.close();
     this.#events.onClosed(thread);
+  }
+
+  /** Delivers now what has come from that thread: it is older than what that has said in another way. */
+  catchUp(thread: number, isEnough: () => boolean = () => false): void {
+    const port = this.#connections.get(thread)?.port;
+    for (let next; port !== undefined && !isEnough() && (next = receiveMessageOnPort(port)) !== undefined;)
+      this.#onBatch(thread, bytesOf(next.message as Batch));
   }
 
   /** False when there is no such thread. @throws `not_sendable` */
@@ -378,7 +383,7 @@ export class Mesh {
   }
 
   #onForward(reader: TermReader, batch: Uint8Array, source: number, node: Atom, start: number): void {
-    const view = viewOf(batch);
+    const view = new DataView(batch.buffer, batch.byteOffset, batch.byteLength);
     const from = reader.position + 8;
     const middle = from + view.getUint32(from - 8);
     const end = middle + view.getUint32(from - 4);
@@ -391,8 +396,4 @@ export class Mesh {
 function bytesOf(batch: Batch): Uint8Array {
   if (typeof batch === 'string') return Buffer.from(batch, 'latin1');
   return batch instanceof Uint8Array ? batch : new Uint8Array(batch);
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -1,9 +1,10 @@
 /** Every node may write where the store's own parts keep their records: that costs the record, and ends nothing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule } from '../../kv/index.ts';
+import { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions } from '../../kv/index.ts';
 import { proclaimedKeyOf } from '../../kv/leader/proclaimed.ts';
 import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
+import { globalKey } from '../../kv/node/global-names.ts';
 import type { ScheduleRecord } from '../../kv/schedule/record.ts';
 import { recordKeyOf } from '../../kv/schedule/register.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
@@ -93,4 +94,20 @@ test('members whose cluster processes were started again know their client', () 
       await self.receive(isDown(ref));
     });
     await eventually(hasClient);
+  }));
+
+test('what is written in the place of a global name, or of the list of versions, is named in the error', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    await quorate.node.run(async () => {
+      await Register.set(tuple(atom('$versions'), 'log'), { done: 1 });
+      for (const use of [() => Versions.append('log', 1), () => Versions.latest('log')])
+        await assert.rejects(use, { message: /something else was written to .*\$versions/ });
+      await PaxosKV.put(globalKey('name'), 'nobody', OWN);
+      await assert.rejects(
+        Agent.start(() => 1, { name: { global: 'name' } }),
+        { message: /no pid/ },
+      );
+    });
   }));

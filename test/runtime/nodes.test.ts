@@ -185,3 +185,18 @@ test('a node whose former life still has its name and its port, though it was ki
   t.after(() => node.stop());
   assert.equal(node.port, port);
 });
+
+test('who hears nodeup finds the node in nodes(), and who hears nodedown does not', async (t) => {
+  const epmdPort = await freePort();
+  const [node, other] = [await startNode(t, epmdPort, 1), await startNode(t, epmdPort, 0, OTHER)];
+  const seen: boolean[] = [];
+  node.on('nodeup', () => seen.push(node.nodes().includes(OTHER)));
+  node.on('nodedown', () => seen.push(!node.nodes().includes(OTHER)));
+  for (let round = 0; round < 20; round++) {
+    await other.connect(node.name);
+    await until(() => seen.length > 2 * round);
+    await other.disconnect(node.name);
+    await until(() => seen.length > 2 * round + 1);
+  }
+  assert.deepEqual(new Set(seen), new Set([true]));
+});
