@@ -2,7 +2,7 @@
 import type { Incarnation } from '../paxos/messages.ts';
 import { hasMember, hasRecord } from './config.ts';
 import { connectedHellos, hasBucketMerged, isGone, isLeaving, isRemoved, ownBoot } from './evidence.ts';
-import { explainBucket } from './words/explain.ts';
+import { explainBucket, explainUnreachable } from './words/explain.ts';
 import { saidOf } from './messages/hello.ts';
 import { ownSeat } from './plan.ts';
 import { chainOf, newestOf } from './record/record.ts';
@@ -20,6 +20,7 @@ export function viewOf(state: ClusterState, bucket: string): BucketView {
   }
   const { configs } = chainOf(state.record, bucket);
   const renew = renewal(state, bucket, me);
+  const waits = explainBucket(state, bucket);
   return {
     bucket,
     me,
@@ -27,7 +28,7 @@ export function viewOf(state: ClusterState, bucket: string): BucketView {
     present,
     renew,
     isSettled: isSettled(state, bucket),
-    waits: explainBucket(state, bucket),
+    waits: waits === null ? null : [waits, ...explainUnreachable(state)].join('; '),
   };
 }
 

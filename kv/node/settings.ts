@@ -1,6 +1,6 @@
 /**
  * Options of `startQuorate` from the environment, for the same program on many machines. What is given in code wins,
- * and what is empty counts as not set. Each variable can be had from a file instead, as secrets are mounted into
+ * and an empty variable counts as not set. Each variable can be had from a file instead, as secrets are mounted into
  * containers: `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
  */
 import { readFileSync, statSync } from 'node:fs';
@@ -82,7 +82,10 @@ export function readVariable(name: string, environment: NodeJS.ProcessEnv): stri
     // who can write it decides who gets in
     if (name === 'QUORATE_COOKIE' && process.platform !== 'win32' && (statSync(file).mode & 0o022) !== 0)
       throw new Error(`others than its owner can write ${file}: chmod go-w it`);
-    return readFileSync(file, 'utf8').trim() || null;
+    const content = readFileSync(file, 'utf8').trim();
+    // a secret that was not mounted must not leave the node without TLS, or with another cookie
+    if (content === '') throw new Error(`${file} is empty`);
+    return content;
   } catch (error) {
     throw new BadArgumentError(`${name}_FILE: ${(error as Error).message}`);
   }

@@ -58,14 +58,17 @@ export async function createTlsTransport(options: TlsOptions): Promise<Transport
   };
 }
 
+const PEM = '-----BEGIN ';
+
 async function readPem(option: string, value: string): Promise<string> {
-  if (typeof value === 'string' && value.includes('-----BEGIN ')) return value;
-  try {
-    return await readFile(value, 'utf8');
-  } catch (cause) {
+  if (typeof value === 'string' && value.includes(PEM)) return value;
+  const text = await readFile(value, 'utf8').catch((cause: unknown) => {
     const message = `cannot read tls.${option}: ${String(value)} is neither PEM text nor the path of a readable file`;
     throw new QuorateError('bad_certificate', message, { cause });
-  }
+  });
+  // Node takes an empty text for none, and trusts the public authorities then
+  if (text.includes(PEM)) return text;
+  throw new QuorateError('bad_certificate', `cannot use tls.${option}: there is no PEM text in ${value}`);
 }
 
 async function listenTls(

@@ -126,7 +126,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #join(group: unknown, given: unknown): unknown {
     const pids = listOf(given);
-    if (pids.length === 0) return BADARG;
+    if (pids.length === 0) return Array.isArray(given) && given.length === 0 ? OK : BADARG;
     if (pids.some((pid) => pid.nodeAtom !== this.self.nodeAtom)) return NOLOCAL;
     this.#local.add(group, pids);
     for (const pid of pids) {

@@ -12,7 +12,7 @@
  */
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { isPid, type Pid } from '../../runtime/term/pid.ts';
 
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
@@ -85,13 +85,15 @@ export class Pg {
     );
   }
 
-  /** Takes processes out of a group, once each. False when none of them was in it. */
+  /** Takes processes out of a group, once each. False when none of them was in it. @throws `badarg` */
   static async leave(group: unknown, pids: Pid | readonly Pid[], options?: PgOptions): Promise<boolean> {
+    if (![pids].flat().every(isPid)) throw new BadArgumentError('Pg.leave: takes a pid or a list of pids');
     return (await ask(options, tuple3(nameAtom('leave_local'), group, pids))) === OK;
   }
 
   /**
-   * The members on all nodes, each as often as it joined. Members on a node that is lost are gone.
+   * The members on all nodes, each as often as it joined. Members on a node that is lost are gone. Rejects with `noproc`
+   * when the scope does not run here, where OTP says that there are none.
    *
    * ```ts
    * const workers = await Pg.getMembers('workers');

@@ -31,7 +31,7 @@ import type { CallOptions } from './behaviour.ts';
 import { GenServer } from './gen-server.ts';
 import { Next, type Call, type CallResult, type CastResult, type From, type InitResult } from './gen-server-types.ts';
 import type { MaybePromise, ServerRef } from './gen-server-types.ts';
-import { loadFunction, type ModuleStart } from '../start/load.ts';
+import { assertOwn, loadFunction, type ModuleStart } from '../start/load.ts';
 import type { DirectRef, GlobalName, ViaName } from '../start/names.ts';
 import { startClass } from '../start/start-class.ts';
 import { pidOf, START_OPTIONS, type StartOptions } from '../start/start.ts';
@@ -252,7 +252,10 @@ function ask(
 }
 
 function packFunction(self: Self, agent: ServerRef, fn: AgentFunction<never, unknown>): NodeLocal {
-  if (typeof fn !== 'function') return new NodeLocal(copyTerm(fn));
+  if (typeof fn !== 'function') {
+    assertOwn(fn, 'agent');
+    return new NodeLocal(copyTerm(fn));
+  }
   const target = resolveServer(self, agent);
   // the call asks again, and tells of a registry that fails
   if (target instanceof Promise) target.catch(() => undefined);

@@ -2,14 +2,21 @@
  * Code by where it is exported, found as a spawn by module finds it. What a message says is checked before: see
  * `NodeLocal`.
  */
+import { QuorateError } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { isForeign } from '../../runtime/term/foreign.ts';
 
 /** A function or server class by where it is exported: can be sent to a supervisor on another thread. */
 export interface ModuleStart {
   readonly module: string;
   readonly exported: string;
   readonly args?: readonly unknown[];
+}
+
+/** For what is about to be copied, after which nothing tells where it came from. @throws `notsup` */
+export function assertOwn(start: ModuleStart, what: string): void {
+  if (isForeign(start)) throw new QuorateError('notsup', `${what}: its module was named by another node`);
 }
 
 type AnyFunction = (...args: unknown[]) => unknown;

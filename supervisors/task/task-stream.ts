@@ -22,7 +22,10 @@ import { readOutcome, refOfResult, type TaskFunction, type TaskHandle, type Task
 export interface StreamOptions {
   /** Default: the number of processors. */
   readonly maxConcurrency?: number;
-  /** Outcomes in the order of the items (default), or as they come. */
+  /**
+   * Outcomes in the order of the items (default), or as they come. In order, the work goes on behind a slow item for at
+   * most 16 times `maxConcurrency` items.
+   */
   readonly ordered?: boolean;
   /** How long one task may take; default 5000. */
   readonly timeoutMs?: number;
@@ -62,6 +65,8 @@ interface Waiting<Result> {
 const WAKE: Atom = nameAtom('$wake');
 const LATE: Atom = nameAtom('$late');
 const STREAM_TIMEOUT_MS = 5000;
+/** While the consumer waits for a slow task the others go on, and their results are kept. */
+const AHEAD_TIMES = 16;
 
 export async function* streamTasks<Item, Result>(
   items: Iterable<Item> | AsyncIterable<Item>,
@@ -176,9 +181,15 @@ class Stream<Item, Result> {
     }
   }
 
+  get #hasRoom(): boolean {
+    const isHeldUp = this.#consumer !== null && this.#due.first?.outcome === null;
+    const openMax = this.#maxConcurrency * (isHeldUp ? AHEAD_TIMES : 1);
+    return this.#running.size < this.#maxConcurrency && this.#openCount < openMax;
+  }
+
   /** Pulls items while there is room; of a slow source one at a time, without waiting for it. */
   async #startMore(self: Self): Promise<void> {
-    while (!this.#exhausted && this.#failure === null && this.#openCount < this.#maxConcurrency) {
+    while (!this.#exhausted && this.#failure === null && this.#hasRoom) {
       if (this.#items.length === 0) this.#pull();
       if (this.#items.length === 0) return;
       const item = this.#items.shift() as Item;
@@ -219,7 +230,9 @@ class Stream<Item, Result> {
     this.#finish(self, entry, readOutcome(entry.task, message as readonly unknown[]));
     const outcome = entry.outcome as TaskOutcome<Result> | null;
     if (outcome?.kind !== 'exit' || !this.#options.linked || this.#owner === undefined) return;
-    self.exit(this.#owner.pid, outcome.reason);
+    // as by a link; who traps exits has it among the outcomes
+    const owner = innerOf(this.#owner);
+    if (!owner.trapping && outcome.reason !== Exit.normal) owner.end(outcome.reason);
   }
 
   #finish(self: Self, entry: Entry<Result>, outcome: TaskOutcome<Result>): void {

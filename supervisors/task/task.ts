@@ -13,7 +13,8 @@
  * Source: Elixir 1.14, Task.
  */
 import { assertKnown, type OptionNames } from '../../runtime/process/assert-options.ts';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { BadArgumentError, hasCode } from '../../runtime/errors.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -122,7 +123,7 @@ export class Task<Result = unknown> implements TaskHandle {
 
   /**
    * The results in the order of the tasks; all must come within `timeoutMs`. The first that fails ends the wait, and
-   * the results that have come until then are dropped.
+   * the results of all others are dropped.
    *
    * ```ts
    * const [tea, milk] = await Task.awaitMany([teaTask, milkTask]);
@@ -140,13 +141,18 @@ export class Task<Result = unknown> implements TaskHandle {
       if (outcome?.kind === 'ok') return outcome.value;
       throw createTaskError('await', task, outcome?.reason, timeoutMs);
     };
-    await receiveEach(tasks, options, 'Task.awaitMany', (task, outcome) => values.set(task, valueOf(task, outcome)));
-    const results: unknown[] = [];
-    for (const task of tasks as readonly Task[]) {
-      if (values.has(task)) results.push(values.get(task));
-      else results.push(valueOf(task, await giveUp(ownerOf(task, options, 'Task.awaitMany', CALL_OPTIONS), task)));
+    const take = (task: Task, outcome: TaskOutcome<unknown>): unknown => values.set(task, valueOf(task, outcome));
+    try {
+      await receiveEach(tasks, options, 'Task.awaitMany', take);
+      return (tasks as readonly Task[]).map((task) =>
+        values.has(task) ? values.get(task) : valueOf(task, undefined),
+      ) as unknown as Results;
+    } catch (error) {
+      const open = (tasks as readonly Task[]).filter((task) => !values.has(task));
+      if (hasCode(error, 'timeout') || hasCode(error, 'exit'))
+        dropResults(requireCaller(options, 'Task.awaitMany', CALL_OPTIONS), open);
+      throw error;
     }
-    return results as unknown as Results;
   }
 
   /**
@@ -180,7 +186,8 @@ export class Task<Result = unknown> implements TaskHandle {
 
   /**
    * Unlinks the task and ends it: told to shut down and killed after `timeoutMs`, or killed at once. Resolves when it
-   * is gone, to its result if it had one, to its reason if it ended otherwise, else to undefined.
+   * is gone, to its result if it had one, to undefined if it ended as told, else to its reason: `killed` when it took
+   * too long, `noproc` when it was awaited before.
    *
    * ```ts
    * await Task.shutdown(task, 1000);
@@ -194,17 +201,17 @@ export class Task<Result = unknown> implements TaskHandle {
     const self = ownerOf(task, options, 'Task.shutdown');
     self.unlink(task.pid);
     const isGone = isDown(self.monitor(task.pid));
-    self.exit(task.pid, shutdown === 'brutalKill' ? Exit.kill : Exit.shutdown);
+    const [signal, asTold] = shutdown === 'brutalKill' ? [Exit.kill, Exit.killed] : [Exit.shutdown, Exit.shutdown];
+    self.exit(task.pid, signal);
     const timeoutMs = typeof shutdown === 'number' ? shutdown : Infinity;
-    if ((await self.receive(isGone, { timeoutMs, otherwise: null })) === null) {
+    let down = await self.receive(isGone, { timeoutMs, otherwise: null });
+    if (down === null) {
       self.exit(task.pid, Exit.kill);
-      await self.receive(isGone);
+      down = await self.receive(isGone);
     }
-    const outcome = await receiveOutcome(self, task, 0);
+    const outcome = (await receiveOutcome(self, task, 0)) ?? { kind: 'exit', reason: down.reason };
     self.demonitor(task.ref, { flush: true });
-    if (outcome?.kind === 'exit' && (outcome.reason === Exit.shutdown || outcome.reason === Exit.killed))
-      return undefined;
-    return outcome;
+    return outcome.kind === 'exit' && outcome.reason === asTold ? undefined : outcome;
   }
 
   /**
@@ -217,7 +224,7 @@ export class Task<Result = unknown> implements TaskHandle {
   static ignore(task: Task, options?: CallerOptions): void {
     const self = ownerOf(task, options, 'Task.ignore');
     self.unlink(task.pid);
-    self.demonitor(task.ref, { flush: true });
+    if (!self.demonitor(task.ref, { info: true })) innerOf(self).discardFirst((one) => isResultOf(task.ref, one), null);
   }
 
   /**
@@ -346,6 +353,13 @@ async function receiveEach<Result>(
       if (task !== undefined && awaited.delete(task.ref.key)) take(task, readOutcome(task, message));
     }
   }
+}
+
+/** Those that have come, and those that are to come. */
+function dropResults(self: Self, tasks: readonly Task[]): void {
+  const refs = new Set<string | undefined>(tasks.map(({ ref }) => ref.key));
+  for (const { ref } of tasks) self.demonitor(ref);
+  innerOf(self).takeAll((message): message is unknown => refs.has(refOfResult(message)?.key), null);
 }
 
 /** The time is up. A result that came between the deadline and the end of the alias still counts. */

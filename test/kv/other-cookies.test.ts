@@ -1,8 +1,10 @@
-/** Nodes that run and cannot be connected: their cookies differ, or an Erlang node has the name of one of ours. */
+/** Nodes that run and cannot be connected: their cookies, names or TLS differ, or an Erlang node has the name of one of ours. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { startQuorate, type Quorate } from '../../kv/index.ts';
+import { LocalNode } from '../../runtime/index.ts';
 import { ERL_MISSING, startErl } from '../dist/erl-node.ts';
+import { makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
 
@@ -40,6 +42,7 @@ for (const threads of [0, 1]) {
         PATIENCE_MS,
       );
       assert.doesNotMatch(waitsOf(node), /; start n/, 'it runs already');
+      await assert.rejects(node.quorate.ready({ timeoutMs: 100 }), { message: /runs with another cookie/ });
       const about = (): string[] => node.lines.filter((line) => line.includes('bad_cookie'));
       await until(() => about().length > 0, 'the line in the log', PATIENCE_MS);
       assert.equal(about().length, 1, about().join('\n'));
@@ -63,4 +66,36 @@ test('an Erlang node under the name of a founder is refused, and named', { skip:
   const other = await startErl({ name: 'erl@127.0.0.1', cookie: 'one', epmdPort: port });
   t.after(() => other.kill());
   assert.equal(await other.eval(`net_adm:ping('${N1}')`), 'pong');
+});
+
+test('a node that answers under another name is not said to be down', async (t) => {
+  const port = await freePort();
+  const node = await start(t, N1, 'one', port, 0);
+  const other = await LocalNode.start({
+    name: 'n2@localhost',
+    cookie: 'one',
+    epmd: { port },
+    threads: 0,
+    logger: false,
+  });
+  t.after(() => other.stop());
+  await until(
+    () => waitsOf(node).includes(`${N2} has another name`),
+    () => waitsOf(node),
+    PATIENCE_MS,
+  );
+  assert.doesNotMatch(waitsOf(node), /; start n/);
+});
+
+test('a node without TLS says that the other may have it', { skip: skipWithoutOpenssl() }, async (t) => {
+  const port = await freePort();
+  const node = await start(t, N1, 'one', port, 0);
+  const tls = makeCertificates(t).node;
+  const other = await LocalNode.start({ name: N2, cookie: 'one', epmd: { port }, threads: 0, logger: false, tls });
+  t.after(() => other.stop());
+  await until(
+    () => waitsOf(node).includes('do both use TLS'),
+    () => waitsOf(node),
+    PATIENCE_MS,
+  );
 });

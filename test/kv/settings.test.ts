@@ -1,7 +1,7 @@
 /** Options of a node from the environment. */
 import assert from 'node:assert/strict';
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { devNull, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { explainUnknownVariables, withEnvironment } from '../../kv/node/settings.ts';
@@ -50,6 +50,7 @@ test('a variable is read from the file that its name with _FILE says', () => {
       /^.*QUORATE_COOKIE_FILE: ENOENT/,
     );
     assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file, QUORATE_COOKIE: 'x' }), /both set/);
+    assert.throws(() => withEnvironment({}, { QUORATE_TLS_CA_FILE: devNull }), /QUORATE_TLS_CA_FILE: .* is empty/);
     chmodSync(file, 0o666);
     assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file }), /chmod go-w/);
   } finally {

@@ -113,11 +113,12 @@ test('shutdown unlinks and ends a task; one that had replied gives its result, o
       return forEver(own);
     });
     await Task.yield(stubborn, { timeoutMs: 1 });
-    assert.equal(await Task.shutdown(stubborn, 10), undefined);
+    assert.deepEqual(await Task.shutdown(stubborn, 10), { kind: 'exit', reason: Exit.killed });
     assert.equal(await Task.shutdown(Task.async(forEver), 'brutalKill'), undefined);
     const done = Task.async(() => 'done');
     await self.receive(isDown(self.monitor(done.pid)), { timeoutMs: 60_000 });
     assert.deepEqual(await Task.shutdown(done), { kind: 'ok', value: 'done' });
+    assert.deepEqual(await Task.shutdown(done), { kind: 'exit', reason: Exit.noproc });
     const failed = Task.async((own) => own.exit(atom('bad')));
     await self.receive(isDown(self.monitor(failed.pid)), { timeoutMs: 60_000 });
     assert.deepEqual(await Task.shutdown(failed), { kind: 'exit', reason: atom('bad') });

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
@@ -231,7 +232,7 @@ test('the cookie is needed over TLS too', options, async (t) => {
 });
 
 test(
-  'a file that is not there, text that is no certificate and a key that does not fit are bad_certificate',
+  'a file that is not there or empty, text that is no certificate and a key that does not fit are bad_certificate',
   options,
   async (t) => {
     const { node: pem, stranger } = makeCertificates(t);
@@ -239,6 +240,7 @@ test(
       { ...pem, cert: '/nowhere/cert.pem' },
       { ...pem, cert: '-----BEGIN CERTIFICATE-----\nrubbish\n-----END CERTIFICATE-----\n' },
       { ...pem, key: stranger.key },
+      ...['cert', 'key', 'ca'].map((option) => ({ ...pem, [option]: devNull })),
     ];
     const epmd = { port: await freePort() };
     for (const threads of SYSTEM_THREADS) {

@@ -103,7 +103,7 @@ function explainFounding(state: ClusterState): string {
   const { name } = state.record;
   const here = reachableFounders(state);
   if (!founders.includes(name) || !state.mayFound)
-    return `${name} waits for a node of the cluster: none of ${list(founders)} answers yet`;
+    return `${name} waits for a node of the cluster: it is connected to none of ${list(founders)} yet`;
   const needed = quorumSize(clusterSize);
   const there = `no cluster yet: ${here.length} of ${founders.length} founders are here`;
   if (here.length >= needed) return `${there}, and about to found it`;
@@ -120,13 +120,22 @@ function startText(state: ClusterState, missing: readonly NodeName[]): string {
 /** Nodes that answer and cannot be connected, each with what would help. */
 export function explainUnreachable(state: ClusterState): readonly string[] {
   const away = [...state.peers.values()].filter((peer) => peer.hello === null);
-  return away.map(({ name }) => unreachableText(state, name)).filter((text) => text !== null);
+  return away
+    .map(({ name }) => unreachableText(state, name) ?? closedText(state, name))
+    .filter((text) => text !== null);
+}
+
+/** That may as well be a proxy before a node that does not run. */
+function closedText(state: ClusterState, name: NodeName): string | null {
+  if (state.unreachable.get(name) !== 'closed') return null;
+  return `what answers for ${name} closes the connection: if that node runs, see its log; do both use TLS, or neither?`;
 }
 
 function unreachableText(state: ClusterState, name: NodeName): string | null {
   const reason = state.unreachable.get(name) ?? '';
   if (reason === 'bad_cookie') return `${name} runs with another cookie: start all nodes with the same one`;
   if (reason === 'reserved_name') return `what runs as ${name} is no node of quorate: end it, or give it another name`;
+  if (reason === 'bad_name') return `what answers for ${name} has another name: write hosts the same way on all nodes`;
   if (isOutOfHandles(reason)) return explainHandles(name);
   if (reason.startsWith('tls_')) return `there is no TLS connection to ${name} (${reason}): the log says what is wrong`;
   return null;

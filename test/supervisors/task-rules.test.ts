@@ -1,0 +1,70 @@
+/** Rules of Task and Pg, each tried with Elixir 1.14 on OTP 25 first. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { atom, Exit, isDown, type Pid, type Self } from '../../runtime/index.ts';
+import { markForeign } from '../../runtime/term/foreign.ts';
+import { Agent, Pg, Task, TaskSupervisor } from '../../supervisors/index.ts';
+import { createTestNode } from './kit.ts';
+
+const node = createTestNode();
+
+async function finish(self: Self, pid: Pid): Promise<void> {
+  const monitor = self.monitor(pid);
+  self.send(pid, 'go');
+  await self.receive(isDown(monitor));
+}
+
+test('no result arrives after awaitMany has timed out or failed, or after ignore', () =>
+  node.run(async (self) => {
+    const supervisor = await TaskSupervisor.startLink();
+    const waiting = (): Promise<Task> => TaskSupervisor.asyncNolink(supervisor, (own) => own.receive());
+    const failing = await TaskSupervisor.asyncNolink(supervisor, (own) => own.exit(Exit.shutdown));
+    const [first, second, third, ignored] = [await waiting(), await waiting(), await waiting(), await waiting()];
+    await assert.rejects(Task.awaitMany([first, second], { timeoutMs: 1 }), { code: 'timeout' });
+    await assert.rejects(Task.awaitMany([failing, third]), { code: 'exit' });
+    for (const { pid } of [first, second, third, ignored]) await finish(self, pid);
+    Task.ignore(ignored);
+    assert.deepEqual(self.processInfo().messages, []);
+  }));
+
+test('who traps exits gets the end of a task of a stream as an outcome only, whatever its reason', () =>
+  node.run(async (self) => {
+    self.trapExit(true);
+    const reasons = [atom('boom'), Exit.kill];
+    const outcomes: unknown[] = [];
+    for await (const outcome of Task.asyncStream(reasons, (reason, own) => own.exit(reason))) outcomes.push(outcome);
+    assert.deepEqual(
+      outcomes,
+      reasons.map((reason) => ({ kind: 'exit', reason })),
+    );
+    assert.deepEqual(self.processInfo().messages, []);
+  }));
+
+test('a slow item of a stream in order does not hold up the work on the next ones', () =>
+  node.run(async () => {
+    let release = (): void => undefined;
+    const released = new Promise<void>((resolve) => (release = resolve));
+    const work = (item: number): unknown => (item === 0 ? released : item === 4 && release());
+    const kinds: string[] = [];
+    for await (const { kind } of Task.asyncStream([0, 1, 2, 3, 4], work, { maxConcurrency: 2 })) kinds.push(kind);
+    assert.deepEqual(kinds, Array(5).fill('ok'));
+  }));
+
+test('what is from a peer names no module for an agent or a task', () =>
+  node.run(async () => {
+    const named = { module: 'data:text/javascript,export const f = () => 1', exported: 'f' };
+    const [agent, tasks] = [await Agent.startLink(() => 0), await TaskSupervisor.startLink()];
+    assert.equal(await Agent.get(agent, named), 1);
+    markForeign(named);
+    await assert.rejects(Agent.get(agent, named), { code: 'notsup' });
+    await assert.rejects(TaskSupervisor.startTask(tasks, named), { code: 'notsup' });
+    await assert.rejects(Task.asyncPlaced(named), { code: 'notsup' });
+  }));
+
+test('nobody may join a group; what is no pid cannot leave one', () =>
+  node.run(async () => {
+    await Pg.startLink();
+    await Pg.join('group', []);
+    await assert.rejects(Pg.leave('group', 'nobody' as never), { code: 'badarg' });
+    await Pg.stop();
+  }));
