@@ -47,6 +47,7 @@ export type {
   ReplyTo,
   RequestOf,
   NameOfServer,
+  SpecOfServer,
   ServerPid,
   ServerRef,
 } from './server/gen-server-types.ts';

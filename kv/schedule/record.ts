@@ -95,6 +95,8 @@ export const LATE_MS: number = 60_000;
 /** More are not made up for, and not queued. */
 export const DUE_MAX = 100;
 const PAST_MAX = 20;
+/** A tick is decided on within milliseconds. */
+const OUTAGE_MS = 1000;
 
 /**
  * The plan that was given last holds. When it has other times, what was planned before and not given out is no more.
@@ -133,13 +135,16 @@ export function decide(record: ScheduleRecord, nowMs: number): ScheduleRecord {
   // one run makes up for all, also one that comes in time
   const madeUpFor = missed === 'all' ? late : missed === 'once' && onTime.length === 0 ? late.slice(-1) : [];
   const lost = late.filter((tick) => !madeUpFor.includes(tick));
-  const isFree = record.due.length === 0 && record.running.length === 0;
+  const isIdle = record.due.length === 0 && record.running.length === 0;
+  // when nobody could decide for a while, nobody could begin what was due either
+  const wasOutage = toMs - (instants[0] as number) > OUTAGE_MS && record.running.every((run) => run.isPending === true);
+  const isFree = isIdle || (wasOutage && record.due.length < DUE_MAX);
   const before = { ...record, decidedMs, due: [...record.due, ...madeUpFor] };
   const decided = withPast(before, lost.map(notRun('missed', nowMs)));
   return onTime.reduce((next, tick) => admit(next, tick, isFree, nowMs), decided);
 }
 
-/** `isFree`: nothing ran or waited when it came. Several that come late together have not been in each other's way. */
+/** `isFree`: no job ran when it came. Several that come late together have not been in each other's way. */
 function admit(record: ScheduleRecord, tick: Tick, isFree: boolean, nowMs: number): ScheduleRecord {
   const { plan, due, running } = record;
   if (isFree || plan.overlap === 'allow' || (plan.overlap === 'queue' && due.length < DUE_MAX))

@@ -9,6 +9,8 @@ import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Tuple } from '../../runtime/term/tuple.ts';
 import type { BehaviourClass, ChildSpec, NameOfServer, NameRegistry, ViaName } from '../../supervisors/index.ts';
+import type { SpecOfServer } from '../../supervisors/index.ts';
+import type { ArgsOf } from '../../supervisors/server/gen-server-types.ts';
 import { inProcess } from '../../supervisors/start/caller.ts';
 import { inTurn, sendAs } from '../../supervisors/start/names.ts';
 import { KeyMap } from '../key-map.ts';
@@ -25,6 +27,14 @@ import { standBy, standByForEver } from './stand-by.ts';
 
 /** How a singleton is kept in its supervisor, as any child. */
 export type StandingOptions = Partial<Pick<ChildSpec, 'id' | 'restart' | 'significant'>>;
+
+type WithoutArguments<T extends BehaviourClass> =
+  undefined extends ArgsOf<InstanceType<T>> ? unknown : 'its init takes an argument: give Class.childSpec(argument)';
+
+/** A class that the first signature of `name` refuses fits no other. */
+interface NoClass {
+  readonly prototype?: undefined;
+}
 
 const standing: WeakMap<Scheduler, Map<Key, true>> = new WeakMap();
 
@@ -73,6 +83,8 @@ class SingletonName implements NameRegistry {
  * await Counter.call(counter, 'increment');
  * ```
  *
+ * An init that takes an argument gets it by `Class.childSpec(argument)` in the place of the class.
+ *
  * A use rejects with a StartError when the init of the process failed; the next one tries again. It waits while the
  * process starts, while it is taken over from a node that was lost, and without a quorum (`timeout` after `timeoutMs`);
  * it is refused with `overloaded` when more than `waitingMax` wait already. A cast is lost where a call would reject,
@@ -82,10 +94,15 @@ class SingletonName implements NameRegistry {
  */
 export function name<T extends BehaviourClass>(
   key: unknown,
-  spec: T,
+  spec: T & WithoutArguments<T>,
   options?: SingletonOptions,
 ): NameOfServer<InstanceType<T>>;
-export function name(key: unknown, spec: SingletonSpec, options?: SingletonOptions): ViaName;
+export function name<Server>(
+  key: unknown,
+  spec: SpecOfServer<Server>,
+  options?: SingletonOptions,
+): NameOfServer<Server>;
+export function name(key: unknown, spec: SingletonSpec & NoClass, options?: SingletonOptions): ViaName;
 export function name(key: unknown, spec: SingletonSpec, options: SingletonOptions = {}): ViaName {
   const of = 'Paxtor.name';
   const checked = checkSingleton(of, key, spec);

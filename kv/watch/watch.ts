@@ -26,7 +26,7 @@ import { endOfWatch, Watcher, type WatchEvent, type WatchPlan } from './watcher.
  * that.
  *
  * The first `next()` rejects with `invalid_value` or `no_node`; with `no_bucket` when this node does not run the
- * bucket.
+ * bucket. A function in the place of the options throws at once.
  *
  * ```ts
  * for await (const event of PaxosKV.watch('visits')) if (event.kind === 'value') console.log(event.value);
@@ -36,6 +36,13 @@ export function watch<T = unknown>(
   what: unknown,
   options: WatchOptions = {},
 ): AsyncIterableIterator<WatchEvent<T>, undefined> {
+  // at once: who gives a callback never asks for a first event
+  if (typeof options === 'function')
+    throw new StoreError(
+      'invalid_value',
+      'not-applied',
+      'watch: takes no callback; write for await (const event of watch(key))',
+    );
   return new Watch<T>(what, options);
 }
 

@@ -92,8 +92,8 @@ export class Pg {
   }
 
   /**
-   * The members on all nodes, each as often as it joined. Members on a node that is lost are gone. Rejects with `noproc`
-   * when the scope does not run here, where OTP says that there are none.
+   * The members on all nodes, each as often as it joined. Members on a node that is lost are gone. Rejects with
+   * `noproc` when the scope does not run here, where OTP says that there are none.
    *
    * ```ts
    * const workers = await Pg.getMembers('workers');

@@ -6,8 +6,9 @@ import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { castServer, replyTo } from './call.ts';
 import { CALL_OPTIONS, type CallerOptions, inProcess, requireCaller, withCaller } from '../start/caller.ts';
-import { classChild, type ChildOptions, type ChildSpec } from '../start/child-spec.ts';
+import { classChild, type ChildOptions } from '../start/child-spec.ts';
 import type {
+  SpecOfServer,
   AnyCall,
   ArgsOf,
   CastsOf,
@@ -63,10 +64,10 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
   static childSpec<T extends BehaviourClass>(
     this: T,
     ...[args, options = {}, ...more]: StartArguments<ArgsOf<InstanceType<T>>, ChildOptions>
-  ): ChildSpec {
+  ): SpecOfServer<InstanceType<T>> {
     if (more.length > 0)
       throw new BadArgumentError(`${this.name}.childSpec: takes args and one object, as { id, name }`);
-    return classChild(this, args, options);
+    return classChild(this, args, options) as SpecOfServer<InstanceType<T>>;
   }
 
   /**

@@ -74,6 +74,8 @@ export function callServer(self: Self, server: ServerRef, request: unknown, time
 export interface FailedRequest {
   readonly code: CallErrorCode;
   readonly why: unknown;
+  /** The time was up before it was known where to. */
+  readonly isUnsent?: true;
 }
 
 type Fail = (failed: FailedRequest) => Error;
@@ -158,7 +160,7 @@ async function askPatiently(
 function inTime<T>(env: Env, target: Promise<T>, timeoutMs: number, fail: Fail): Promise<T> {
   if (timeoutMs === Infinity) return target;
   return new Promise((resolve, reject) => {
-    const timer = env.setTimer(timeoutMs, () => reject(fail({ code: 'timeout', why: Exit.timeout })));
+    const timer = env.setTimer(timeoutMs, () => reject(fail({ code: 'timeout', why: Exit.timeout, isUnsent: true })));
     target.then(resolve, reject).finally(() => timer.cancel());
   });
 }
@@ -306,12 +308,14 @@ export function createExitError(failed: FailedRequest, reason: unknown, what: st
   return new CallError(code, why, reason, `${what} ${describeFailed(failed, text, timeoutMs)}`, error);
 }
 
-function describeFailed({ code, why }: FailedRequest, text: string, timeoutMs: number): string {
+function describeFailed({ code, why, isUnsent }: FailedRequest, text: string, timeoutMs: number): string {
   switch (code) {
     case 'noproc':
       return 'failed: there is no such process';
     case 'timeout':
-      return `got no reply within ${timeoutMs} ms`;
+      return isUnsent === true
+        ? `was not sent: who has the name was not known within ${timeoutMs} ms (is it being started, or is there no quorum?)`
+        : `got no reply within ${timeoutMs} ms`;
     case 'noconnection':
       return `got no reply: the connection to ${isTuple(why) ? textOf(why[1]) : 'its node'} was lost, or never made`;
     case 'calling_self':

@@ -6,6 +6,7 @@
 import { givenReason } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { TupleOf } from '../../runtime/term/tuple.ts';
+import type { ChildSpec } from '../start/child-spec.ts';
 import type { DirectRef, GlobalName, ViaName } from '../start/names.ts';
 
 /** One kind of call: `Call<{ kind: 'get'; key: string }, number>`. Only a type. */
@@ -36,6 +37,9 @@ export type ServerPid<Server> = Pid & { readonly [serverType]: Server };
 
 /** A name that knows which server has it: what `Paxtor.name` gives for a class. */
 export type NameOfServer<Server> = ViaName & { readonly [serverType]: Server };
+
+/** A child spec that knows which server it starts: what `childSpec` of a class gives. */
+export type SpecOfServer<Server> = ChildSpec & { readonly [serverType]: Server };
 
 /** Whom to call: a pid, a registered name of this node, `{Name, Node}`, or a name that a registry keeps. */
 export type ServerRef = DirectRef | ViaName | GlobalName;

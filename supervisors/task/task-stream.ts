@@ -124,6 +124,10 @@ class Stream<Item, Result> {
     }
     if (!(typeof timeoutMs === 'number' && timeoutMs >= 0))
       throw new BadArgumentError(`Task.asyncStream: timeoutMs must be a number >= 0, not ${timeoutMs}`);
+    if (!(Symbol.asyncIterator in Object(items) || Symbol.iterator in Object(items)))
+      throw new BadArgumentError(
+        'Task.asyncStream: takes an array or another iterable; a promise of one is awaited first',
+      );
     this.#fn = fn;
     this.#start = start;
     this.#iterator = Symbol.asyncIterator in items ? items[Symbol.asyncIterator]() : items[Symbol.iterator]();

@@ -1,4 +1,4 @@
-/** Nodes that run and cannot be connected: their cookies, names or TLS differ, or an Erlang node has the name of one of ours. */
+/** Nodes that run and cannot be connected: cookies, names or TLS differ, or an Erlang node has a name of ours. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { startQuorate, type Quorate } from '../../kv/index.ts';

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   agreeOn,
+  begin,
   decide,
   end,
   giveBack,
@@ -58,7 +59,7 @@ test('a tick is taken by one, and the next one waits for its plan', () => {
 
 test('a tick that comes while the one before goes on is skipped, waits, runs beside it, or takes its place', () => {
   const busy = (overlap: Plan['overlap']): ScheduleRecord =>
-    decide(take(decide(createRecord({ overlap }), 1010), claimOf(1), 1010), 3010);
+    decide(begin(take(decide(createRecord({ overlap }), 1010), claimOf(1), 1010), claimOf(1)), 3010);
   assert.deepEqual([due(busy('skip')), outcomes(busy('skip'))], [[], ['skipped', 'skipped']]);
   assert.deepEqual([due(busy('queue')), isOpen(busy('queue'))], [[2000, 3000], false]);
   assert.deepEqual([due(busy('allow')), isOpen(busy('allow'))], [[2000, 3000], true]);
@@ -84,6 +85,16 @@ test('ticks that nobody ran in time are missed, made up for by one run, or run o
   assert.deepEqual(due(decide(createRecord({ when: 15_000, missed: 'all' }), 91_000)).length, 6);
   // up to a minute is not late
   assert.deepEqual(due(decide(createRecord({ when: 60_000 }), 119_000)), [60_000]);
+});
+
+test('the ticks of an outage are not skipped for the first of them, which could not begin either', () => {
+  const first = decide(createRecord({}), 1010);
+  const taken = take(first, claimOf(1), 1010);
+  assert.deepEqual(due(decide(first, 4500)), [1000, 2000, 3000, 4000]);
+  assert.deepEqual(due(decide(taken, 4500)), [2000, 3000, 4000]);
+  // they are for a job that runs, and so is one that is decided on in time
+  assert.deepEqual(due(decide(begin(taken, claimOf(1)), 4500)), []);
+  assert.deepEqual(due(decide(first, 2010)), [1000]);
 });
 
 test('a run whose instance was lost is reported or begun again, with the same name', () => {

@@ -231,7 +231,7 @@ test('a node that is cut off from the quorum ends what it runs', async () => {
   for (const other of cluster.nodes.slice(1)) await cluster.crash(other);
   await eventually(() => run.isOver);
   await assert.rejects(
-    on(1, () => GenServer.call(name, 'x', { timeoutMs: 100 })),
+    on(1, () => GenServer.call(name, 'x' as never, { timeoutMs: 100 })),
     { code: 'timeout' },
   );
   assert.equal(runs.get('cut off')?.length, 1);

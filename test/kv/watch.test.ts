@@ -364,3 +364,7 @@ test('a key with a whole float is told and listed as that, and not as the key wi
     assert.deepEqual(await told(watchOn(one, key)), [key, 'float']);
     assert.deepEqual(await one.node.run(() => PaxosKV.keys()), [key]);
   }));
+
+test('a callback is refused at once', () => {
+  assert.throws(() => PaxosKV.watch('key', String as never), { code: 'invalid_value', message: /for await/ });
+});

@@ -164,6 +164,14 @@ test('no process is left of a request to a name that was given up, or whose send
     );
   }));
 
+test('a call whose name was not found in time says that it was not sent', async () => {
+  const via = { ...createRegistry(true), whereis: () => new Promise<undefined>(() => undefined) };
+  await assert.rejects(Counter.call({ via, name: 1 }, 'get', { timeoutMs: 1 }), {
+    code: 'timeout',
+    message: /was not sent/,
+  });
+});
+
 test('a registry that fails is the error of a call to an agent, and of nothing else', async () => {
   const via = { ...createRegistry(true), whereis: () => Promise.reject(new Error('no quorum')) };
   await assert.rejects(Agent.get({ via, name: 1 }, String), /no quorum/);

@@ -68,3 +68,7 @@ test('nobody may join a group; what is no pid cannot leave one', () =>
     await assert.rejects(Pg.leave('group', 'nobody' as never), { code: 'badarg' });
     await Pg.stop();
   }));
+
+test('a promise is no source of a stream', async () => {
+  await assert.rejects(Task.asyncStream(Promise.resolve([]) as never, String).next(), { code: 'badarg' });
+});

@@ -3,6 +3,7 @@
  * it only counts.
  */
 import { test } from 'node:test';
+import { Paxtor } from '../../kv/index.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import {
   Action,
@@ -145,3 +146,15 @@ export async function neverRunOthers(plain: Pid): Promise<void> {
 }
 
 test('the types of the other behaviours hold what this file says', () => undefined);
+
+async function singletons(): Promise<void> {
+  // @ts-expect-error its init takes an argument
+  Paxtor.name('door', Door);
+  const door = Paxtor.name('door', Door.childSpec({ code: 1 }));
+  const _opened = await GenServer.call(door, 'open');
+  assertType<Equal<typeof _opened, 'ok'>>();
+  // @ts-expect-error no request of a door
+  await GenServer.call(door, 'knock');
+}
+
+test('a singleton has the types of its class, also by its child spec', () => void singletons);
