@@ -16,10 +16,9 @@ import { isNoAnswer, readiness } from './routes.ts';
 import type { Selector } from './selector.ts';
 import type { Names } from './partition.ts';
 import { SHARDS, shardAt } from './memory/sealed-table.ts';
-import { readPart, type KeysPart } from './listing.ts';
+import { PART_MS, readPart, type KeysPart } from './listing.ts';
 import { runShielded } from '../server/gate.ts';
 
-const ANSWER_MS = 2000;
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;
 
@@ -145,7 +144,7 @@ async function askMembers(
     const acceptor = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(name));
     const answer = await ask(at, (self) => {
       if (view.isForeign !== true || selector?.kind !== 'key')
-        return AcceptorServer.call(acceptor, { kind: 'keys', selector, from }, { self, timeoutMs: ANSWER_MS });
+        return AcceptorServer.call(acceptor, { kind: 'keys', selector, from }, { self, timeoutMs: PART_MS });
       const request = { kind: 'held', member: name, key: selector.key } as const;
       return ProposerServer.call(proposer, request, { self, timeoutMs: FOREIGN_MS });
     });

@@ -1,6 +1,6 @@
 /** What a member says of its keys to whoever lists them: everything but the values. */
 import type { Env } from '../../runtime/env.ts';
-import type { Cell, KeyedEntry } from '../paxos/messages.ts';
+import type { Cell, Key, KeyedEntry } from '../paxos/messages.ts';
 import { readEntries, writeEntry } from './entry-fields.ts';
 import { fieldsOf, readAll, readCount, writeCount } from './fields.ts';
 import { selectsOf, type Selector } from './selector.ts';
@@ -34,6 +34,73 @@ export async function gatherPart(walk: Iterator<KeyedEntry, number>, env: Env): 
     if (step.done === true) return { next: step.value, entries };
     if (entries.push(step.value) % ENTRIES_A_TURN === 0) await new Promise<void>((resolve) => env.yieldTurn(resolve));
   }
+}
+
+/** So long it is waited for a part. */
+export const PART_MS = 2000;
+/** Of all that wait; who finds no room asks again, as after any answer that did not come. */
+const WAITING_BYTES_MAX = 2 ** 25;
+/** About what is kept of who asks, at most. */
+const ASKER_BYTES = 2048;
+const TURN_MS = 2;
+
+interface Wish {
+  readonly selector: Selector | null;
+  readonly atMs: number;
+  readonly answer: (part: Uint8Array) => void;
+}
+
+/**
+ * One part after the other, beside the votes: many at once would fill the heap. It is gathered once for all who wait
+ * for it, as each watch of a prefix does now and then, and not for those who have given up.
+ */
+export class Lister {
+  readonly #env: Env;
+  readonly #gather: (from: number) => Promise<KeysPart>;
+  readonly #waiting: Map<number, Wish[]> = new Map();
+  #bytes = 0;
+  #isBusy = false;
+  /** When its present turn began. */
+  #turnMs = 0;
+
+  constructor(env: Env, gather: (from: number) => Promise<KeysPart>) {
+    this.#env = env;
+    this.#gather = gather;
+  }
+
+  /** Rejects with what `gather` or an `answer` throws. */
+  async ask(from: number, prefix: Key | null, answer: Wish['answer']): Promise<void> {
+    const selector = prefix === null ? null : ({ kind: 'prefix', prefix } as const);
+    if (this.#bytes + bytesOf(selector) > WAITING_BYTES_MAX) return;
+    this.#bytes += bytesOf(selector);
+    const wishes = this.#waiting.get(from) ?? [];
+    wishes.push({ selector, atMs: this.#env.now(), answer });
+    this.#waiting.set(from, wishes);
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    // a Map that grows while it is walked is walked to its new end
+    for (const [next, all] of this.#waiting) {
+      this.#waiting.delete(next);
+      await this.#serve(next, all);
+    }
+    this.#isBusy = false;
+  }
+
+  async #serve(from: number, wishes: readonly Wish[]): Promise<void> {
+    const env = this.#env;
+    let part: KeysPart | null = null;
+    for (const { selector, atMs, answer } of wishes) {
+      if (env.now() - atMs < PART_MS) answer(writePart((part ??= await this.#gather(from)), selector));
+      this.#bytes -= bytesOf(selector);
+      if (env.now() - this.#turnMs < TURN_MS) continue;
+      await new Promise<void>((resolve) => env.yieldTurn(resolve));
+      this.#turnMs = env.now();
+    }
+  }
+}
+
+function bytesOf(selector: Selector | null): number {
+  return ASKER_BYTES + (selector?.kind === 'prefix' ? selector.prefix.length : 0);
 }
 
 /** Spelt out, as above: on Node 20 the spreads took longer than all the rest. */

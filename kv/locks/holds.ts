@@ -5,8 +5,7 @@
 import type { TimerHandle } from '../../runtime/env.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { samePid, type Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
 import type { Settled } from '../bucket/requests.ts';
 import type { LockDesk, Needs } from '../bucket/partition.ts';
 import { describeBallot } from '../paxos/ballot.ts';
@@ -22,6 +21,7 @@ import {
   type Acquired,
 } from '../paxos/tickets.ts';
 import { Turns } from '../server/turns.ts';
+import { stopHolder } from './deaf.ts';
 import { Departures, type TakeOut } from './departures.ts';
 import { Drain, untilOut } from './drain.ts';
 import { Entries } from './entries.ts';
@@ -241,14 +241,10 @@ export class Holds implements LockDesk, Beaters {
       entry.phase = 'ending';
       this.#drain?.look();
     }
-    if (isHeld) this.#shared.env.setTimer(this.#times.stopMs, () => this.#onStopped(entry), true);
+    if (isHeld) stopHolder(innerOf(this.#self).scheduler, entry.wish, this.#times.stopMs, () => this.#onStopped(entry));
   }
 
   #onStopped(entry: Entry): void {
-    const { client, pid } = entry.wish;
-    const { scheduler, pid: own } = innerOf(this.#self);
-    // its thread may be too busy to hear of the loss: what has a thread of its own is ended with it
-    if (!samePid(pid, client)) scheduler.exit(own, pid, Exit.kill);
     if (this.#entries.get(entry.wish) !== undefined) this.#retries.soon(entry);
   }
 

@@ -20,6 +20,7 @@ import { accepted } from '../operations/kv-options.ts';
 import { pause } from '../operations/run-request.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Manner } from '../paxos/tickets.ts';
+import { tellStandIn } from './deaf.ts';
 import { TicketHold, type HoldWish, type Tidings } from './hold.ts';
 import {
   isHoldTerm,
@@ -126,6 +127,7 @@ class LockClient implements Tidings {
   readonly #workers: Map<string, number> = new Map();
   /** The first is a secret: only who was told of a ticket can speak of it. */
   #ids: number;
+  #heldCount = 0;
   /** System time: then all that was told was true. Also the time of a sleep shows there. */
   #toldMs = 0;
   #look: TimerHandle | null = null;
@@ -207,8 +209,9 @@ class LockClient implements Tidings {
   }
 
   #forget(id: number): void {
-    const monitor = this.#known.get(id)?.monitor ?? null;
+    const { monitor = null, hold = null } = this.#known.get(id) ?? {};
     this.#known.delete(id);
+    if (hold !== null && --this.#heldCount === 0) tellStandIn(this.#scheduler, this.#pid, this.server, false);
     if (monitor === null) return;
     this.#workers.delete(monitor.key);
     this.#process.demonitor(monitor);
@@ -256,6 +259,7 @@ class LockClient implements Tidings {
         if (this.#look === null) this.#toldMs = event.atMs;
         this.#lookAgain();
         if (this.#fence === null) this.#armFence(event.leastMs);
+        if (known.hold === null && this.#heldCount++ === 0) tellStandIn(this.#scheduler, this.#pid, this.server, true);
         known.hold = new TicketHold(wanted, event, this, () => this.#release(id));
         return settle(known.hold);
       case 'unavailable':

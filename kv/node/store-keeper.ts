@@ -11,6 +11,7 @@ import { explainReason } from '../../runtime/term/explain.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
+import { standInForLocks } from '../locks/deaf.ts';
 import { drainLocks } from '../locks/lock-server.ts';
 import { LOCK_STAND_IN, STOPPING } from '../locks/messages.ts';
 import { guard, runShielded } from '../server/gate.ts';
@@ -32,7 +33,7 @@ export class StoreKeeper {
   readonly #parts: LocalParts;
   readonly #say: (text: string) => void;
   /** While they are there, callers and watchers wait for a bucket instead of taking it for stopped. */
-  #standIns: readonly Pid[] = [];
+  #standIns: Pid[] = [];
   #root: Pid | null = null;
   #threadsLost = 0;
   #wasAlone = true;
@@ -49,8 +50,12 @@ export class StoreKeeper {
   async start(): Promise<void> {
     const node = this.#node;
     const names = this.#tree.buckets.map(({ bucket }) => standInName(bucket));
-    if (this.#tree.locks !== null) names.push(LOCK_STAND_IN);
-    if (node.systemThread !== 0) this.#standIns = names.map((name) => node.spawn(standIn, { name }));
+    const { locks } = this.#tree;
+    if (node.systemThread !== 0) {
+      this.#standIns = names.map((name) => node.spawn(standIn, { name }));
+      if (locks !== null)
+        this.#standIns.push(node.spawn((self) => standInForLocks(self, locks.stopMs), { name: LOCK_STAND_IN }));
+    }
     await this.#startRoot(this.#tree);
     node.on('thread', (thread, what) => {
       if (thread !== node.systemThread) return;

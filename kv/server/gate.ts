@@ -3,6 +3,7 @@
  * cookie could otherwise end what holds votes with one wrong message. What is refused is counted, and logged at the
  * 1st, 10th, 100th ... time; a call gets an error.
  */
+import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { onlyAsked } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { runProcess } from '../../runtime/process/run.ts';
@@ -26,6 +27,9 @@ export interface Taken {
   /** Other messages; `from` is the node that they come from. */
   readonly messages?: (message: unknown, from: string) => boolean;
 }
+
+/** A pid and a reference, with the longest name of a node. */
+const CALLER_BYTES_MAX = 2200;
 
 const NOTHING = (): boolean => false;
 
@@ -64,14 +68,14 @@ export function runShielded<T>(at: Scheduler, fn: (self: Self) => T | Promise<T>
 
 /**
  * An answer goes back to who asked, or anybody could have this process send what he wants to whom he wants; and one
- * that cannot be sent would end who gives it.
+ * that cannot be sent would end who gives it. Who asks may be kept for a while: it is small.
  */
 function isAnswerable(caller: unknown): boolean {
   if (!isTuple(caller) || caller.length !== 2 || !isPid(caller[0])) return false;
   if (caller[0].giver !== null || aliasOf(caller[1])?.giver != null) return false;
   try {
     assertSendable(caller, 'caller');
-    return true;
+    return encodeTerm(caller).length <= CALLER_BYTES_MAX;
   } catch {
     return false;
   }

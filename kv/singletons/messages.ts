@@ -7,6 +7,7 @@
  *                            { kind: 'start', .. } -> the runner's pid, or null
  *                            { kind: 'leave' }     -> when nothing runs here any more; only from its own node
  *   casts to the own one     { kind: 'runs', .. }  a runner of this node has the lock
+ *                            { kind: 'started', .. } what that runner runs
  *                            { kind: 'looks', .. } a process wants to know when another runner has it
  *   cast to the others       { kind: 'taken', .. } the lock has another runner
  *   { taken, Runner }                              from Paxtor.Names to who looks
@@ -86,6 +87,12 @@ export interface RunsCast {
   readonly runner: Pid;
 }
 
+export interface StartedCast {
+  readonly kind: 'started';
+  readonly runner: Pid;
+  readonly singleton: Pid;
+}
+
 export interface LooksCast {
   readonly kind: 'looks';
   readonly key: Key;
@@ -98,7 +105,7 @@ export interface TakenCast {
   readonly runner: Pid;
 }
 
-export type NamesCast = RunsCast | LooksCast | TakenCast;
+export type NamesCast = RunsCast | StartedCast | LooksCast | TakenCast;
 
 const TAKEN: Atom = nameAtom('taken');
 
@@ -128,5 +135,9 @@ export const isPlacing: Shape = union({
 const isLeaving: Shape = union({ leave: {} });
 export const isNamesRequest: Shape = (request) => isPlacing(request) || isLeaving(request);
 export const isTakenCast: Shape = union({ taken: { key: isText, runner: isPid } });
-const isOwnCast: Shape = union({ runs: { key: isText, runner: isPid }, looks: { key: isText, looker: isPid } });
+const isOwnCast: Shape = union({
+  runs: { key: isText, runner: isPid },
+  started: { runner: isPid, singleton: isPid },
+  looks: { key: isText, looker: isPid },
+});
 export const isNamesCast: Shape = (cast) => isOwnCast(cast) || isTakenCast(cast);

@@ -7,6 +7,7 @@ import { GEN_CAST, isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
@@ -60,6 +61,8 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
     messages: (message) => isTagged(message, GEN_CAST, 2) && isTakenCast(message[1]),
   };
   readonly #runners: Map<string, Pid> = new Map();
+  /** By their runners. One that is killed, or dies with its thread, frees the lock and cannot end what it ran. */
+  readonly #singletons: Map<string, Pid> = new Map();
   /** Who wants to know of other runners: by the key of the lock, and each one's key by its pid. */
   readonly #lookers: Map<Key, Set<Pid>> = new KeyMap();
   readonly #looks: Map<string, LooksCast> = new Map();
@@ -94,6 +97,7 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
 
   protected override onCast(cast: NamesCast): CastResult<null> {
     if (cast.kind === 'looks') this.#onLooks(cast);
+    else if (cast.kind === 'started') this.#singletons.set(cast.runner.key, cast.singleton);
     else {
       if (cast.kind === 'runs') this.#onRuns(cast);
       for (const looker of this.#lookers.get(cast.key) ?? []) this.self.send(looker, takenTerm(cast.runner));
@@ -126,6 +130,8 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
     const looks = this.#looks.get(pid);
     if (looks !== undefined) removeFrom(this.#lookers, looks.key, looks.looker);
     this.#looks.delete(pid);
+    const singleton = this.#singletons.get(pid);
+    if (this.#singletons.delete(pid)) this.self.exit(singleton as Pid, Exit.kill);
     if (!this.#runners.delete(pid) || this.#leaving === null) return;
     this.#ended += 1;
     this.#ask(1);

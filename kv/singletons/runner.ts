@@ -145,6 +145,7 @@ export class Runner {
         return { reason, left, answer: tuple2(ERROR, reason) };
       }
       this.#tree.onStarted(started.pid);
+      castTo(self, NAMES_SERVER, { kind: 'started', runner: self.pid, singleton: started.pid });
       if (left !== null && left === kept) await forgetKept(hold, key);
       for (const cast of left?.casts ?? []) self.send(started.pid, castTerm(cast));
       const end = await this.#serve(started.pid);

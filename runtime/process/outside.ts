@@ -28,6 +28,8 @@ export interface Outside {
   drained(node: Atom): Promise<void>;
   /** Whether a process of another thread of this node is alive now. */
   isAlive(pid: Pid): boolean;
+  /** Whether a process of this node is on the thread of an isolated one. */
+  isIsolated(pid: Pid): boolean;
   /**
    * About a process of another thread, after everything that this thread has sent to it; undefined when it is not
    * alive.
@@ -85,6 +87,7 @@ export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () 
     isBusy: () => false,
     drained: () => Promise.resolve(),
     isAlive: () => false,
+    isIsolated: () => false,
     processInfo: () => Promise.resolve(undefined),
     reserveNames: () => Promise.resolve([]),
     disconnect: () => Promise.resolve(false),

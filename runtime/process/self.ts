@@ -89,8 +89,8 @@ export interface PlacedSpawnOptions {
   /**
    * A thread of its own: `exit(pid, kill)` then stops it even in an endless loop, and running out of memory ends only
    * it. The thread also runs what the process spawns by function, ends with the last of them, and takes them all along
-   * when it is killed. Other exit signals, those of links too, wait for the end of such a loop. What it sends leaves at
-   * once.
+   * when the kill finds it in such a loop. Other exit signals, those of links too, wait for the end of that. What it
+   * sends leaves at once.
    */
   readonly isolated?: boolean;
   /**

@@ -228,6 +228,10 @@ export class NodeThread implements Outside {
     if (this.#isSystem) for (const node of this.#nodes) this.mesh.tellUp(thread, node);
   }
 
+  isIsolated(pid: Pid): boolean {
+    return this.#isIsolated(pidThread(pid));
+  }
+
   #isIsolated(thread: number): boolean {
     return thread > this.#options.workers;
   }

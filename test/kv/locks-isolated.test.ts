@@ -1,8 +1,12 @@
 /** Locks and the store in processes with a thread of their own. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
 import { Paxtor, startQuorate, type Hold, type Quorate } from '../../kv/index.ts';
-import { isDown, type Pid } from '../../runtime/index.ts';
+import { isDown, type Pid, type Self } from '../../runtime/index.ts';
+import { pidThread } from '../../runtime/term/pid.ts';
 import { GenServer, Next, type CastResult, type InitResult } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
@@ -31,6 +35,67 @@ test('an isolated holder in an endless loop is ended with its thread when its lo
         assert.ok(next.token > token);
         await self.receive(isDown(ref), { timeoutMs: 20_000 });
       });
+    }),
+  ));
+
+/** Resolves when an isolated process works under the lock `job`; `size` is how much it has done. */
+async function startWork(t: TestContext, self: Self, how: string): Promise<{ pid: Pid; size: () => number }> {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-work-'));
+  t.after(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
+  const file = join(folder, 'work');
+  const size = (): number => statSync(file, { throwIfNoEntry: false })?.size ?? 0;
+  const pid = await self.spawn(module, 'workUnderLock', [how, file], { isolated: true });
+  await until(() => size() > 0);
+  return { pid, size };
+}
+
+test('so is one in withLock', (t) =>
+  withNode(({ node }) =>
+    node.run(async (self) => {
+      const isGone = isDown(self.monitor((await startWork(t, self, 'withLock')).pid));
+      await Paxtor.withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
+    }),
+  ));
+
+for (const how of ['lock', 'withLock'])
+  test(`so is one by ${how} when the thread of the lock server dies`, (t) =>
+    withNode(({ node }) =>
+      node.run(async (self) => {
+        const isGone = isDown(self.monitor((await startWork(t, self, how)).pid));
+        node.killThread(node.systemThread);
+        await self.receive(isGone, { timeoutMs: 20_000 });
+      }),
+    ));
+
+test('a node that stops lets the next one in when its isolated holder is gone, not before', async (t) => {
+  const founders = ['n1@127.0.0.1'];
+  const options = {
+    cookie: 'secret',
+    clusterSize: 1,
+    founders,
+    stateDir: null,
+    bootstrap: 'new',
+    logger: false,
+  } as const;
+  const epmd = { port: await freePort() };
+  const member = await startQuorate({ ...options, epmd, name: 'n1@127.0.0.1' });
+  t.after(() => member.stop());
+  const client = await startQuorate({ ...options, epmd, name: 'n2@127.0.0.1' });
+  t.after(() => client.stop());
+  await client.ready();
+  const { size } = await client.node.run((self) => startWork(t, self, 'lock'));
+  const entered = member.node.run(() => Paxtor.withLock('job', size));
+  await client.stop();
+  assert.equal(await entered, size());
+});
+
+test('a singleton on another thread than its runner is killed when that dies, as its lock is free then', () =>
+  withNode(({ node }) =>
+    node.run(async (self) => {
+      const user = await self.spawn(module, 'useDeaf', [self.pid], { isolated: true });
+      const isGone = isDown(self.monitor((await self.receive()) as Pid));
+      node.killThread(pidThread(user));
+      await self.receive(isGone, { timeoutMs: 20_000 });
     }),
   ));
 

@@ -26,7 +26,7 @@ import { castTo, CLUSTER, takeOrDrop } from '../../server/cast.ts';
 import { LOOK_MS } from '../../cluster/record/hang.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { isBeatTerm, readBeat } from '../beats.ts';
-import { gatherPart, writePart } from '../listing.ts';
+import { gatherPart, Lister, writePart, type KeysPart } from '../listing.ts';
 import { isSelector, type Selector } from '../selector.ts';
 import { announceTable } from './take-boot.ts';
 import { catchUp } from './catch-up.ts';
@@ -85,8 +85,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
   #shared!: Partition;
   #attachment!: Attachment;
   #catchUps = 0;
-  /** One after the other, beside its votes: many at once would fill the heap. */
-  #listing: Promise<void> = Promise.resolve();
+  #lister!: Lister;
 
   protected override async begin(shared: Partition): Promise<InitResult<null>> {
     const { self } = this;
@@ -100,6 +99,9 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     const refusal = partitionsRefusal(view.configs.at(-1) ?? null, partitions);
     if (refusal !== null) throw new QuorateError('partitions_differ', refusal);
     this.#engine = new AcceptorEngine(shared, self, table.core);
+    const gather = (from: number): Promise<KeysPart> =>
+      gatherPart((this.#engine.core.keys as KeyTable).from(from, PART_ENTRIES), shared.env);
+    this.#lister = new Lister(shared.env, gather);
     takePart(shared, 'acceptor', this.#engine, self.signal);
     self.signal.addEventListener('abort', () => {
       this.#engine.close();
@@ -138,9 +140,12 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
       return Next.reply(writePart({ next: SHARDS, entries }, selector), null);
     }
     const { self } = this;
-    this.#listing = this.#listing
-      .then(() => gatherPart(keys.from(from, PART_ENTRIES), this.#shared.env))
-      .then((part) => void (self.signal.aborted || GenServer.reply(asker, writePart(part, selector), { self })))
+    this.#lister
+      .ask(
+        from,
+        selector?.prefix ?? null,
+        (part) => void (self.signal.aborted || GenServer.reply(asker, part, { self })),
+      )
       // as if it had been thrown here
       .catch((error: unknown) => void (self.signal.aborted || self.exit(self.pid, error)));
     return Next.noreply(null);

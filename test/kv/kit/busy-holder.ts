@@ -1,4 +1,5 @@
 /** Processes that run in threads of their own. */
+import { appendFileSync } from 'node:fs';
 import { PaxosKV, Paxtor } from '../../../kv/index.ts';
 import type { Pid, Self } from '../../../runtime/index.ts';
 import { GenServer } from '../../../supervisors/index.ts';
@@ -10,6 +11,29 @@ export async function holdAndLoop(self: Self, key: string, owner: Pid): Promise<
   // what was sent goes out first
   await new Promise((resolve) => setTimeout(resolve, 20));
   for (;;);
+}
+
+/** The file grows for as long as it lives. */
+export async function workUnderLock(self: Self, how: 'lock' | 'withLock', file: string): Promise<void> {
+  const work = (): never => {
+    for (;;) appendFileSync(file, '.');
+  };
+  if (how === 'withLock') return Paxtor.withLock('job', work);
+  await Paxtor.lock('job', { self });
+  work();
+}
+
+/** Traps exits, and does not look at them. */
+export const startDeaf = (self: Self): Promise<Pid> =>
+  self.spawn(import.meta.url, 'stayDeaf', [], { thread: 0, link: true });
+
+export async function stayDeaf(self: Self): Promise<void> {
+  self.trapExit(true);
+  await self.receive(() => false);
+}
+
+export async function useDeaf(self: Self, owner: Pid): Promise<void> {
+  self.send(owner, await Paxtor.whereis(Paxtor.name('deaf', startDeaf)));
 }
 
 export async function putAndTell(self: Self, bucket: string, owner: Pid): Promise<void> {

@@ -1,0 +1,64 @@
+/**
+ * A holder hears of the loss of its lock when its thread gets to it. One with a thread of its own may be in a loop that
+ * never ends: so somebody outside of that thread sees to its end, the lock server, or its stand-in when that is gone.
+ */
+import { innerOf } from '../../runtime/process/inner.ts';
+import { isDown } from '../../runtime/process/message.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Self } from '../../runtime/process/self.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
+import { nobodyOf, samePid, type Pid } from '../../runtime/term/pid.ts';
+import { isTagged, tuple } from '../../runtime/term/tuple.ts';
+import { guard } from '../server/gate.ts';
+import { LOCK_STAND_IN, type AcquireCast } from './messages.ts';
+
+/** `{holding, Client, Server, IsHolding}` */
+const HOLDING: Atom = nameAtom('holding');
+
+/** For a lock that is lost. `onStopped` comes after `stopMs`, and not while an isolated thread may work under it. */
+export function stopHolder(at: Scheduler, { client, pid }: AcquireCast, stopMs: number, onStopped: () => void): void {
+  const heard = at.outside.isIsolated(client) ? endIfDeaf(at, client, stopMs) : null;
+  const onTime = (): void => {
+    if (!samePid(pid, client)) at.exit(nobodyOf(at), pid, Exit.kill);
+    if (heard === null) onStopped();
+    else void heard.then(onStopped);
+  };
+  at.env.setTimer(stopMs, onTime, true);
+}
+
+/** Resolves when the thread of that client has got to what was sent to it before, or is gone. */
+async function endIfDeaf(at: Scheduler, client: Pid, stopMs: number): Promise<void> {
+  const timer = at.env.setTimer(stopMs, () => at.exit(nobodyOf(at), client, Exit.kill), true);
+  await at.processInfo(client);
+  timer.cancel();
+}
+
+/** By a client whose thread begins or ceases to have locks. */
+export function tellStandIn(at: Scheduler, client: Pid, server: Pid, isHolding: boolean): void {
+  const standIn = at.outside.isIsolated(client) ? at.whereis(LOCK_STAND_IN) : undefined;
+  if (standIn !== undefined) at.send(client, standIn, tuple(HOLDING, client, server, isHolding));
+}
+
+/** The process `LOCK_STAND_IN`. */
+export async function standInForLocks(self: Self, stopMs: number): Promise<never> {
+  guard(self, 'who stands in for the locks');
+  const { scheduler } = innerOf(self);
+  const holders = new Map<string, readonly [client: Pid, server: Pid]>();
+  const watched = new Set<string>();
+  for (const isAnyDown = isDown(); ;) {
+    const message = await self.receive();
+    if (isTagged(message, HOLDING, 4)) {
+      const pids = message.slice(1, 3) as [Pid, Pid];
+      if (message[3] === true) holders.set(pids[0].key, pids);
+      else holders.delete(pids[0].key);
+      for (const pid of pids) if (!watched.has(pid.key) && watched.add(pid.key)) self.monitor(pid);
+    } else if (isAnyDown(message)) {
+      const { key } = message.object as Pid;
+      watched.delete(key);
+      holders.delete(key);
+      for (const [client, server] of holders.values())
+        if (server.key === key) void endIfDeaf(scheduler, client, stopMs);
+    }
+  }
+}

@@ -1,0 +1,61 @@
+/** Many who list keys at once: what it costs a member, and what it keeps for them. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Lister, PART_MS } from '../../kv/bucket/listing.ts';
+import { PaxosKV } from '../../kv/index.ts';
+import { realEnv } from '../../runtime/env.ts';
+import { atom, tuple } from '../../runtime/index.ts';
+import { GEN_CALL } from '../../runtime/process/message.ts';
+import { GenServer } from '../../supervisors/index.ts';
+import { PATIENT, withInside } from './kit/cluster-inside.ts';
+
+/** All ask before the first part is there, and that takes so long. */
+async function askAll(prefixes: readonly string[], gatherMs = 0): Promise<{ gathered: number; answered: number }> {
+  const counts = { gathered: 0, answered: 0 };
+  let nowMs = 0;
+  const lister = new Lister({ ...realEnv, now: () => nowMs }, async () => {
+    counts.gathered += 1;
+    await Promise.resolve();
+    nowMs += gatherMs;
+    return { next: 1, entries: [] };
+  });
+  await Promise.all(prefixes.map((prefix) => lister.ask(0, prefix, () => (counts.answered += 1))));
+  return counts;
+}
+
+test('a part is gathered once for all who wait for it, and not for who has given up', async () => {
+  assert.deepEqual(await askAll(Array(1000).fill('m')), { gathered: 2, answered: 1000 });
+  assert.deepEqual(await askAll(Array(1000).fill('m'), PART_MS), { gathered: 1, answered: 1 });
+});
+
+test('what is kept of those who wait is bounded', async () => {
+  assert.equal((await askAll(Array(100).fill('m'.repeat(2 ** 20)))).answered, 31);
+});
+
+test('a call of another node whose tag is large is not taken', (t) =>
+  withInside(async (cluster) => {
+    await (await cluster.start(1, { clusterSize: 1, join: () => [] })).ready();
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    const [acceptor, request] = [
+      tuple(atom('PaxosKV.Acceptor'), atom(cluster.name(1))),
+      { kind: 'keys', selector: null, from: 0 },
+    ];
+    await peer.run(async (self) => {
+      self.send(acceptor, tuple(GEN_CALL, tuple(self.pid, 'x'.repeat(10_000)), request));
+      assert.ok((await GenServer.call(acceptor, request)) instanceof Uint8Array);
+      assert.deepEqual(self.processInfo().messages, []);
+    });
+  }));
+
+test('a thousand watches of a prefix each get what is there', () =>
+  withInside(async (cluster) => {
+    const [first] = await cluster.startSettledWith(PATIENT, 1, 2, 3);
+    await first?.node.run(async () => {
+      const prefixes = Array.from({ length: 1000 }, (_, i) => `${i}/`);
+      await Promise.all(prefixes.map((prefix) => PaxosKV.put(`${prefix}key`, 1, { timeoutMs: 60_000 })));
+      const signal = AbortSignal.timeout(60_000);
+      const events = await Promise.all(prefixes.map((prefix) => PaxosKV.watch({ prefix }, { signal }).next()));
+      assert.deepEqual(new Set(events.map(({ value }) => value?.kind)), new Set(['value']));
+    });
+  }));
