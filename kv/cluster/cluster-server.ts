@@ -4,6 +4,7 @@
  * the node goes on with the record that it has, and promises nothing until it can be saved again. Buckets and others on
  * the node subscribe to what they need.
  */
+import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { isDown, isNodeDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { LogLimit } from '../../runtime/node/log-limit.ts';
@@ -24,7 +25,7 @@ import {
 } from '../../supervisors/index.ts';
 import type { Incarnation, NodeName } from '../paxos/messages.ts';
 import { CLUSTER } from '../server/cast.ts';
-import type { Taken } from '../server/gate.ts';
+import { REFUSED, type Taken } from '../server/gate.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { isCallFromAfar, isClusterCall, isClusterCast } from './messages/call-shapes.ts';
@@ -48,6 +49,8 @@ import { viewOf } from './view-of.ts';
 import { WaitLog } from './words/wait-log.ts';
 import { acceptorName, type BucketView, type ClusterCast } from './messages/view.ts';
 
+const OPEN_MAX = 1000;
+const REQUEST_BYTES_MAX = 4096;
 const TICK: Atom = nameAtom('$tick');
 /** Thirty founders, twice. */
 const LINE_CHARACTERS_MAX = 20_000;
@@ -152,6 +155,9 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       case 'status':
         return Next.reply(statusOf(this.#state), null);
       case 'request': {
+        // it is kept for as long as who asks has said, and that may be any peer
+        if (this.#asking.size >= OPEN_MAX || encodeTerm(request).length > REQUEST_BYTES_MAX)
+          return Next.reply(REFUSED as never, null);
         this.#requests += 1;
         this.#asking.set(this.#requests, { from, token: request.token ?? null });
         const until = this.#args.env.now() + request.timeoutMs;

@@ -22,6 +22,7 @@ export const OBSERVER: Atom = nameAtom('Quorate.Observer');
 
 /** As many processes as a page shows. */
 const PROCESSES_MAX = 60;
+const LOOKING_MAX = 16;
 const FRESH_MS = 500;
 const FIND_MAX = 200;
 
@@ -84,6 +85,8 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
   }
 
   /** Answered when it is found out, and others are heard meanwhile; null: it could not be. */
+  #looking = 0;
+
   protected override onCall(question: Question, from: From<never>): CallResult<null, null> {
     const { self } = this;
     const answer = (found: unknown): void => void (self.signal.aborted || replyTo(self, from as From, found));
@@ -97,8 +100,11 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
 
   #find(question: Question): Promise<unknown> {
     if (question.kind === 'figures') return this.#args.figures();
+    // each looks at all processes, those of the others too
+    if (this.#looking >= LOOKING_MAX) return Promise.reject(new Error('too many look at once'));
+    this.#looking += 1;
     const { scheduler } = innerOf(this.self);
-    return runShielded(scheduler, async (own) => {
+    return runShielded<unknown>(scheduler, async (own) => {
       const threads = (await this.#args.node.stats()).map(({ thread }) => thread);
       switch (question.kind) {
         case 'trees':
@@ -108,7 +114,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
         case 'process':
           return findOne(own, threads, question.id);
       }
-    });
+    }).finally(() => (this.#looking -= 1));
   }
 }
 

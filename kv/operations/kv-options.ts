@@ -96,6 +96,7 @@ export interface ReadLifetimes extends ReadGuarded {
 const UNTIL_RULE = 'until must be a system time in milliseconds, as in now() + 60_000';
 /** Nobody means an earlier time; one in seconds is. */
 const YEAR_2000_MS = 946_684_800_000;
+const LAST_DATE_MS = 8.64e15;
 export const TIMEOUT_MS_DEFAULT = 10_000;
 const EVENTS_MAX_DEFAULT = 1000;
 /** The bucket that is used when none is given. */
@@ -202,6 +203,8 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
     const year = until > -YEAR_2000_MS ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';
     return invalid('options.until', `${UNTIL_RULE}; ${until} was ${year}: is it in seconds?`);
   }
+  if (until !== undefined && until > LAST_DATE_MS)
+    return invalid('options.until', `${UNTIL_RULE}; no date is as late as ${until}`);
   const otherKey = key === undefined ? null : encodeKey(key);
   if (otherKey !== null && !otherKey.ok) return invalid(`options.${otherKey.path}`, otherKey.message);
   const guard = readHolding(holding);

@@ -201,12 +201,13 @@ export class Instance {
     if (this.#at.whereis(STOPPING) !== undefined) return;
     this.#isAsking = true;
     const { name, job } = this.#wanted;
-    const nowMs = this.#at.env.systemTime();
     const claim = { runner: this.#self.pid, claim: ++this.#claims };
     try {
-      const record = await changeRecord(this.#self, name, (before) =>
-        before === null ? null : take(decide(before, nowMs), claim, nowMs),
-      );
+      const record = await changeRecord(this.#self, name, (before) => {
+        // not before: this may have waited for a quorum
+        const nowMs = this.#at.env.systemTime();
+        return before === null ? null : take(decide(before, nowMs), claim, nowMs);
+      });
       const run = record === null ? undefined : runOf(record, claim);
       if (run !== undefined) {
         const replace = new AbortController();

@@ -8,7 +8,7 @@ import type { Hold } from '../locks/hold.ts';
 import { runWithLocks } from '../locks/with-locks.ts';
 import { onAbort, pause, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import { begin, bury, end, giveBack, runOf, type Outcome, type Run, type ScheduleRecord } from './record.ts';
+import { begin, decide, bury, end, giveBack, runOf, type Outcome, type Run, type ScheduleRecord } from './record.ts';
 import { changeRecord, COPY_MS, keepCopy, lockKeyOf, unlessOfStore } from './register.ts';
 
 /** What a job gets. */
@@ -61,8 +61,9 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
   let hasBegun = false;
   try {
     await runWithLocks('Schedule', [lockKeyOf(name, run.lock)], {}, async (holds) => {
-      // whoever had the lock before may have taken this run for dead
-      const record = await change((taken) => begin(taken, run));
+      // whoever had the lock before may have taken this run for dead; and ticks that came while it waited for a
+      // quorum are decided on first, as it was not in their way
+      const record = await change((taken) => begin(decide(taken, presentScheduler().env.systemTime()), run));
       if (record === null || runOf(record, run) === undefined) return;
       // under the lock, for which a node that stops waits
       if (!(await isCopied(self, record, run))) return void (await change((taken) => giveBack(taken, run)));

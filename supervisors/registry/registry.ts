@@ -242,7 +242,7 @@ export class Registry {
 
   /**
    * Ends the registry, and with it the processes that are registered with it and do not trap exits, with the reason
-   * `shutdown`. The caller lives on.
+   * `shutdown`. The caller's own entries are taken out first.
    *
    * ```ts
    * await Registry.stop('rooms');

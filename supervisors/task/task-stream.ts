@@ -7,6 +7,7 @@ import { availableParallelism } from 'node:os';
 import { Fifo } from '../../runtime/fifo.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
+import { createDeadError } from '../../runtime/process/exit.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -135,7 +136,9 @@ class Stream<Item, Result> {
     this.#ordered = ordered;
     this.#timeoutMs = timeoutMs;
     this.#options = options;
-    this.#owner = options.self ?? currentSelf();
+    // one that has ended only lends its context, as to the handlers of a web server
+    const around = currentSelf();
+    this.#owner = options.self ?? (around !== undefined && innerOf(around).alive ? around : undefined);
   }
 
   begin(): void {
@@ -171,7 +174,7 @@ class Stream<Item, Result> {
         await this.#startMore(self);
         this.#deliver();
         const message = await self.receive();
-        if (owner !== null && owner(message)) return;
+        if (owner !== null && owner(message)) throw createDeadError('Task.asyncStream');
         if (isTagged(message, LATE, 2)) this.#expire(self, message[1] as string);
         else this.#take(self, message);
       }

@@ -66,3 +66,20 @@ test('a tick whose node is lost before it has begun is run by another one', () =
     await cluster.advance(30_000);
     assert.deepEqual(ran, [taken]);
   }));
+
+test('an outage costs one tick at most, wherever in a tick it begins', () =>
+  simulate({ nodes: 3, latencyMs: [2, 10] }, async (cluster) => {
+    const ticks: number[] = [];
+    await cluster
+      .node('n1')
+      .run(() => void Schedule.start('job', '*/2 * * * * *', ({ plannedAt }) => ticks.push(plannedAt.getTime())));
+    for (let afterMs = -20; afterMs <= 200; afterMs += 10) {
+      await cluster.advance(2 * EVERY_MS - (cluster.now.getTime() % EVERY_MS) + afterMs);
+      cluster.cut('n1');
+      await cluster.advance(4 * EVERY_MS + 500);
+      cluster.heal();
+      await cluster.advance(3 * EVERY_MS);
+    }
+    assert.ok(ticks.length > 200);
+    for (const [i, ms] of ticks.slice(1).entries()) assert.ok(ms - (ticks[i] as number) <= 2 * EVERY_MS, `tick ${i}`);
+  }));

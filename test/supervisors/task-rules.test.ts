@@ -72,3 +72,14 @@ test('nobody may join a group; what is no pid cannot leave one', () =>
 test('a promise is no source of a stream', async () => {
   await assert.rejects(Task.asyncStream(Promise.resolve([]) as never, String).next(), { code: 'badarg' });
 });
+
+test('a stream works in the context of a process that has ended, and rejects when that ends meanwhile', async () => {
+  type Next = Promise<IteratorResult<unknown>>;
+  const first = (work: () => unknown): Next => Task.asyncStream([1], work).next();
+  const [afterwards, meanwhile] = await node.run(async (): Promise<[Next, Next]> => [
+    new Promise((resolve) => setImmediate(() => resolve(first(() => 'done')))),
+    first(() => new Promise(() => undefined)),
+  ]);
+  await assert.rejects(meanwhile, { code: 'noproc' });
+  assert.deepEqual((await afterwards).value, { kind: 'ok', value: 'done' });
+});

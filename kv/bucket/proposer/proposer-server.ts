@@ -144,7 +144,9 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
   }
 
   #answerLater(from: From, answer: Promise<unknown> = Promise.resolve(null)): CallResult<null, never> {
-    void answer.then((given) => GenServer.reply(from, given, { self: this.self }));
+    const { self } = this;
+    // what cannot be read of its members is no answer, and no reason to end the program
+    void answer.catch(() => null).then((given) => self.signal.aborted || GenServer.reply(from, given, { self }));
     return Next.noreply(null);
   }
 
