@@ -1,4 +1,5 @@
 /** What the cluster's process of a node is asked, and what it tells its watchers. */
+import { encodeTerm } from '../../runtime/codec/terms.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Call, RequestOf } from '../../supervisors/index.ts';
 import type { Incarnation } from '../paxos/messages.ts';
@@ -46,3 +47,14 @@ export type ClusterCall =
     >;
 
 export type BucketUp = RequestOf<ClusterCall> & { readonly kind: 'bucketUp' };
+
+const OPEN_MAX = 1000;
+const REQUEST_BYTES_MAX = 4096;
+
+/** Of the request of another node, while so many are `open`; null: it is taken. */
+export function refusalOf(call: unknown, open: number): RequestAnswer | null {
+  if (encodeTerm(call).length > REQUEST_BYTES_MAX)
+    return { ok: false, code: 'badarg', message: `a request to the cluster has at most ${REQUEST_BYTES_MAX} bytes` };
+  const message = `${open} requests to the cluster are open at this node: ask later, or ask another node`;
+  return open < OPEN_MAX ? null : { ok: false, code: 'overloaded', message };
+}

@@ -4,7 +4,6 @@
  * the node goes on with the record that it has, and promises nothing until it can be saved again. Buckets and others on
  * the node subscribe to what they need.
  */
-import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { isDown, isNodeDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { LogLimit } from '../../runtime/node/log-limit.ts';
@@ -25,11 +24,11 @@ import {
 } from '../../supervisors/index.ts';
 import type { Incarnation, NodeName } from '../paxos/messages.ts';
 import { CLUSTER } from '../server/cast.ts';
-import { REFUSED, type Taken } from '../server/gate.ts';
+import type { Taken } from '../server/gate.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { isCallFromAfar, isClusterCall, isClusterCast } from './messages/call-shapes.ts';
-import type { BucketUp, ClusterCall } from './calls.ts';
+import { refusalOf, type BucketUp, type ClusterCall } from './calls.ts';
 import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
 import { Subscribers } from './subscribers.ts';
@@ -49,8 +48,6 @@ import { viewOf } from './view-of.ts';
 import { WaitLog } from './words/wait-log.ts';
 import { acceptorName, type BucketView, type ClusterCast } from './messages/view.ts';
 
-const OPEN_MAX = 1000;
-const REQUEST_BYTES_MAX = 4096;
 const TICK: Atom = nameAtom('$tick');
 /** Thirty founders, twice. */
 const LINE_CHARACTERS_MAX = 20_000;
@@ -154,16 +151,9 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return Next.reply(statusOf(this.#state), null);
       case 'status':
         return Next.reply(statusOf(this.#state), null);
-      case 'request': {
-        // it is kept for as long as who asks has said, and that may be any peer
-        if (this.#asking.size >= OPEN_MAX || encodeTerm(request).length > REQUEST_BYTES_MAX)
-          return Next.reply(REFUSED as never, null);
-        this.#requests += 1;
-        this.#asking.set(this.#requests, { from, token: request.token ?? null });
-        const until = this.#args.env.now() + request.timeoutMs;
-        await this.#step({ kind: 'request', id: this.#requests, request: request.request, until });
+      case 'request':
+        await this.#open(request, from);
         return Next.noreply(null);
-      }
     }
   }
 
@@ -235,6 +225,16 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const waiting = [...this.#unnumbered.values()];
     this.#unnumbered.clear();
     for (const { request, from } of waiting) await this.#bucketUp(request, from);
+  }
+
+  /** It is kept for as long as who asks has said: what other nodes have open is bounded, and never in this one's way. */
+  async #open(call: RequestOf<ClusterCall> & { kind: 'request' }, from: From): Promise<void> {
+    const refusal = from[0].node === this.self.node ? null : refusalOf(call, this.#asking.size);
+    if (refusal !== null) return GenServer.reply(from, refusal, { self: this.self });
+    this.#requests += 1;
+    this.#asking.set(this.#requests, { from, token: call.token ?? null });
+    const until = this.#args.env.now() + call.timeoutMs;
+    await this.#step({ kind: 'request', id: this.#requests, request: call.request, until });
   }
 
   async #withdraw(token: string): Promise<void> {

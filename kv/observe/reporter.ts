@@ -76,6 +76,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
   protected override readonly taken: Taken = { calls: isQuestion };
   #args!: ReporterArgs;
   #fresh!: Fresh;
+  #looking = 0;
 
   protected override begin(args: ReporterArgs): ReturnType<typeof Next.ok<null>> {
     this.#args = args;
@@ -84,9 +85,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
     return Next.ok(null);
   }
 
-  /** Answered when it is found out, and others are heard meanwhile; null: it could not be. */
-  #looking = 0;
-
+  /** Answered when it is found out, and others are heard meanwhile; null: it could not be, or too many ask at once. */
   protected override onCall(question: Question, from: From<never>): CallResult<null, null> {
     const { self } = this;
     const answer = (found: unknown): void => void (self.signal.aborted || replyTo(self, from as From, found));

@@ -135,10 +135,9 @@ export function decide(record: ScheduleRecord, nowMs: number): ScheduleRecord {
   // one run makes up for all, also one that comes in time
   const madeUpFor = missed === 'all' ? late : missed === 'once' && onTime.length === 0 ? late.slice(-1) : [];
   const lost = late.filter((tick) => !madeUpFor.includes(tick));
-  const isIdle = record.due.length === 0 && record.running.length === 0;
   // when nobody could decide for a while, nobody could begin what was due either
-  const wasOutage = toMs - (instants[0] as number) > OUTAGE_MS && record.running.every((run) => run.isPending === true);
-  const isFree = isIdle || (wasOutage && record.due.length < DUE_MAX);
+  const dueMax = toMs - (instants[0] as number) > OUTAGE_MS ? DUE_MAX : 1;
+  const isFree = record.running.every((run) => run.isPending === true) && record.due.length < dueMax;
   const before = { ...record, decidedMs, due: [...record.due, ...madeUpFor] };
   const decided = withPast(before, lost.map(notRun('missed', nowMs)));
   return onTime.reduce((next, tick) => admit(next, tick, isFree, nowMs), decided);

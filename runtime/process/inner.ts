@@ -40,3 +40,9 @@ export interface InnerSelf extends Self {
 export function innerOf(self: Self): InnerSelf {
   return self as InnerSelf;
 }
+
+/** What was sent to `pid` leaves the thread now: what the process does next may take long. */
+export function hurryTo(self: Self, pid: Pid): void {
+  const { scheduler } = innerOf(self);
+  if (scheduler.locate(pid) !== scheduler.thread) scheduler.outside.hurry(pid.nodeAtom);
+}

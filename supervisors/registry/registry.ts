@@ -215,11 +215,11 @@ export class Registry {
     options?: CallerOptions,
   ): Promise<Value | undefined> {
     const self = requireCaller(options, 'Registry.updateValue');
-    const entries = await Registry.lookup(registry, key, { self });
-    const own = entries.find(({ pid }) => pid.equals(self.pid));
-    if (own === undefined) return undefined;
-    const value = change(own.value as Value);
-    if (isTagged(await callServer(self, registry, ['update', key, value]), ERROR, 2)) throw notUnique('update a value');
+    if (isTagged(await callServer(self, registry, ['whereis', key]), ERROR, 2)) throw notUnique('update a value');
+    const [entry] = await Registry.lookup(registry, key, { self });
+    if (entry?.pid.equals(self.pid) !== true) return undefined;
+    const value = change(entry.value as Value);
+    await callServer(self, registry, ['update', key, value]);
     return value;
   }
 

@@ -6,11 +6,12 @@
  * What leaves a callback: an outcome (see `Next`); a thrown value that is no Error counts as returned, as OTP has it
  * for `throw`; an exit or error ends the server after `terminate`, which sees the state from before that callback.
  */
+import { isThenable } from '../../runtime/process/context.ts';
 import { traceChannel, type TraceReport } from '../../runtime/channels.ts';
 import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
 import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { hurryTo, innerOf } from '../../runtime/process/inner.ts';
 import { isCast, isFrom } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -22,7 +23,7 @@ import { endHandedOver, limitEnd, readArgs, readHandOver, Rest, takeCast } from 
 import { Outcome, type After, type AnyOutcome, type From } from './gen-server-types.ts';
 import type { ServerName } from '../start/names.ts';
 import { isAfter, outcomeTerm } from './outcome-term.ts';
-import { acknowledge, hurryTo, claimName, failedStart, parentOf, releaseName, type Starter } from '../start/start.ts';
+import { acknowledge, claimName, failedStart, parentOf, releaseName, type Starter } from '../start/start.ts';
 import { answerSystem, type SystemTarget } from './system-requests.ts';
 
 /** What the loop needs of a server. */
@@ -366,8 +367,4 @@ class ServerProcess implements ServerFace, SystemTarget {
       state: event === 'in' ? undefined : state,
     });
   }
-}
-
-function isThenable(value: unknown): value is PromiseLike<unknown> {
-  return value instanceof Promise || typeof (value as { then?: unknown } | null | undefined)?.then === 'function';
 }

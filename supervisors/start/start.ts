@@ -3,7 +3,7 @@
  * its start is to return. If it ends without, its exit reason is the error; if it takes too long it is killed.
  */
 import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { hurryTo, innerOf } from '../../runtime/process/inner.ts';
 import { isDown, isExit } from '../../runtime/process/message.ts';
 import type { Placement, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -174,12 +174,6 @@ export function acknowledge(self: Self, starter: Starter, result: StartResult): 
     self.send(starter[0], tuple3(ACK, starter[1], startTerm(failedStart(describeTerm(result.reason)))));
   }
   hurryTo(self, starter[0]);
-}
-
-/** An answer leaves the thread now: what the process does next, as in `handleContinue`, may take long. */
-export function hurryTo(self: Self, pid: Pid): void {
-  const { scheduler } = innerOf(self);
-  if (scheduler.locate(pid) !== scheduler.thread) scheduler.outside.hurry(pid.nodeAtom);
 }
 
 /** Who has the name. */

@@ -67,8 +67,8 @@ test('a tick whose node is lost before it has begun is run by another one', () =
     assert.deepEqual(ran, [taken]);
   }));
 
-test('an outage costs one tick at most, wherever in a tick it begins', () =>
-  simulate({ nodes: 3, latencyMs: [2, 10] }, async (cluster) => {
+test('an outage costs no tick, wherever in a tick it begins', () =>
+  simulate({ nodes: 3, latencyMs: [2, 10], seed: 1 }, async (cluster) => {
     const ticks: number[] = [];
     await cluster
       .node('n1')
@@ -81,5 +81,5 @@ test('an outage costs one tick at most, wherever in a tick it begins', () =>
       await cluster.advance(3 * EVERY_MS);
     }
     assert.ok(ticks.length > 200);
-    for (const [i, ms] of ticks.slice(1).entries()) assert.ok(ms - (ticks[i] as number) <= 2 * EVERY_MS, `tick ${i}`);
+    for (const [i, ms] of ticks.slice(1).entries()) assert.equal(ms - (ticks[i] as number), EVERY_MS, `tick ${i}`);
   }));

@@ -128,7 +128,7 @@ test('values under duplicate keys cannot be updated', () =>
     await Registry.startLink({ name: 'twice', keys: 'duplicate' });
     for (const value of [1, 10]) await Registry.register('twice', 'key', value);
     await assert.rejects(
-      Registry.updateValue('twice', 'key', () => 2),
+      Registry.updateValue('twice', 'key', () => assert.fail('it is refused first')),
       { code: 'badarg' },
     );
     assert.deepEqual(
