@@ -5,6 +5,7 @@
 import type { BenchCase, Goal, Samples, Size, Variant } from '../case.ts';
 import { PaxosKV, Register } from '../../kv/index.ts';
 import { startCluster, type Cluster, type ClusterShape } from '../load/cluster.ts';
+import { startCopies } from '../load/copies.ts';
 import type { Request } from '../load/drive.ts';
 import { createRounds, startFloor } from '../load/floor.ts';
 import { createFolder } from '../load/folder.ts';
@@ -45,7 +46,7 @@ async function driveRedis(
   return samples;
 }
 
-async function drivePuts(size: Size, start: () => Promise<Store>): Promise<Samples> {
+async function drivePuts(size: Size, start: () => Promise<Pick<Store, 'put' | 'stop'>>): Promise<Samples> {
   const store = await start();
   const samples = await driveLevels(size, (i) => store.put(`key ${i}`, String(i)), STORE_WARMUP_MS);
   await store.stop();
@@ -109,6 +110,18 @@ function ofClusters(prepare: Prepare): Variant[] {
 const oneRound: Variant = { name: 'one bare round', run: (size) => driveFloor(size, 1) };
 const twoRounds: Variant = { name: 'two bare rounds', run: (size) => driveFloor(size, 2) };
 
+function copies(folder: () => string | undefined): Variant {
+  return { name: 'three bare copies', run: (size) => drivePuts(size, () => startCopies(folder())) };
+}
+
+/** What the floor reaches of a goal, and what we reach of the floor. */
+function byCopies(figure: string, to: string): Goal[] {
+  return [
+    { figure, of: 'three bare copies', to },
+    { figure, of: 'quorate, one thread', to: 'three bare copies' },
+  ];
+}
+
 function redis(request: (redis: Redis, i: number) => Promise<unknown>, settings: readonly string[] = []): Variant {
   return { name: 'redis', missing: missingRedis, run: (size) => driveRedis(size, request, settings) };
 }
@@ -128,6 +141,8 @@ const putGoals: readonly Goal[] = [
   ]),
   { figure: 'rate@256', of: 'quorate, one thread', to: 'one bare round', atLeast: 0.3 },
   { figure: 'rate@256', of: 'quorate, 5 nodes', to: 'quorate, one thread', atLeast: 0.7 },
+  ...byCopies('p50@1', 'one bare round'),
+  ...byCopies('rate@256', 'redis'),
   ...ratesTo('two bare rounds'),
 ];
 
@@ -150,6 +165,7 @@ export const storeCases: readonly BenchCase[] = [
       { name: 'quorate', run: (size) => driveStore(size, { members: 3, threads: 1 }, putFresh) },
       oneRound,
       twoRounds,
+      copies(() => undefined),
       redis(setFresh),
     ],
     putGoals,
@@ -167,12 +183,14 @@ export const storeCases: readonly BenchCase[] = [
         run: (size) =>
           driveStore(size, { ...THREE, storage: 'disk', folder: createFolder(), buckets: BUCKETS }, putSpread),
       },
+      copies(createFolder),
       redis(setFresh, DURABLE),
       ...otherStores(drivePuts),
     ],
     [
       ...[64, 256].map((level) => ({ figure: `rate@${level}`, of: 'quorate, one thread', to: 'redis', atLeast: 1 })),
       ...[16, 256].map((level) => ({ figure: `rate@${level}`, of: 'quorate, 4 buckets', to: 'quorate, one thread' })),
+      ...[64, 256].flatMap((level) => byCopies(`rate@${level}`, 'redis')),
       ...ratesTo('etcd', 'gryadka'),
     ],
   ),
