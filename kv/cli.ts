@@ -7,6 +7,7 @@ import { createRequire } from 'node:module';
 import { realEnv } from '../runtime/env.ts';
 import { endWith, EXIT_CODES } from './cli/exit-codes.ts';
 import { runNodeCommand } from './cli/node-command.ts';
+import { print } from './cli/print.ts';
 import { parseCommand } from './cli/options.ts';
 import type { Command } from './cli/commands.ts';
 import { runAskCommand } from './cli/ask-command.ts';
@@ -23,10 +24,10 @@ import { removeRecord } from './cluster/record/record-file.ts';
 function run(command: Command): number | Promise<number> {
   switch (command.command) {
     case 'help':
-      process.stdout.write(usage());
+      print(usage());
       return EXIT_CODES.ok.code;
     case 'version':
-      process.stdout.write(`${readVersion()}\n`);
+      print(`${readVersion()}\n`);
       return EXIT_CODES.ok.code;
     case 'reset':
       return runResetCommand(command, removeRecord);

@@ -34,7 +34,7 @@ export type ClusterCall =
   /** Has nobody but this node's disk the values of the bucket? */
   | Call<{ readonly kind: 'holdsAlone'; readonly bucket: string }, boolean>
   /** Was this node that member, before it lost its seat and took another id? */
-  | Call<{ readonly kind: 'wasOwn'; readonly member: Incarnation }, boolean>
+  | Call<{ readonly kind: 'isOwn'; readonly member: Incarnation }, boolean>
   /** Resolves when nobody counts on what this node keeps of the bucket any more; false: it runs. */
   | Call<{ readonly kind: 'destroyBucket'; readonly bucket: string }, boolean>
   | Call<{ readonly kind: 'watchBucket'; readonly bucket: string; readonly pid: Pid }, BucketView>

@@ -39,7 +39,7 @@ import { knowPeer, lastingNames } from './peers.ts';
 import { randomId } from './random-id.ts';
 import { RecordKeeper } from './record/record-keeper.ts';
 import { assertOwner } from './record/record-storage.ts';
-import { createRecord, holdsAlone, keptBoot, wasOwn, type BootRecord } from './record/record.ts';
+import { createRecord, holdsAlone, keptBoot, isOwn, type BootRecord } from './record/record.ts';
 import { copyState, type ClusterEffect, type ClusterInput, type ClusterState, type RequestAnswer } from './state.ts';
 import { statusLine, type Sight } from './status-line.ts';
 import { statusOf, type ClusterStatus } from './status.ts';
@@ -133,8 +133,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return Next.reply(this.#state.unsaved, null);
       case 'holdsAlone':
         return Next.reply(holdsAlone(this.#state.record, request.bucket), null);
-      case 'wasOwn':
-        return Next.reply(wasOwn(this.#state.record, request.member), null);
+      case 'isOwn':
+        return Next.reply(isOwn(this.#state.record, request.member), null);
       case 'destroyBucket': {
         const { bucket } = request;
         if (this.#state.running.has(bucket)) return Next.reply(false, null);

@@ -1,4 +1,5 @@
 /** The options of a node's part in a cluster, checked before anything starts. */
+import { resolve } from 'node:path';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { quorumSize, SEATS_MAX } from '../paxos/quorum.ts';
@@ -68,7 +69,8 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
     clusterSize,
     founders,
     join: join.filter((name) => name !== nodeName),
-    stateDir,
+    // the program may go to another folder later
+    stateDir: typeof stateDir === 'string' && stateDir !== '' ? resolve(stateDir) : stateDir,
     mayFound: bootstrap !== 'join',
   };
 }

@@ -10,6 +10,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { nobodyOf, samePid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple } from '../../runtime/term/tuple.ts';
+import { tellTrouble } from '../server/cast.ts';
 import { guard } from '../server/gate.ts';
 import { LOCK_STAND_IN, type AcquireCast } from './messages.ts';
 
@@ -29,7 +30,11 @@ export function stopHolder(at: Scheduler, { client, pid }: AcquireCast, stopMs: 
 
 /** Resolves when the thread of that client has got to what was sent to it before, or is gone. */
 async function endIfDeaf(at: Scheduler, client: Pid, stopMs: number): Promise<void> {
-  const timer = at.env.setTimer(stopMs, () => at.exit(nobodyOf(at), client, Exit.kill), true);
+  const kill = (): void => {
+    at.exit(nobodyOf(at), client, Exit.kill);
+    tellTrouble(at, `an isolated process is killed: its lock is lost, and its thread was busy for ${stopMs} ms`);
+  };
+  const timer = at.env.setTimer(stopMs, kill, true);
   await at.processInfo(client);
   timer.cancel();
 }

@@ -66,8 +66,8 @@ export class Instance {
   readonly #at: Scheduler;
   readonly #wanted: Wanted;
   #record: ScheduleRecord | null = null;
-  /** The monitors of those who run something elsewhere, by pid. */
-  readonly #watched: Map<string, Ref> = new Map();
+  /** What runs elsewhere, each with a monitor of its own: a runner that was lost may come back, and begin more. */
+  readonly #watched: Map<string, { readonly run: Run; readonly ref: Ref }> = new Map();
   /** By the monitor of its process. */
   readonly #begun: Map<string, Begun> = new Map();
   #claims = 0;
@@ -161,10 +161,12 @@ export class Instance {
     if (record.version >= (this.#record?.version ?? 0)) this.#tendCopy(this.#record, record);
     this.#record = record;
     const others = record.running.filter(({ runner }) => !samePid(runner, this.#self.pid));
-    for (const { runner } of others)
-      if (!this.#watched.has(runner.key)) this.#watched.set(runner.key, this.#self.monitor(runner));
-    for (const [key, ref] of this.#watched) {
-      if (others.some(({ runner }) => runner.key === key)) continue;
+    const gone = new Map(this.#watched);
+    for (const run of others) {
+      const key = `${run.runner.key} ${run.claim}`;
+      if (!gone.delete(key)) this.#watched.set(key, { run, ref: this.#self.monitor(run.runner) });
+    }
+    for (const [key, { ref }] of gone) {
       this.#watched.delete(key);
       this.#self.demonitor(ref);
     }
@@ -174,9 +176,9 @@ export class Instance {
     this.#arm(record);
   }
 
-  /** It stays in `#watched` until the record has none of its runs any more: its end is told once. */
+  /** It stays in `#watched` as long as the record has it: its end is told once. */
   #runsOfLost(ref: Ref): readonly Run[] {
-    return (this.#record?.running ?? []).filter(({ runner }) => this.#watched.get(runner.key)?.key === ref.key);
+    return [...this.#watched.values()].flatMap((one) => (one.ref.key === ref.key ? [one.run] : []));
   }
 
   #arm(record: ScheduleRecord): void {

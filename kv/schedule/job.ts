@@ -57,6 +57,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
       await change((record) => end(record, run, outcome, error, presentScheduler().env.systemTime())),
     );
   };
+  const back = (): Promise<unknown> => change((record) => giveBack(record, run, presentScheduler().env.systemTime()));
   const failures: unknown[] = [];
   let hasBegun = false;
   try {
@@ -66,7 +67,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
       const record = await change((taken) => begin(decide(taken, presentScheduler().env.systemTime()), run));
       if (record === null || runOf(record, run) === undefined) return;
       // under the lock, for which a node that stops waits
-      if (!(await isCopied(self, record, run))) return void (await change((taken) => giveBack(taken, run)));
+      if (!(await isCopied(self, record, run))) return void (await back());
       const [lock] = holds as readonly [Hold];
       // during these waits: the tick has been given back then
       if (lock.state === 'lost') return;
@@ -92,7 +93,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
   } catch (error) {
     unlessOfStore(error);
     // the lock was lost, or not to be had since the node stops
-    await (hasBegun ? ended('died') : change((record) => giveBack(record, run))).catch(unlessOfStore);
+    await (hasBegun ? ended('died') : back()).catch(unlessOfStore);
   }
   if (failures.length > 0) throw failures[0];
 }

@@ -47,6 +47,8 @@ export const CHOICES = {
 } as const;
 const NAMES: readonly string[] = [...Object.keys(CHOICES), 'timeZone', 'timeoutMs', 'jitterMs', 'keptIn', 'signal'];
 export const INTERVAL_MS_MIN = 100;
+/** Far beyond there are no dates. */
+const CENTURY_MS = 100 * 366 * 24 * 3_600_000;
 
 export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number): Checked<Plan> {
   if (typeof options !== 'object' || (options as unknown) === null)
@@ -61,8 +63,8 @@ export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number)
   const { timeZone = 'UTC', timeoutMs = null, jitterMs = 0, keptIn, signal } = options;
   if (timeoutMs !== null && !(typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs < Infinity))
     return invalid('options.timeoutMs', 'timeoutMs must be a number of milliseconds above 0');
-  if (typeof jitterMs !== 'number' || !(jitterMs >= 0 && jitterMs < Infinity))
-    return invalid('options.jitterMs', 'jitterMs must be a number of milliseconds');
+  if (typeof jitterMs !== 'number' || !(jitterMs >= 0 && jitterMs <= CENTURY_MS))
+    return invalid('options.jitterMs', 'jitterMs must be a number of milliseconds, up to a century');
   if (signal !== undefined && !(signal instanceof AbortSignal))
     return invalid('options.signal', 'signal must be an AbortSignal');
   if (keptIn !== undefined && !isName(keptIn)) return invalid('options.keptIn', 'keptIn must be the name of a bucket');
@@ -76,6 +78,6 @@ export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number)
 function faultOfWhen(when: unknown, timeZone: unknown, nowMs: number): string | null {
   if (typeof timeZone !== 'string') return 'timeZone must be the name of a time zone';
   if (typeof when === 'string') return faultOf(when, timeZone, nowMs);
-  if (Number.isSafeInteger(when) && (when as number) >= INTERVAL_MS_MIN) return null;
-  return `when must be an expression of cron, or a whole number of milliseconds from ${INTERVAL_MS_MIN}`;
+  if (Number.isSafeInteger(when) && (when as number) >= INTERVAL_MS_MIN && (when as number) <= CENTURY_MS) return null;
+  return `when must be an expression of cron, or a whole number of milliseconds from ${INTERVAL_MS_MIN} to a century`;
 }

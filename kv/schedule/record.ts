@@ -177,7 +177,7 @@ export function begin(record: ScheduleRecord, who: Claim): ScheduleRecord {
 
 /** Its runner is lost. */
 export function bury(record: ScheduleRecord, who: Claim, nowMs: number): ScheduleRecord {
-  return runOf(record, who)?.isPending === true ? giveBack(record, who) : end(record, who, 'died', null, nowMs);
+  return runOf(record, who)?.isPending === true ? giveBack(record, who, nowMs) : end(record, who, 'died', null, nowMs);
 }
 
 export function runOf({ running }: ScheduleRecord, { runner, claim }: Claim): Run | undefined {
@@ -199,14 +199,15 @@ export function end(
   const past: Past = { ...tick, outcome, node: runner.node, startedMs, endedMs: nowMs, error };
   const next = withPast({ ...record, running: record.running.filter((one) => one !== ended) }, [past]);
   if (outcome !== 'died') return next;
-  if (record.plan.onDeath === 'again') return { ...next, due: [tick, ...next.due] };
+  if (record.plan.onDeath === 'again' && !ended.isReplaced) return { ...next, due: [tick, ...next.due] };
   return admitSkipped(next, nowMs);
 }
 
-/** What was taken and not begun is due again. */
-export function giveBack(record: ScheduleRecord, who: Claim): ScheduleRecord {
+/** What was taken and not begun is due again, unless the next tick has replaced it. */
+export function giveBack(record: ScheduleRecord, who: Claim, nowMs: number): ScheduleRecord {
   const taken = runOf(record, who);
   if (taken === undefined) return record;
+  if (taken.isReplaced) return end(record, who, 'replaced', null, nowMs);
   const { id, plannedMs, attempt } = taken;
   const running = record.running.filter((one) => one !== taken);
   return { ...record, running, due: [{ id, plannedMs, attempt: attempt - 1 }, ...record.due] };

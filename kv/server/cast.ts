@@ -1,7 +1,9 @@
 /** How the processes of the store take messages from other nodes, and tell those of their own node something. */
 import { hasCode } from '../../runtime/errors.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { nobodyOf } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { GEN_CAST } from '../../runtime/process/message.ts';
 
@@ -29,4 +31,10 @@ export function castTerm(message: unknown): unknown {
 /** Dropped when nobody has the name: whoever takes it asks again when it is back. */
 export function castTo(self: Self, name: Atom, message: unknown): void {
   if (self.whereis(name) !== undefined) self.send(name, castTerm(message));
+}
+
+/** For the log of the node, sparingly, from code without a process. */
+export function tellTrouble(at: Scheduler, text: string): void {
+  const to = at.whereis(CLUSTER);
+  if (to !== undefined) at.send(nobodyOf(at), to, castTerm({ kind: 'trouble', text }));
 }

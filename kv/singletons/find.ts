@@ -11,7 +11,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import { nobodyOf, type Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged } from '../../runtime/term/tuple.ts';
 import { StartError } from '../../supervisors/index.ts';
 import { KeyMap } from '../key-map.ts';
@@ -19,7 +19,7 @@ import { StoreError } from '../errors.ts';
 import type { Key } from '../paxos/messages.ts';
 import { pause } from '../operations/run-request.ts';
 import { isTakenFrom, MOVE, NAMES_SERVER, WHERE } from './messages.ts';
-import { castTerm, castTo, CLUSTER } from '../server/cast.ts';
+import { castTo, tellTrouble } from '../server/cast.ts';
 import { placeFor, type SingletonPlacement } from './placement.ts';
 import { runWhenAsked } from './runner.ts';
 import { AGAIN_MS_MAX, AGAIN_MS_MIN, askRunner, runnerOf, startOn } from './runners.ts';
@@ -83,9 +83,7 @@ export function castSurely(at: Scheduler, named: Named, message: unknown, send: 
 export function tellLost(at: Scheduler, { key }: Named, error: Error): void {
   if (told.has(error)) return;
   told.add(error);
-  const text = `casts to ${describeValue(key)} are lost: ${error.message}`;
-  const to = at.whereis(CLUSTER);
-  if (to !== undefined) at.send(nobodyOf(at), to, castTerm({ kind: 'trouble', text }));
+  tellTrouble(at, `casts to ${describeValue(key)} are lost: ${error.message}`);
 }
 
 function knownFor(at: Scheduler, named: Named, gone?: Pid): Known {

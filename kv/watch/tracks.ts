@@ -56,6 +56,15 @@ export class Tracks {
     return told;
   }
 
+  /** As `take`, of a read, which is never late: when that is older than what was told, the bucket has begun anew. */
+  read(key: Key, cell: Cell | null): Told[] {
+    const track = this.#trackOf(key);
+    if (cell === null || !isLower(newestChange(cell), track.last)) return this.take(key, cell);
+    const told = this.#takeNothing(track);
+    track.last = ZERO;
+    return [...told, ...this.take(key, cell)];
+  }
+
   /** A gap was told: of all keys, what is found next follows on it. */
   open(): void {
     for (const track of this.#tracks.values()) track.isOpen = true;
@@ -64,7 +73,7 @@ export class Tracks {
   /** Does a look at this cell (its newest change, and whether it is live) tell anything new? */
   isNews(key: Key, newest: Ballot, isLive: boolean): boolean {
     const track = this.#tracks.get(key);
-    return track === undefined ? isLive : isLower(track.last, newest) || track.isLive !== isLive;
+    return track === undefined ? isLive : !sameBallot(track.last, newest) || track.isLive !== isLive;
   }
 
   /** The keys that were told to have a value. */

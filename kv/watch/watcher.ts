@@ -43,6 +43,7 @@ const LOOK_MS = 5000;
 const LOOK_ALONE_MS = 500;
 /** Looking at all keys with a prefix may take its time, but not the machine's. */
 const LOOK_PAUSES = 20;
+const LOOK_MS_MAX = 60_000;
 const AGAIN_MS = 20;
 const CALL_MS = 1000;
 const READS_AT_ONCE = 8;
@@ -89,6 +90,8 @@ export class Watcher {
   /** No member feeds it. */
   #isAlone = false;
   #lookMs = LOOK_MS;
+  /** The last look. */
+  #tookMs = 0;
 
   constructor(at: Scheduler, self: Self, plan: WatchPlan, queue: EventQueue<WatchEvent>) {
     this.#at = at;
@@ -142,14 +145,14 @@ export class Watcher {
     const all = readOrGap(bytes);
     for (const fed of all) {
       if (fed.kind === 'gap') gap = fed.reason;
-      else await this.#hear(fed.key, fed.cell);
+      else await this.#hear(fed.key, fed.cell, 'take');
     }
     this.#self.send(feeder.to, takenTerm(this.#self.pid, id, all.length));
     if (gap !== null) await this.#gap(gap);
   }
 
-  async #hear(key: Key, cell: Cell | null): Promise<void> {
-    await this.#tell(key, this.#tracks.take(key, cell));
+  async #hear(key: Key, cell: Cell | null, by: 'take' | 'read'): Promise<void> {
+    await this.#tell(key, this.#tracks[by](key, cell));
     if (cell === null && this.#plan.selector.kind === 'prefix') this.#tracks.drop(key);
   }
 
@@ -191,11 +194,15 @@ export class Watcher {
       for (const [j, key] of some.entries()) {
         const cell = cells[j] ?? null;
         if (isFirst) await this.#tell(key, this.#tracks.first(key, cell));
-        else await this.#hear(key, cell);
+        else await this.#hear(key, cell, 'read');
       }
     }
     const least = this.#isAlone ? LOOK_ALONE_MS : LOOK_MS;
-    this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), LOOK_PAUSES * (env.now() - startedMs));
+    const tookMs = env.now() - startedMs;
+    // a single one that was long has waited, for a quorum or for its reader
+    const pauseMs = Math.min(LOOK_PAUSES * Math.min(tookMs, this.#tookMs), LOOK_MS_MAX);
+    this.#tookMs = tookMs;
+    this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), pauseMs);
   }
 
   async #read(key: Key): Promise<Cell | null> {

@@ -160,7 +160,7 @@ test('a node that is alone gives nothing up: it does not start with damaged valu
     ],
     [() => flipBit(longest(join(folder, '0'), 'checkpoint-'), 20), /0\/checkpoint-\d+ is damaged/],
     [() => rmSync(longest(join(folder, '0'), 'checkpoint-')), /has no checkpoint any more/],
-    [() => rmSync(join(stateDir, 'record.json')), /PaxosKV is of another boot record.*put the former record.json back/],
+    [() => rmSync(join(stateDir, 'record.json')), /has values, but no boot record: put the former record.json back/],
   ];
   for (const [damage, message] of damages) {
     damage();

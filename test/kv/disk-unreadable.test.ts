@@ -97,3 +97,14 @@ test('a bucket that is started without a free file handle says so, and has its v
   await start();
   assert.deepEqual(await node.ask('get', 'k', { bucket }), { ok: true, value: 1 });
 });
+
+test('a folder in which no checkpoint can be made is named before its logs have filled the disk', async (t) => {
+  const cluster = await ClusterProgram.create({ ...ALONE, storage: 'disk' }, MERE_USER);
+  const folder = join(cluster.folder, '1', 'buckets/PaxosKV/0');
+  t.after(() => (chmodSync(folder, 0o700), cluster.end()));
+  const [node] = (await startAll(cluster, [1])) as [NodeProgram];
+  chmodSync(folder, 0o500);
+  for (let i = 0; i < 20; i++) await node.ask('set', 'k', `${i}`.repeat(200_000));
+  await until(() => /cannot write a checkpoint to .*EACCES.*let this user write there; until then/.test(node.stderr));
+  assert.equal(node.stderr.match(/cannot write a checkpoint/g)?.length, 1);
+});

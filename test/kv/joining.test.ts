@@ -223,3 +223,18 @@ test('a member pauses between its pages while others write, and only then', () =
   transfer.answer();
   transfer.assertWhole(small);
 });
+
+test('only members are served, and each has one copy at most', () => {
+  const acceptor = createAcceptor(one as Incarnation, false);
+  for (const config of [first, next]) adopt(acceptor, config);
+  const copies: number[] = [];
+  const snapshots = new Snapshots(realEnv, acceptor, (_to, term) =>
+    copies.push((readSnapshot(term, 0) as SnapshotPage).copy),
+  );
+  const ask = (node: string, id: number): void =>
+    snapshots.onAsk({ from: new Pid(nameAtom(node), id, 0, 9), config: next, page: 0 });
+  ask('stranger@h', 1);
+  assert.deepEqual(copies, []);
+  for (const id of [1, 1, 2, 1]) ask('n2@h', id);
+  assert.equal(new Set(copies).size, 3);
+});

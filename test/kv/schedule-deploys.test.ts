@@ -1,7 +1,7 @@
 /** A node that stops just when a tick comes may have taken it, and not begin it: another one does. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, Schedule } from '../../kv/index.ts';
+import { Paxtor, Schedule, type ScheduledRun } from '../../kv/index.ts';
 import { lockKeyOf } from '../../kv/schedule/register.ts';
 import { simulate } from '../../kv/testing/index.ts';
 
@@ -82,4 +82,24 @@ test('an outage costs no tick, wherever in a tick it begins', () =>
     }
     assert.ok(ticks.length > 200);
     for (const [i, ms] of ticks.slice(1).entries()) assert.equal(ms - (ticks[i] as number), EVERY_MS, `tick ${i}`);
+  }));
+
+test('what a node begins after its connections were lost for a moment is run again when it dies', () =>
+  simulate({ nodes: 3 }, async (cluster) => {
+    const attempts = new Map<string, number>();
+    const job = ({ tick, attempt }: ScheduledRun): unknown => attempts.set(tick, attempt);
+    const endless = (run: ScheduledRun): unknown => job(run) && new Promise(() => undefined);
+    const options = { overlap: 'allow', onDeath: 'again' } as const;
+    await cluster.node('n1').run(() => void Schedule.start('job', EVERY_MS, endless, options));
+    await cluster.advance(1.5 * EVERY_MS);
+    const other = (run: ScheduledRun): unknown => run.attempt === 1 || job(run);
+    await cluster.node('n2').run(() => void Schedule.start('job', EVERY_MS, other, options));
+    await cluster.advance(EVERY_MS / 4);
+    cluster.node('n1').quorate.node.disconnect(cluster.node('n2').quorate.node.name);
+    const before = attempts.size;
+    await cluster.advance(10 * EVERY_MS);
+    assert.ok(attempts.size > before);
+    cluster.crash('n1');
+    await cluster.advance(10 * EVERY_MS);
+    assert.deepEqual(new Set(attempts.values()), new Set([2]));
   }));

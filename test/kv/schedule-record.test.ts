@@ -169,7 +169,7 @@ function live(seed: number, plan: Partial<Plan>): void {
       const dice = random();
       if (dice < 0.1) started.set(id, (started.get(id) ?? 1) - 1);
       change((before) =>
-        dice < 0.1 ? giveBack(before, one) : end(before, one, dice < 0.3 ? 'died' : 'done', null, at),
+        dice < 0.1 ? giveBack(before, one, at) : end(before, one, dice < 0.3 ? 'died' : 'done', null, at),
       );
     }
     assert.equal(record.running.length, open.size);
@@ -189,4 +189,10 @@ test('whatever instances do, no tick runs twice, and none beside another where t
       onDeath: pick(['report', 'again'], 12),
     });
   }
+});
+
+test('a run that the next tick has replaced is not begun again, whether it had begun or not', () => {
+  const taken = take(decide(createRecord({ overlap: 'replace', onDeath: 'again' }), 1010), claimOf(1), 1010);
+  assert.deepEqual(due(end(decide(begin(taken, claimOf(1)), 2010), claimOf(1), 'died', null, 2500)), [2000]);
+  assert.deepEqual(due(giveBack(decide(decide(taken, 2010), 3010), claimOf(1), 3500)), [3000]);
 });

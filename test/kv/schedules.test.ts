@@ -353,6 +353,7 @@ test('what cannot be is refused with what would be right', async () => {
     const refusals: [unknown[], RegExp][] = [
       [['job', '0 25 * * *', job], /'0 25 \* \* \*' is no expression of cron/],
       [['job', 5, job], /whole number of milliseconds from 100/],
+      [['job', Number.MAX_SAFE_INTEGER, job], /to a century/],
       [['job', '* * * * *'], /takes a function to run at each tick/],
       [['', '* * * * *', job], /the name of a schedule is a string/],
       [['x'.repeat(501), '* * * * *', job], /a string of 1 to 500 characters/],

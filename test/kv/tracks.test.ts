@@ -186,3 +186,12 @@ describe('a prefix', () => {
     }
   });
 });
+
+it('a read that is older than what was told is of a bucket that has begun anew; a feed is only late', () => {
+  const [first, second] = line('a', 'b') as [Cell, Cell];
+  const tracks = new Tracks();
+  tracks.first('k', second);
+  assert.deepEqual(say(tracks.take('k', first)), []);
+  assert.deepEqual(say(tracks.read('k', first)), ['gap forgotten', 'erased', 'a']);
+  assert.deepEqual(say(tracks.read('k', first)), []);
+});

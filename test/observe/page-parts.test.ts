@@ -123,6 +123,17 @@ test('the size of a state is near what it takes, also when it is large, and a ge
   const circle: unknown[] = [];
   circle.push(circle);
   assert.ok(sizeOf(circle) > 0);
+  const { proxy, revoke } = Proxy.revocable({}, {});
+  revoke();
+  assert.ok(sizeOf({ proxy }) > 0);
+});
+
+test('the keys of a large dictionary are listed only now and then', () => {
+  const dictionary = Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`key ${i}`, i]));
+  const before = sizeOf(dictionary);
+  dictionary['one more'] = 1;
+  assert.equal(sizeOf(dictionary), before);
+  assert.ok(Array.from({ length: 60 }, () => sizeOf(dictionary)).some((size) => size > before));
 });
 
 test('many who ask at once cause one look, and what fails is looked at again', async () => {

@@ -17,7 +17,7 @@ import { withPieces } from '../disk/pieces.ts';
 import type { Share } from '../disk/own-log.ts';
 import { LogClient } from '../disk/log-server.ts';
 import { openFolder, type Folder } from '../../../runtime/files.ts';
-import { DamagedError, ownerOf, recover, type Recovered } from '../disk/recover.ts';
+import { DamagedError, recover, type Recovered } from '../disk/recover.ts';
 
 const NAME_BYTES_MAX = 255;
 
@@ -78,15 +78,6 @@ function unusable(folder: Folder, error: unknown): StateError {
   return new StateError('state_unusable', `${why}: ${remedy}nothing is given up, start again then`, { cause: error });
 }
 
-/** Whose state that is; null when it is nobody's, or damaged. Rejects with `state_unusable`. */
-export async function findOwner(folder: Folder): Promise<Incarnation | null> {
-  try {
-    return await ownerOf(folder);
-  } catch (error) {
-    throw unusable(folder, error);
-  }
-}
-
 /**
  * What is there, or null; `onDamage` is told when there was something, and it is damaged. When it rejects, so does
  * this; and with `state_unusable`.
@@ -114,7 +105,7 @@ export async function keepTable(
   found: Recovered | null,
   me: Incarnation,
   env: Env,
-  tell: (why: string | null) => void,
+  say: (level: 'info' | 'error', text: string) => void,
 ): Promise<void> {
   const newest = await tidy(folder).catch((error: unknown) => Promise.reject(unusable(folder, error)));
   const isFound = table.core === null && found !== null && sameIncarnation(found.acceptor.me, me);
@@ -125,9 +116,11 @@ export async function keepTable(
   const kept = { acceptor: table.core, doubts: table.doubts };
   const onTrouble = (why: string | null): void => {
     table.isBehind ||= why !== null;
-    tell(why);
+    if (why === null) say('info', 'its values can be written again: this node votes on');
+    else say('error', `${why}; until then this node does not vote, and has what it has in memory`);
   };
-  const disk = new AcceptorDisk({ folder, share, env, kept, number: Math.max(newest, usedUpTo), onTrouble });
+  const number = Math.max(newest, usedUpTo);
+  const disk = new AcceptorDisk({ folder, share, env, kept, number, onTrouble, warn: (text) => say('error', text) });
   table.disk = disk;
   table.isBehind = isFound;
   if (isFound) await disk.resume(found);

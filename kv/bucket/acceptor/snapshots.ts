@@ -52,12 +52,17 @@ interface Copy {
   readonly state: SealedState;
   /** The entry with which each page begins, as far as they were asked for. */
   readonly starts: number[];
+}
+
+interface Served extends Copy {
+  readonly to: Pid;
   usedAtMs: number;
 }
 
 /** The copies that this member serves. */
 export class Snapshots {
-  readonly #copies: Map<string, Copy> = new Map();
+  /** One for each member, by its name: they are large. */
+  readonly #copies: Map<string, Served> = new Map();
   readonly #env: Env;
   readonly #acceptor: Acceptor;
   readonly #send: (to: Pid, page: unknown) => void;
@@ -107,12 +112,13 @@ export class Snapshots {
 
   #answer({ from, config, page }: SnapshotAsk): unknown {
     const acceptor = this.#acceptor;
-    if (acceptor.epoch !== config.epoch) return null;
-    const at = `${from.key} ${config.epoch}`;
-    const known = this.#copies.get(at);
-    const copy = known ?? this.#copy(acceptor, config);
+    if (acceptor.epoch !== config.epoch || acceptor.config?.members.some(({ name }) => name === from.node) !== true)
+      return null;
+    const last = this.#copies.get(from.node);
+    const known = last?.to.equals(from) === true && last.state.epoch === config.epoch ? last : undefined;
+    const copy = known ?? this.#copy(config, from);
     if (copy === null) return null;
-    this.#copies.set(at, copy);
+    this.#copies.set(from.node, copy);
     copy.usedAtMs = this.#env.now();
     return pageTerm(acceptor, copy, known === undefined ? 0 : page);
   }
@@ -122,10 +128,10 @@ export class Snapshots {
     for (const [at, { usedAtMs }] of this.#copies) if (nowMs - usedAtMs > KEPT_MS) this.#copies.delete(at);
   }
 
-  #copy(acceptor: Acceptor, config: Config): Copy | null {
-    const state = serveSnapshot(acceptor, config);
+  #copy(config: Config, to: Pid): Served | null {
+    const state = serveSnapshot(this.#acceptor, config);
     if (state === null) return null;
-    return { id: Math.floor(this.#env.random() * 2 ** 53), state, starts: [0, 0], usedAtMs: 0 };
+    return { id: Math.floor(this.#env.random() * 2 ** 53), state, starts: [0, 0], to, usedAtMs: 0 };
   }
 }
 
@@ -135,7 +141,7 @@ const pages: TermWriter = new TermWriter(256);
 /** Null when there is no such page, or nobody has asked for the one before. */
 export function pageTerm(
   { me }: Pick<Acceptor, 'me'>,
-  { id, state, starts }: Omit<Copy, 'usedAtMs'>,
+  { id, state, starts }: Copy,
   page: number,
   entriesMax: number = PAGE_ENTRIES,
 ): unknown {

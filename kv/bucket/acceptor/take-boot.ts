@@ -6,6 +6,7 @@ import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
+import type { Folder } from '../../../runtime/files.ts';
 import { StateError } from '../../errors.ts';
 import { presentEnv } from '../../../runtime/node/default.ts';
 import type { Self } from '../../../runtime/process/self.ts';
@@ -15,9 +16,10 @@ import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
+import type { Recovered } from '../disk/recover.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
-import { bucketFolder, findOwner, findTable, keepTable, openPlaces } from './kept-table.ts';
+import { bucketFolder, findTable, keepTable, openPlaces } from './kept-table.ts';
 import type { Partition, BucketStorage } from '../partition.ts';
 
 /**
@@ -37,7 +39,10 @@ export function takeBoot(
   });
 }
 
-/** Null: the partitions have not all the same one. */
+/**
+ * Null: the partitions have not all the same one. Each is read to its end for that: under its former boot a damaged
+ * one would vote with an empty table.
+ */
 async function bootOnDisk(
   env: Env,
   server: Pid,
@@ -49,33 +54,44 @@ async function bootOnDisk(
   const placeOf = await openPlaces(caller.self, env, stateDir, bucket);
   const boots = new Set<number | null>();
   for (let partition = 0; partition < partitions; partition++) {
-    const { folder } = placeOf(partition);
-    const owner = await findOwner(folder);
-    // a new number gives up what is there: not before it is known that others have it
-    if (owner === null) await findTable(folder, (why) => assertElsewhere(server, bucket, stateDir, why, caller));
-    boots.add(owner?.boot ?? null);
+    const found = await findOwnTable(placeOf(partition).folder, { server, bucket, stateDir, caller });
+    boots.add(found?.acceptor.me.boot ?? null);
   }
   const [boot = null] = boots;
   return boots.size === 1 ? boot : null;
 }
 
-/** Rejects with `state_damaged` when nobody else has what is damaged here. */
-async function assertElsewhere(
-  server: Pid,
-  bucket: string,
-  stateDir: string,
-  why: string,
-  caller: Caller,
-): Promise<void> {
-  if (await ClusterServer.call(server, { kind: 'holdsAlone', bucket }, caller)) throw onlyHere(bucket, stateDir, why);
+interface Asking {
+  readonly server: Pid;
+  readonly bucket: string;
+  readonly stateDir: string;
+  readonly caller: Caller;
 }
 
-function onlyHere(bucket: string, stateDir: string, why: string, remedy = ''): StateError {
-  const folder = bucketFolder(stateDir, bucket);
-  return new StateError(
-    'state_damaged',
-    `bucket ${bucket} cannot start: ${why}, and no other member has its values: ${remedy}put a backup of ${folder} back ` +
-      `(of a node that was not stopped for it: all of ${dirname(folder)}), or remove the bucket's folder to begin empty`,
+/**
+ * Before a boot is taken, since a new one gives up what is there. Null: there is nothing, or it is damaged. Rejects
+ * with `state_damaged` when nobody else has what is damaged here, and when it is of another record, whose boots have
+ * the same numbers.
+ */
+async function findOwnTable(
+  folder: Folder,
+  { server, bucket, stateDir, caller }: Asking,
+  onDamage?: (why: string) => void,
+): Promise<Recovered | null> {
+  const place = bucketFolder(stateDir, bucket);
+  const refusal = (why: string): StateError => new StateError('state_damaged', `bucket ${bucket} cannot start: ${why}`);
+  const found = await findTable(folder, async (why) => {
+    if (!(await ClusterServer.call(server, { kind: 'holdsAlone', bucket }, caller))) return onDamage?.(why);
+    throw refusal(
+      `${why}, and no other member has its values: put a backup of ${place} back ` +
+        `(of a node that was not stopped for it: all of ${dirname(place)}), or remove the bucket's folder to begin empty`,
+    );
+  });
+  if (found === null || (await ClusterServer.call(server, { kind: 'isOwn', member: found.acceptor.me }, caller)))
+    return found;
+  throw refusal(
+    `${place} is of another boot record than the one in ${stateDir}: put back what belongs together, ` +
+      `or remove the bucket's folder, which gives up the values that no other member has`,
   );
 }
 
@@ -88,23 +104,14 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
   const place = isOpening ? (await openPlaces(self, env, stateDir, bucket))(partition) : null;
   const say = (level: 'info' | 'error', text: string): void =>
     castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
-  const onDamage = async (why: string): Promise<void> => {
-    if (stateDir !== null) await assertElsewhere(server, bucket, stateDir, why, caller);
+  const onDamage = (why: string): void =>
     say('error', `${why}: what this node kept is given up, and it takes its values over from the others`);
-  };
-  const found = place !== null && table.core === null ? await findTable(place.folder, onDamage) : null;
+  const isRead = stateDir !== null && place !== null && table.core === null;
+  const found = isRead ? await findOwnTable(place.folder, { server, bucket, stateDir, caller }, onDamage) : null;
   const boot = table.core?.me.boot ?? shared.boot ?? found?.acceptor.me.boot ?? null;
   const owner = shared.ownerPid ?? table.holder ?? self.pid;
   const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner } as const;
   const me = assertKept(bucket, await ClusterServer.call(server, request, caller));
-  const isOwn = async (member: Incarnation): Promise<boolean> =>
-    member.id === me.id || ClusterServer.call(server, { kind: 'wasOwn', member }, caller);
-  if (stateDir !== null && found !== null && !(await isOwn(found.acceptor.me))) {
-    const why = `${bucketFolder(stateDir, bucket)} is of another boot record than the present one`;
-    if (found.acceptor.config?.members.length === 1)
-      throw onlyHere(bucket, stateDir, why, `put the former record.json back into ${stateDir}, `);
-    say('error', `${why} (is record.json lost?): what is there is given up`);
-  }
   if (table.core !== null && !sameIncarnation(me, table.core.me)) {
     table.isInStep = true;
     throw new QuorateError(
@@ -113,12 +120,7 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
     );
   }
   if (!isKept) table.core ??= createAcceptor(me, false, new KeyTable());
-  else if (place !== null) {
-    await keepTable(table, place, found, me, env, (why) => {
-      if (why === null) say('info', 'its values can be written again: this node votes on');
-      else say('error', `${why}; until then this node does not vote, and has what it has in memory`);
-    });
-  }
+  else if (place !== null) await keepTable(table, place, found, me, env, say);
 }
 
 /** Nobody counts on it any more before it is removed. */

@@ -14,14 +14,13 @@
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
-import { remedyOf } from '../../cluster/record/record-file.ts';
 import { sizeOf, SLICE_BYTES, writeCheckpoint, type Kept } from './checkpoint.ts';
 import { isFull, type Folder } from '../../../runtime/files.ts';
 import { firstBatch, LACKING, numberOf, type Former } from './log-files.ts';
 import { Mark, NO_LOG, type LogEnd } from './mark.ts';
 import { OwnLog, type Share } from './own-log.ts';
 import { writeRecord, type DiskRecord } from './records.ts';
-import { Standstill } from './standstill.ts';
+import { Standstill, whyGrowing, whyUnwritable } from './troubles.ts';
 
 /**
  * The files are replaced by a checkpoint when they hold so much more than is live, and not for less than a megabyte:
@@ -45,6 +44,8 @@ export interface DiskParts {
   /** Of the newest file that is there. */
   readonly number: number;
   readonly onTrouble: OnTrouble;
+  /** Of what does not keep it from voting. */
+  readonly warn: (text: string) => void;
   /** For less no log is replaced. */
   readonly logBytesLeast?: number;
 }
@@ -55,6 +56,7 @@ export class AcceptorDisk {
   readonly #env: Env;
   readonly #kept: Kept;
   readonly #onTrouble: OnTrouble;
+  readonly #warn: (text: string) => void;
   readonly #logBytesLeast: number;
   readonly #writer: TermWriter = new TermWriter(SLICE_BYTES);
   readonly #hints: TermWriter = new TermWriter(SLICE_BYTES);
@@ -87,12 +89,13 @@ export class AcceptorDisk {
   #failure: string | null = null;
   readonly #standstill: Standstill;
 
-  constructor({ folder, share, env, kept, number, onTrouble, logBytesLeast = LOG_BYTES_LEAST }: DiskParts) {
+  constructor({ folder, share, env, kept, number, onTrouble, warn, logBytesLeast = LOG_BYTES_LEAST }: DiskParts) {
     this.#share = share;
     this.#folder = folder;
     this.#env = env;
     this.#kept = kept;
-    this.#mark = new Mark(folder, env, async () => this.#log?.write());
+    this.#mark = new Mark(folder, env, async () => this.#log?.write(), this.#onSeen);
+    this.#warn = warn;
     this.#number = number;
     this.#onTrouble = onTrouble;
     this.#standstill = new Standstill(folder.place, (why) => this.#failure ?? onTrouble(why));
@@ -185,6 +188,13 @@ export class AcceptorDisk {
     this.#isWhole = true;
     this.#recovered();
   }
+
+  /** Logs without their checkpoint, or in a folder that was moved, are of no use to the next start. */
+  readonly #onSeen = (names: readonly string[]): void => {
+    if (!this.#isWhole || this.#isClosed || names.some((name) => /^checkpoint-\d+$/.test(name))) return;
+    this.#warn(`${this.#folder.place} has no checkpoint any more: all values are written anew`);
+    void this.renew();
+  };
 
   #recovered(): void {
     if (this.#failure !== null) this.#onTrouble((this.#failure = null));
@@ -305,15 +315,17 @@ export class AcceptorDisk {
   async #compact(): Promise<void> {
     const turn = ++this.#checkpoints;
     const former = this.#log;
+    const wasOwed = this.#isOwed;
+    const onFailure = (error: unknown): unknown => wasOwed || this.#warn(whyGrowing(this.#folder.place, error));
     this.#isOwed = true;
     try {
       const log = await this.#beginLog();
       // the whole table is being written anew meanwhile
       if (turn !== this.#checkpoints) return await log.close();
       this.#log = log;
-    } catch {
+    } catch (error) {
       this.#logBytes = 0; // the former one goes on
-      return;
+      return void onFailure(error);
     }
     await former?.close();
     this.#isCompacting = true;
@@ -322,7 +334,7 @@ export class AcceptorDisk {
       this.#isCompacting = false;
       this.#flush();
     };
-    this.#checkpoint(turn).then(over, over);
+    this.#checkpoint(turn).catch(onFailure).then(over, over);
   }
 
   async #beginLog(): Promise<OwnLog> {
@@ -367,14 +379,9 @@ export class AcceptorDisk {
     if (this.#isClosed) return;
     this.#isRenewing = false;
     if (hasCode(error, 'ENOENT')) this.#isWhole = false;
-    const former = this.#log;
+    void this.#log?.close();
     this.#log = null;
-    void former?.close();
-    const bytes = this.#wantedBytes + this.#writer.position;
-    const room = bytes > 0 ? `${Math.ceil(bytes / 1024)} KB` : 'room for another file';
-    const needs = isFull(error) ? `it needs ${room} there, ` : '';
-    const why = `cannot write to ${this.#folder.place} (${(error as Error).message})`;
-    this.#failure = `${why}: ${needs}${remedyOf(error)}it is tried again`;
+    this.#failure = whyUnwritable(this.#folder.place, error, this.#wantedBytes + this.#writer.position);
     this.#onTrouble(this.#failure);
     const afterMs = Math.min(AGAIN_MAX_MS, AGAIN_MS * 2 ** this.#failures++);
     this.#env.setTimer(afterMs, () => this.#tryAgain(), true);

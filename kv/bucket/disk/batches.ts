@@ -59,11 +59,6 @@ export async function readBatches(
   return 'whole';
 }
 
-/** The content of the first batch, or null. */
-export function readFirst(name: string, file: ReadableFile): Promise<Uint8Array | null> {
-  return contentAt(name, new Chunks(file), 0, 0);
-}
-
 /** Null: there is no whole batch of that number. */
 async function contentAt(name: string, chunks: Chunks, position: number, number: number): Promise<Uint8Array | null> {
   const head = await chunks.read(position, HEAD_BYTES);

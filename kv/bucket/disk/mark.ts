@@ -33,14 +33,19 @@ export class Mark {
   readonly #folder: Folder;
   readonly #env: Env;
   readonly #write: () => Promise<void>;
+  readonly #onSeen: (names: readonly string[]) => void;
   #end: LogEnd = NO_LOG;
   /** What it was last moved to. */
   #name = '';
   #timer: TimerHandle | null = null;
   #moving: Promise<void> = Promise.resolve();
 
-  /** `write` puts into the log what only that of the node has so far: a copy of the folder is whole by itself. */
-  constructor(folder: Folder, env: Env, write: () => Promise<void>) {
+  /**
+   * `write` puts into the log what only that of the node has so far: a copy of the folder is whole by itself. `onSeen`
+   * hears what is in the folder, which is looked into for each move.
+   */
+  constructor(folder: Folder, env: Env, write: () => Promise<void>, onSeen: (names: readonly string[]) => void) {
+    this.#onSeen = onSeen;
     this.#write = write;
     this.#folder = folder;
     this.#env = env;
@@ -70,8 +75,9 @@ export class Mark {
     const name = nameOf(this.#end);
     if (name === this.#name) return;
     await this.#write();
-    for (const former of marksOf(await this.#folder.list()).map(nameOf))
-      if (former !== name) await this.#folder.rename(former, name);
+    const names = await this.#folder.list();
+    this.#onSeen(names);
+    for (const former of marksOf(names).map(nameOf)) if (former !== name) await this.#folder.rename(former, name);
     this.#name = name;
   }
 }

@@ -1,11 +1,11 @@
 /** An acceptor as its disk has it. */
-import { readBatches, readFirst, type End } from './batches.ts';
+import { readBatches, type End } from './batches.ts';
 import { LACKING, numberOf, type Former } from './log-files.ts';
 import type { Folder } from '../../../runtime/files.ts';
 import { marksOf, NO_LOG, type LogEnd } from './mark.ts';
 import { Recovery } from './records.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
-import type { Ballot, Incarnation } from '../../paxos/messages.ts';
+import type { Ballot } from '../../paxos/messages.ts';
 
 /** Each restart begins another one: when there are so many, a checkpoint has to take their place. */
 const LOGS_MAX = 16;
@@ -58,22 +58,6 @@ export async function recover(folder: Folder): Promise<Recovered | null> {
   const acceptor = recovery.end();
   if (acceptor === null) return null;
   return { acceptor, doubts: recovery.doubts, checkpointBytes: size, uncountedBytes, logBytes, last };
-}
-
-/** Of which member the folder has the state; null: of none, or that is damaged. Rejects with what the system says. */
-export async function ownerOf(folder: Folder): Promise<Incarnation | null> {
-  const newest = newestOf(await folder.list(), 'checkpoint-');
-  if (newest < 0) return null;
-  const name = `checkpoint-${newest}`;
-  const file = await folder.open(name);
-  try {
-    const recovery = new Recovery();
-    const first = await readFirst(name, file);
-    if (first !== null) recovery.take(first);
-    return recovery.acceptor?.me ?? null;
-  } finally {
-    await file.close();
-  }
 }
 
 /** The highest number of a file of that kind; -1: there is none. */

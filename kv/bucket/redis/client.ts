@@ -129,6 +129,8 @@ export class RedisServer {
   async #lookAt(): Promise<void> {
     // the first question already writes, which a replica or a cluster refuses in words of its own
     if (this.#checkedRun === '') await this.#checkSettings();
+    // one that is full, read-only or cannot save answers all that only reads
+    if (this.trouble !== null) await this.#send('SET', `${this.#hash}:probe`, '', 'PX', String(SILENCE_MS));
     const digits = Buffer.from(this.#env.randomBytes(8)).toString('hex');
     const [run, id, isAwake, epoch, isActive, config, claim] = (await this.run('status', [digits])) as string[];
     if (run !== this.#checkedRun) {

@@ -34,7 +34,7 @@ export const isClusterCall: Shape = union({
   place: {},
   unsaved: {},
   holdsAlone: { bucket: isText },
-  wasOwn: { member: isIncarnation },
+  isOwn: { member: isIncarnation },
   destroyBucket: { bucket: isText },
   watchBucket: { bucket: isText, pid: isPid },
   watchCluster: { pid: isPid },

@@ -3,7 +3,7 @@
  * process's at a time: two nodes with one record would vote twice.
  */
 import { createHash } from 'node:crypto';
-import { open, readFile, rename, rm, utimes } from 'node:fs/promises';
+import { open, readdir, readFile, rename, rm, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { realEnv } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
@@ -25,12 +25,27 @@ export const BUCKETS_FOLDER = 'buckets';
 export async function openRecordFile(stateDir: string): Promise<RecordStorage> {
   const lock = await takeFolder(stateDir, () => prepareFolder(stateDir).then(() => lockFolder(stateDir)));
   const inTurn = createTurns();
+  let last: BootRecord | null = null;
+  const save = async (record: BootRecord): Promise<void> => {
+    await assertOurs(stateDir, lock);
+    await saveRecord(stateDir, record);
+    last = record;
+  };
+  /** Somebody may have removed it meanwhile, and the values beside it do not count without it. */
+  const restore = async (): Promise<void> => {
+    if (last !== null && (await readIfThere(join(stateDir, RECORD_FILE))) === null) await save(last);
+  };
   return {
     place: stateDir,
     folder: stateDir,
-    load: () => inTurn(() => loadRecord(stateDir)),
-    save: (record) => inTurn(() => assertOurs(stateDir, lock).then(() => saveRecord(stateDir, record))),
-    release: () => inTurn(() => lock.release()),
+    load: () => inTurn(async () => (last = (await loadRecord(stateDir)) ?? (await assertBlank(stateDir)))),
+    save: (record) => inTurn(() => save(record)),
+    release: () =>
+      inTurn(() =>
+        restore()
+          .catch(() => undefined)
+          .then(() => lock.release()),
+      ),
   };
 }
 
@@ -79,9 +94,9 @@ async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Pr
 export async function removeRecord(stateDir: string): Promise<boolean> {
   const path = join(stateDir, RECORD_FILE);
   const text = await readIfThere(path);
-  if (text === null) return false;
+  if (text === null && !(await hasValues(stateDir))) return false;
   // ours begins with its checksum, and damage makes no JSON of that
-  if (/^\s*[[{]/.test(text))
+  if (/^\s*[[{]/.test(text ?? ''))
     throw new StateError('state_foreign', `${path} is no boot record: nothing is removed there`);
   const lock = await takeFolder(stateDir, () => lockFolder(stateDir));
   try {
@@ -98,6 +113,22 @@ export async function removeRecord(stateDir: string): Promise<boolean> {
 /** The node whose folder that is, also while it runs; null when that cannot be told. */
 export async function ownerOf(stateDir: string): Promise<string | null> {
   return (await loadRecord(stateDir).catch(() => null))?.name ?? null;
+}
+
+/** By the names that kv/bucket/disk gives its files: the folder may have the application's too. */
+async function hasValues(stateDir: string): Promise<boolean> {
+  const paths = await readdir(join(stateDir, BUCKETS_FOLDER), { recursive: true }).catch(() => []);
+  return paths.some((path) => /^[^/\\]+[/\\]\d+[/\\]checkpoint-\d+$/.test(path));
+}
+
+/** With a new record the node would be another member, and write over values that may be nowhere else. */
+async function assertBlank(stateDir: string): Promise<null> {
+  if (!(await hasValues(stateDir))) return null;
+  throw new StateError(
+    'state_damaged',
+    `${stateDir} has values, but no boot record: put the former ${RECORD_FILE} back, or remove the folder (quorate reset), ` +
+      'which gives up the values that no other member has',
+  );
 }
 
 async function loadRecord(stateDir: string): Promise<BootRecord | null> {
@@ -148,7 +179,8 @@ async function saveRecord(stateDir: string, record: BootRecord): Promise<void> {
     await syncFolder(stateDir);
   } catch (error) {
     await rm(beside, { force: true }).catch(() => undefined); // part of a file takes the room that the next attempt needs
-    const message = `cannot save the boot record ${path} (${(error as Error).message}): ${remedyOf(error)}it is tried again`;
+    const remedy = remedyOf(error).replace(/; $/, '') || 'see to that disk';
+    const message = `cannot save the boot record ${path} (${(error as Error).message}): ${remedy}`;
     throw new StateError('state_unusable', message, { cause: error });
   }
 }

@@ -35,7 +35,7 @@ export class RecordKeeper {
     } catch (error) {
       this.#dueAt = this.#env.now() + Math.min(AGAIN_MAX_MS, AGAIN_MS * 2 ** this.#failures);
       this.#failures += 1;
-      return `${(error as Error).message}; until then this node keeps its values, but gives no votes on who is a member`;
+      return `${(error as Error).message}; it is tried again, and until then this node keeps its values, but gives no votes on who is a member`;
     }
     this.saved = record;
     // an old record may fit where a new one does not: that is no reason to be quick again
@@ -49,6 +49,6 @@ export class RecordKeeper {
     this.#isSaving = true;
     if (await endsInTime(saving, this.#env)) return saving;
     const why = `cannot save the boot record in ${this.#storage.place} (${HANGS})`;
-    throw new Error(`${why}: see to that disk; it is tried again`);
+    throw new Error(`${why}: see to that disk`);
   }
 }

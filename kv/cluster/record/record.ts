@@ -228,8 +228,9 @@ export function isRetired(record: BootRecord): boolean {
   return record.system.configs.some((config) => hasRecord(config, record));
 }
 
-/** Is that a boot of an id that this record has given up? */
-export function wasOwn({ name, bootsBefore = 0, system }: BootRecord, member: Incarnation): boolean {
+/** Is that a boot of this record, or of an id that it has given up? */
+export function isOwn({ name, id, bootsBefore = 0, system }: BootRecord, member: Incarnation): boolean {
+  if (member.id === id) return true;
   return member.name === name && member.boot <= bootsBefore && system.configs.some((c) => hasRecord(c, member));
 }
 

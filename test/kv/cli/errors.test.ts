@@ -1,5 +1,6 @@
 /** Each foreseeable failure of the command: one line that names the remedy, and its exit code. */
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -33,6 +34,13 @@ test('--help prints the usage to stdout and is no failure', async (context) => {
   const { status, stdout, stderr } = await (await Machine.create(context)).run(['--help']);
   assert.deepEqual([status, stderr], [0, '']);
   assert.match(stdout, /^Usage: quorate \[command\] \[options\]\n/);
+});
+
+test('a reader that has had enough is no failure', () => {
+  const { stderr } = spawnSync('sh', ['-c', '"$0" "$1" --help | true', process.execPath, COMMAND], {
+    encoding: 'utf8',
+  });
+  assert.equal(stderr, '');
 });
 
 test('--version prints the version of the package', async (context) => {

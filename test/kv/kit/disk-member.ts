@@ -99,6 +99,7 @@ export class Member {
       kept,
       number: await tidy(folder),
       onTrouble,
+      warn: () => undefined,
       logBytesLeast: 2000,
     });
     if (found === null) await this.#log.renew();

@@ -3,7 +3,15 @@
  * does what it is told over IPC and answers each command.
  */
 import { closeSync, openSync } from 'node:fs';
-import { Bucket, Cluster, PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
+import {
+  Bucket,
+  Cluster,
+  PaxosKV,
+  Register,
+  startQuorate,
+  type Quorate,
+  type QuorateOptions,
+} from '../../../kv/index.ts';
 import { Agent, Supervisor } from '../../../supervisors/index.ts';
 import type { Pid } from '../../../runtime/index.ts';
 import { findMissing, putMany } from './many-keys.ts';
@@ -12,6 +20,7 @@ export interface Command {
   readonly id: number;
   readonly op:
     | 'put'
+    | 'set'
     | 'get'
     | 'keys'
     | 'status'
@@ -55,6 +64,8 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
   switch (op) {
     case 'put':
       return PaxosKV.put(key, value, args[2] as object | undefined);
+    case 'set':
+      return void (await Register.set(key, value));
     case 'get':
       return PaxosKV.get(key, args[1] as object | undefined);
     case 'keys':

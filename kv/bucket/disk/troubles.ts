@@ -1,0 +1,43 @@
+/** What is wrong with the disk of an acceptor, in words. */
+import { hasCode } from '../../../runtime/errors.ts';
+import { isFull } from '../../../runtime/files.ts';
+import { HANGS, LOOKS_MAX } from '../../cluster/record/hang.ts';
+import { remedyOf } from '../../cluster/record/record-file.ts';
+
+/** `bytes`: as many as wait to be written. */
+export function whyUnwritable(place: string, error: unknown, bytes: number): string {
+  const room = bytes > 0 ? `${Math.ceil(bytes / 1024)} KB` : 'room for another file';
+  const needs = isFull(error) ? `it needs ${room} there, ` : '';
+  const gone = 'if that folder is gone, bring it back or make it anew before this node stops; ';
+  const remedy = hasCode(error, 'ENOENT') ? gone : remedyOf(error);
+  return `cannot write to ${place} (${(error as Error).message}): ${needs}${remedy}it is tried again`;
+}
+
+/** A checkpoint has failed, and the logs go on. */
+export function whyGrowing(place: string, error: unknown): string {
+  const why = `cannot write a checkpoint to ${place} (${(error as Error).message})`;
+  return `${why}: ${remedyOf(error)}until then its logs grow, and may fill the disk`;
+}
+
+/** Tells when the disk hangs, and when it goes on. */
+export class Standstill {
+  /** In words, while it hangs. */
+  why: string | null = null;
+  readonly #place: string;
+  readonly #onChange: (why: string | null) => unknown;
+  #done: string | null = null;
+  #looks = 0;
+
+  constructor(place: string, onChange: (why: string | null) => unknown) {
+    this.#place = place;
+    this.#onChange = onChange;
+  }
+
+  /** `done`: changes whenever the disk has done something; null: nothing is waited for. */
+  look(done: string | null): void {
+    this.#looks = done !== null && done === this.#done ? this.#looks + 1 : 0;
+    this.#done = done;
+    const why = this.#looks < LOOKS_MAX ? null : `cannot write to ${this.#place} (${HANGS}): see to that disk`;
+    if (why !== this.why) this.#onChange((this.why = why));
+  }
+}

@@ -1,0 +1,109 @@
+/** Files that somebody removes, mixes up or damages: no member votes with less than it has promised. */
+import assert from 'node:assert/strict';
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { checkClusterOptions } from '../../kv/cluster/options.ts';
+import { removeRecord } from '../../kv/cluster/record/record-file.ts';
+import { until } from '../kit/wait.ts';
+import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
+
+const PATIENCE_MS = 60_000;
+const KEYS = 40;
+const ALONE = { clusterSize: 1, founders: ['n1@127.0.0.1'] };
+const NONE_MISSING = { missing: 0, example: null };
+
+async function clusterOf(t: TestContext, options: object = {}): Promise<ClusterProgram> {
+  const cluster = await ClusterProgram.create({ storage: 'disk', threads: 0, ...options });
+  t.after(() => cluster.end());
+  return cluster;
+}
+
+async function startReady(cluster: ClusterProgram, ...numbers: number[]): Promise<NodeProgram[]> {
+  const nodes = await Promise.all(numbers.map((number) => cluster.start(number)));
+  await Promise.all(nodes.map((node) => node.ask('wholeReady', PATIENCE_MS)));
+  return nodes;
+}
+
+async function fill(node: NodeProgram | undefined): Promise<void> {
+  for (let i = 0; i < KEYS; i++) assert.deepEqual(await node?.ask('put', `k${i}`, i), { ok: true, value: i });
+}
+
+function filesOf(folder: string, kind: string): string[] {
+  const paths = readdirSync(folder).flatMap((name) => (name.startsWith(kind) ? [join(folder, name)] : []));
+  return paths.sort((a, b) => statSync(b).size - statSync(a).size);
+}
+
+for (const partitions of [1, 2]) {
+  const buckets = [{ bucket: 'PaxosKV', partitions }];
+
+  test(`a member with a damaged log of ${partitions} is no quorum with one that has missed the values`, async (t) => {
+    const cluster = await clusterOf(t, { buckets });
+    const nodes = await startReady(cluster, 1, 2, 3);
+    await nodes[2]?.kill();
+    await fill(nodes[0]);
+    for (const node of nodes.slice(0, 2)) await node.stop();
+    const [log = ''] = filesOf(join(cluster.folder, '1/buckets/PaxosKV/0'), 'log-');
+    const bytes = readFileSync(log);
+    writeFileSync(log, bytes.fill(0xff, 30, 34));
+    const [damaged] = await Promise.all([cluster.start(1), cluster.start(3)]);
+    await assert.rejects(damaged.ask('ready', 3000, 'PaxosKV'), { code: 'timeout' });
+    await cluster.start(2);
+    await damaged.ask('wholeReady', PATIENCE_MS);
+    assert.deepEqual(await damaged.ask('missing', 'k', KEYS), NONE_MISSING);
+  });
+
+  test(`a member of ${partitions} partitions does not start without its record, or with another`, async (t) => {
+    const cluster = await clusterOf(t, { buckets });
+    let nodes = await startReady(cluster, 1, 2, 3);
+    await fill(nodes[0]);
+    await Promise.all(nodes.map((node) => node.kill()));
+    const [stateDir, backup] = [join(cluster.folder, '1'), join(cluster.folder, 'backup')];
+    const record = join(stateDir, 'record.json');
+    renameSync(stateDir, backup);
+    cpSync(join(backup, 'buckets'), join(stateDir, 'buckets'), { recursive: true });
+    await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /has values, but no boot record/ });
+    assert.equal(await removeRecord(stateDir), true);
+    // another life, whose boots have the same numbers
+    await (await cluster.start(1)).kill();
+    cpSync(join(backup, 'record.json'), record);
+    await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /is of another boot record/ });
+    rmSync(join(stateDir, 'buckets'), { recursive: true });
+    renameSync(join(backup, 'buckets'), join(stateDir, 'buckets'));
+    nodes = await startReady(cluster, 1, 2);
+    assert.deepEqual(await nodes[0]?.ask('missing', 'k', KEYS), NONE_MISSING);
+  });
+}
+
+test('a record and a checkpoint that are removed under a running node are written again', async (t) => {
+  const cluster = await clusterOf(t, ALONE);
+  const [node] = (await startReady(cluster, 1)) as [NodeProgram];
+  await fill(node);
+  const folder = join(cluster.folder, '1/buckets/PaxosKV/0');
+  for (const path of [join(cluster.folder, '1/record.json'), ...filesOf(folder, 'checkpoint-')]) rmSync(path);
+  await node.ask('put', 'one more', 1);
+  await until(() => /has no checkpoint any more: all values are written anew/.test(node.stderr));
+  await node.ask('put', 'and another', 1);
+  await node.stop();
+  const [again] = await startReady(cluster, 1);
+  assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
+});
+
+test('a node whose folder is moved away says so, and goes on when it is back', async (t) => {
+  const cluster = await clusterOf(t, ALONE);
+  const [node] = (await startReady(cluster, 1)) as [NodeProgram];
+  const [stateDir, away] = [join(cluster.folder, '1'), join(cluster.folder, 'away')];
+  await fill(node);
+  renameSync(stateDir, away);
+  await node.ask('put', 'one more', 1);
+  await until(() => /ENOENT.*bring it back or make it anew.*does not vote/.test(node.stderr));
+  renameSync(away, stateDir);
+  await until(() => /PaxosKV: its values can be written again/.test(node.stderr));
+  await node.kill();
+  const [again] = await startReady(cluster, 1);
+  assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
+});
+
+test('a relative stateDir stays where it was at the start', () => {
+  assert.equal(checkClusterOptions('n1@h', { stateDir: 'state' }).stateDir, join(process.cwd(), 'state'));
+});
