@@ -1,4 +1,4 @@
-/** One of the two other processes of copies.ts: `copy-peer.js [FOLDER]`. Answers a byte for each line that it has kept. */
+/** One of the two other processes of copies.ts: `copy-peer.js [FOLDER]`. Answers a byte for each line kept. */
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { openCopy } from './copies.ts';
 

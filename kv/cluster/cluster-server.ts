@@ -227,7 +227,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     for (const { request, from } of waiting) await this.#bucketUp(request, from);
   }
 
-  /** It is kept for as long as who asks has said: what other nodes have open is bounded, and never in this one's way. */
+  /** It is kept for as long as who asks has said: that is bounded for other nodes, never for this one. */
   async #open(call: RequestOf<ClusterCall> & { kind: 'request' }, from: From): Promise<void> {
     const refusal = from[0].node === this.self.node ? null : refusalOf(call, this.#asking.size);
     if (refusal !== null) return GenServer.reply(from, refusal, { self: this.self });

@@ -95,7 +95,7 @@ test('what a node begins after its connections were lost for a moment is run aga
     const other = (run: ScheduledRun): unknown => run.attempt === 1 || job(run);
     await cluster.node('n2').run(() => void Schedule.start('job', EVERY_MS, other, options));
     await cluster.advance(EVERY_MS / 4);
-    cluster.node('n1').quorate.node.disconnect(cluster.node('n2').quorate.node.name);
+    await cluster.node('n1').quorate.node.disconnect(cluster.node('n2').quorate.node.name);
     const before = attempts.size;
     await cluster.advance(10 * EVERY_MS);
     assert.ok(attempts.size > before);
