@@ -4,6 +4,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import type { Call, RequestOf } from '../../supervisors/index.ts';
 import type { Incarnation } from '../paxos/messages.ts';
 import type { Request, RequestAnswer } from './state.ts';
+import type { Keeping } from './record/record.ts';
 import type { ClusterStatus } from './status.ts';
 import type { BucketView } from './messages/view.ts';
 
@@ -31,9 +32,8 @@ export type ClusterCall =
   | Call<{ readonly kind: 'place' }, string | null>
   /** Why the boot record cannot be saved; null: it can. */
   | Call<{ readonly kind: 'unsaved' }, string | null>
-  /** Has nobody but this node's disk the values of the bucket? */
-  | Call<{ readonly kind: 'holdsAlone'; readonly bucket: string }, boolean>
-  /** Was this node that member, before it lost its seat and took another id? */
+  | Call<{ readonly kind: 'keeps'; readonly bucket: string }, Keeping>
+  /** Is this node that member, or was it before it lost its seat and took another id? */
   | Call<{ readonly kind: 'isOwn'; readonly member: Incarnation }, boolean>
   /** Resolves when nobody counts on what this node keeps of the bucket any more; false: it runs. */
   | Call<{ readonly kind: 'destroyBucket'; readonly bucket: string }, boolean>

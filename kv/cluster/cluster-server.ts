@@ -39,14 +39,14 @@ import { knowPeer, lastingNames } from './peers.ts';
 import { randomId } from './random-id.ts';
 import { RecordKeeper } from './record/record-keeper.ts';
 import { assertOwner } from './record/record-storage.ts';
-import { createRecord, holdsAlone, keptBoot, isOwn, type BootRecord } from './record/record.ts';
-import { copyState, type ClusterEffect, type ClusterInput, type ClusterState, type RequestAnswer } from './state.ts';
+import { createRecord, isOwn, keeping, keptBoot, type BootRecord } from './record/record.ts';
+import { copyState, type ClusterEffect, type ClusterInput, type ClusterState } from './state.ts';
 import { statusLine, type Sight } from './status-line.ts';
 import { statusOf, type ClusterStatus } from './status.ts';
 import { isSystemTerm, readSystemTerm, systemTerm, type SystemMessage } from './messages/system-messages.ts';
 import { viewOf } from './view-of.ts';
 import { WaitLog } from './words/wait-log.ts';
-import { acceptorName, type BucketView, type ClusterCast } from './messages/view.ts';
+import { acceptorName, type ClusterCast } from './messages/view.ts';
 
 const TICK: Atom = nameAtom('$tick');
 /** Thirty founders, twice. */
@@ -122,7 +122,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   protected override async onCall(
     request: RequestOf<ClusterCall>,
     from: From,
-  ): Promise<CallResult<null, Incarnation | BucketView | ClusterStatus | RequestAnswer | string | boolean | null>> {
+  ): Promise<CallResult<null, ClusterCall['reply']>> {
     switch (request.kind) {
       case 'bucketUp':
         await this.#bucketUp(request, from);
@@ -131,8 +131,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return Next.reply(this.#args.storage.folder, null);
       case 'unsaved':
         return Next.reply(this.#state.unsaved, null);
-      case 'holdsAlone':
-        return Next.reply(holdsAlone(this.#state.record, request.bucket), null);
+      case 'keeps':
+        return Next.reply(keeping(this.#state.record, request.bucket), null);
       case 'isOwn':
         return Next.reply(isOwn(this.#state.record, request.member), null);
       case 'destroyBucket': {

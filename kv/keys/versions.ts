@@ -20,7 +20,7 @@ import { liveCell } from '../operations/lifetime.ts';
 import type { Key } from '../paxos/messages.ts';
 import { plain } from '../operations/results.ts';
 import { presentScheduler, runRequest } from '../operations/run-request.ts';
-import { isCount, listOf, object, type Shape } from '../server/shape.ts';
+import { isCount, listOf, object, optional, type Shape } from '../server/shape.ts';
 import { ThreadCache } from './thread-cache.ts';
 
 export interface Version<T = unknown> {
@@ -35,6 +35,13 @@ export interface Version<T = unknown> {
 interface Head {
   readonly done: number;
   readonly open: readonly number[];
+  /** Drawn with the first version: a bucket that has lost everything begins with another. */
+  readonly life?: number;
+}
+
+interface Written {
+  readonly ver: number;
+  readonly life: Head['life'];
 }
 
 const VERSION: Atom = nameAtom('$version');
@@ -44,11 +51,15 @@ const NONE = -1;
 /** With more announced versions than that a writer says at once that its own is written. */
 const OPEN_MAX = 8;
 const NOTHING: Head = { done: NONE, open: [] };
-const isHead: Shape = object({ done: (done) => done === NONE || isCount(done), open: listOf(isCount) });
+const isHead: Shape = object({
+  done: (done) => done === NONE || isCount(done),
+  open: listOf(isCount),
+  life: optional(isCount),
+});
 const NO_NEXT = 'cannot append: the highest version that there can be is announced, there is none after it';
 
 /** The highest version of a key that this thread knows to be written. */
-const known: ThreadCache<number> = new ThreadCache(1000);
+const known: ThreadCache<Written> = new ThreadCache(1000);
 
 /**
  * Sets version `ver` of a key, a whole number from 0, unless it is set. Resolves to the value that was chosen for it,
@@ -121,7 +132,7 @@ async function latest<T = unknown>(key: unknown, options: RegisterOptions = {}):
   const versions = versionsOf('Versions.latest', key, 0, options);
   let [topBefore, verBefore] = [NONE, NONE];
   for (;;) {
-    const isKnown = versions.known;
+    const before = versions.known;
     const head = await versions.head();
     const found = head === null ? null : await versions.highest<T>(head);
     if (head === null || found === null) return null;
@@ -130,7 +141,7 @@ async function latest<T = unknown>(key: unknown, options: RegisterOptions = {}):
     // Version 6 may have been written while 5, announced before it and still missing, was asked for, and 5 after that:
     // then 5 was never the latest. What was written when the head was read was; so was what is still the highest at the
     // second look.
-    if (ver <= Math.max(head.done, isKnown) || (topBefore === top && verBefore === ver)) return found;
+    if (ver <= withDone(head, before).done || (topBefore === top && verBefore === ver)) return found;
     [topBefore, verBefore] = [top, ver];
   }
 }
@@ -178,8 +189,8 @@ class VersionsOf {
     return Math.max(0, this.#deadline - presentEnv().now());
   }
 
-  get known(): number {
-    return known.get(presentScheduler(), this.#bucket, this.#encoded) ?? NONE;
+  get known(): Written | undefined {
+    return known.get(presentScheduler(), this.#bucket, this.#encoded);
   }
 
   /**
@@ -187,7 +198,8 @@ class VersionsOf {
    * known to be.
    */
   announce(ver: number | null): Promise<Head> {
-    return this.#changeHead((head) => announced(head ?? NOTHING, ver, this.known));
+    const first = { ...NOTHING, life: Math.floor(presentEnv().random() * 2 ** 48) };
+    return this.#changeHead((head) => announced(withDone(head ?? first, this.known), ver));
   }
 
   /**
@@ -195,7 +207,9 @@ class VersionsOf {
    * is written, and whoever heard of an error here with `not-applied` would write another one.
    */
   async written(ver: number, head: Head): Promise<void> {
-    if (ver > this.known) known.set(presentScheduler(), this.#bucket, this.#encoded, ver);
+    const last = this.known;
+    if (last === undefined || last.life !== head.life || ver > last.ver)
+      known.set(presentScheduler(), this.#bucket, this.#encoded, { ver, life: head.life });
     if (head.open.length <= OPEN_MAX) return;
     await this.#changeHead((present) => withDone(present ?? NOTHING, this.known), {
       ...this.#options,
@@ -274,15 +288,14 @@ function topOf({ done, open }: Head): number {
   return open.at(-1) ?? done;
 }
 
-function withDone(head: Head, written: number): Head {
-  if (written <= head.done) return head;
-  return { done: written, open: head.open.filter((ver) => ver > written) };
+function withDone(head: Head, written: Written | undefined): Head {
+  if (written === undefined || written.life !== head.life || written.ver <= head.done) return head;
+  return { ...head, done: written.ver, open: head.open.filter((ver) => ver > written.ver) };
 }
 
-function announced(before: Head, given: number | null, written: number): Head {
-  const head = withDone(before, written);
+function announced(head: Head, given: number | null): Head {
   const ver = given ?? Math.max(topOf(head), 0) + 1;
   if (!Number.isSafeInteger(ver)) throw new StoreError('invalid_value', 'not-applied', NO_NEXT);
   if (ver <= head.done || head.open.includes(ver)) return head;
-  return { done: head.done, open: [...head.open, ver].sort((a, b) => a - b) };
+  return { ...head, open: [...head.open, ver].sort((a, b) => a - b) };
 }

@@ -72,7 +72,7 @@ export function fenced(known: Guard | undefined, given: Guard | null): StoreErro
   const nameOf = (guard: Guard | null | undefined): string => (guard ? describeValue(decodeKey(guard.lock)) : 'nobody');
   const text =
     known?.lock === given?.lock
-      ? `a later holder of the lock ${nameOf(known)} has written the key or fenced it: this one has lost the lock`
+      ? `a later holder of the lock ${nameOf(known)} has written the key or fenced it: this one has lost the lock, or its cluster was founded anew`
       : `the key is guarded by the lock ${nameOf(known)}, not by ${nameOf(given)}: hold.fence(key) changes that`;
   return new StoreError('fenced', 'not-applied', text, { details: { token: known?.token, held: given?.token } });
 }

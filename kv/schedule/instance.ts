@@ -61,6 +61,8 @@ interface Begun {
   readonly replace: AbortController;
 }
 
+const keyOf = ({ runner, claim }: Run): string => `${runner.key} ${claim}`;
+
 export class Instance {
   readonly #self: Self;
   readonly #at: Scheduler;
@@ -94,8 +96,8 @@ export class Instance {
       const begun = this.#begun.get(ref.key);
       this.#begun.delete(ref.key);
       // one that ended in peace has said itself what became of it
-      const lost = begun === undefined ? this.#runsOfLost(ref) : reason === Exit.normal ? [] : [begun.run];
-      for (const run of lost) self.spawn(shielded((own) => takeForDead(own, name, run)));
+      const lost = begun === undefined ? this.#runOfLost(ref) : reason === Exit.normal ? undefined : begun.run;
+      if (lost !== undefined) self.spawn(shielded((own) => this.#bury(own, lost)));
       this.#lookWhetherOver();
     }
   }
@@ -163,7 +165,7 @@ export class Instance {
     const others = record.running.filter(({ runner }) => !samePid(runner, this.#self.pid));
     const gone = new Map(this.#watched);
     for (const run of others) {
-      const key = `${run.runner.key} ${run.claim}`;
+      const key = keyOf(run);
       if (!gone.delete(key)) this.#watched.set(key, { run, ref: this.#self.monitor(run.runner) });
     }
     for (const [key, { ref }] of gone) {
@@ -176,9 +178,14 @@ export class Instance {
     this.#arm(record);
   }
 
-  /** It stays in `#watched` as long as the record has it: its end is told once. */
-  #runsOfLost(ref: Ref): readonly Run[] {
-    return [...this.#watched.values()].flatMap((one) => (one.ref.key === ref.key ? [one.run] : []));
+  #runOfLost(ref: Ref): Run | undefined {
+    return [...this.#watched.values()].find((one) => one.ref.key === ref.key)?.run;
+  }
+
+  /** A record that has it afterwards has come back from its copy: then it is watched again. */
+  async #bury(own: Self, run: Run): Promise<void> {
+    await takeForDead(own, this.#wanted.name, run);
+    this.#watched.delete(keyOf(run));
   }
 
   #arm(record: ScheduleRecord): void {

@@ -43,7 +43,7 @@ const LOOK_MS = 5000;
 const LOOK_ALONE_MS = 500;
 /** Looking at all keys with a prefix may take its time, but not the machine's. */
 const LOOK_PAUSES = 20;
-const LOOK_MS_MAX = 60_000;
+const LOOK_GROWS_MS = 10;
 const AGAIN_MS = 20;
 const CALL_MS = 1000;
 const READS_AT_ONCE = 8;
@@ -90,7 +90,7 @@ export class Watcher {
   /** No member feeds it. */
   #isAlone = false;
   #lookMs = LOOK_MS;
-  /** The last look. */
+  /** What a look is reckoned to take. */
   #tookMs = 0;
 
   constructor(at: Scheduler, self: Self, plan: WatchPlan, queue: EventQueue<WatchEvent>) {
@@ -198,11 +198,9 @@ export class Watcher {
       }
     }
     const least = this.#isAlone ? LOOK_ALONE_MS : LOOK_MS;
-    const tookMs = env.now() - startedMs;
-    // a single one that was long has waited, for a quorum or for its reader
-    const pauseMs = Math.min(LOOK_PAUSES * Math.min(tookMs, this.#tookMs), LOOK_MS_MAX);
-    this.#tookMs = tookMs;
-    this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), pauseMs);
+    // looks that were long all of a sudden have waited, for a quorum or for the reader
+    this.#tookMs = Math.min(env.now() - startedMs, 2 * this.#tookMs + LOOK_GROWS_MS);
+    this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), LOOK_PAUSES * this.#tookMs);
   }
 
   async #read(key: Key): Promise<Cell | null> {

@@ -37,7 +37,7 @@ function filesOf(folder: string, kind: string): string[] {
 for (const partitions of [1, 2]) {
   const buckets = [{ bucket: 'PaxosKV', partitions }];
 
-  test(`a member with a damaged log of ${partitions} is no quorum with one that has missed the values`, async (t) => {
+  test(`a member with a damaged log is no quorum with one that has missed the values: ${partitions}`, async (t) => {
     const cluster = await clusterOf(t, { buckets });
     const nodes = await startReady(cluster, 1, 2, 3);
     await nodes[2]?.kill();
@@ -53,7 +53,7 @@ for (const partitions of [1, 2]) {
     assert.deepEqual(await damaged.ask('missing', 'k', KEYS), NONE_MISSING);
   });
 
-  test(`a member of ${partitions} partitions does not start without its record, or with another`, async (t) => {
+  test(`a member does not start without its record, or with another: ${partitions}`, async (t) => {
     const cluster = await clusterOf(t, { buckets });
     let nodes = await startReady(cluster, 1, 2, 3);
     await fill(nodes[0]);
@@ -74,6 +74,21 @@ for (const partitions of [1, 2]) {
     assert.deepEqual(await nodes[0]?.ask('missing', 'k', KEYS), NONE_MISSING);
   });
 }
+
+test('a start that is refused for its number of partitions, or for one that is missing, costs no value', async (t) => {
+  const split = (partitions: number): object => ({ buckets: [{ bucket: 'PaxosKV', partitions }] });
+  const cluster = await clusterOf(t, { ...ALONE, ...split(2) });
+  const [node] = await startReady(cluster, 1);
+  await fill(node);
+  await node?.stop();
+  for (const other of [1, 4]) await assert.rejects(cluster.start(1, split(other)), { code: 'partitions_differ' });
+  const [folder, away] = [join(cluster.folder, '1/buckets/PaxosKV/1'), join(cluster.folder, 'away')];
+  renameSync(folder, away);
+  await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /PaxosKV\/1 is missing/ });
+  renameSync(away, folder);
+  const [again] = await startReady(cluster, 1);
+  assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
+});
 
 test('a record and a checkpoint that are removed under a running node are written again', async (t) => {
   const cluster = await clusterOf(t, ALONE);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Bucket, PaxosKV, redis, Register, waitForBucket } from '../../kv/index.ts';
+import { Bucket, PaxosKV, redis, Register, Versions, waitForBucket } from '../../kv/index.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
@@ -54,13 +54,29 @@ test('watches go on when all servers have lost everything, and count their epoch
   }),
 );
 
+test('what a client remembers of a bucket counts for nothing when that has begun anew', { skip }, (t) =>
+  withBucket(t, async (_servers, clients) => {
+    const add = (): Promise<unknown> => Register.change<number>('count', (count) => (count ?? 0) + 1, PATIENT);
+    for (let i = 0; i < 5; i++) await Promise.all([add(), Versions.append('log', i, PATIENT)]);
+    await Promise.all(clients.map((client) => client.flushAll()));
+    assert.equal(await Register.get('other', PATIENT), null);
+    assert.equal(await add(), 1);
+    await Versions.set('log', 1, 'new', PATIENT);
+    assert.deepEqual(await Versions.latest('log', PATIENT), { ver: 1, value: 'new' });
+    assert.equal((await Versions.append('log', 'next', PATIENT)).ver, 2);
+  }),
+);
+
 test('watches are as quick after an outage as before', { skip }, (t) =>
   withBucket(t, async (servers) => {
     const set = watchBoth(t);
     await set('before');
-    for (const server of servers.slice(1)) server.freeze();
-    await delay(3000); // the outage
-    for (const server of servers.slice(1)) server.thaw();
+    for (let outages = 0; outages < 2; outages++) {
+      for (const server of servers.slice(1)) server.freeze();
+      await delay(2500); // how long it lasts
+      for (const server of servers.slice(1)) server.thaw();
+      await Register.get('key', PATIENT);
+    }
     // the first may be found by the look that has waited
     for (const value of ['after', 'later']) await set(value);
   }),

@@ -79,18 +79,15 @@ function unusable(folder: Folder, error: unknown): StateError {
 }
 
 /**
- * What is there, or null; `onDamage` is told when there was something, and it is damaged. When it rejects, so does
- * this; and with `state_unusable`.
+ * What is there, or null; `onDamage` is told when there was something, and it is damaged. Rejects with
+ * `state_unusable`.
  */
-export async function findTable(
-  folder: Folder,
-  onDamage: (why: string) => void | Promise<void>,
-): Promise<Recovered | null> {
+export async function findTable(folder: Folder, onDamage: (why: string) => void): Promise<Recovered | null> {
   try {
     return await recover(folder);
   } catch (error) {
     if (!(error instanceof DamagedError)) throw unusable(folder, error);
-    await onDamage(error.message);
+    onDamage(error.message);
     return null;
   }
 }

@@ -3,7 +3,7 @@
  * for empty tables, and the one before for those that are still there, in memory or on the disk.
  */
 import { rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
 import type { Folder } from '../../../runtime/files.ts';
@@ -12,6 +12,7 @@ import { presentEnv } from '../../../runtime/node/default.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
+import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
@@ -22,77 +23,103 @@ import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
 import { bucketFolder, findTable, keepTable, openPlaces } from './kept-table.ts';
 import type { Partition, BucketStorage } from '../partition.ts';
 
+/** The boot of a bucket with several partitions; `isResumed`: their tables are on the disk. */
+export type SharedBoot = Required<Pick<Partition, 'boot' | 'isResumed'>>;
+
 /**
  * All tables of the boot before are gone when the first partition is started: the others ended with their supervisors.
  */
 export function takeBoot(
   self: Self,
   { bucket, partitions, storage, env }: { bucket: string; partitions: number; storage: BucketStorage; env: Env },
-): Promise<number> {
+): Promise<SharedBoot> {
   const server = clusterProcess(self, bucket);
   return askAtStart(self, bucket, async (timeoutMs) => {
     const caller = { self, timeoutMs };
     const isKept = storage === 'disk';
-    const boot = isKept ? await bootOnDisk(env, server, bucket, partitions, caller) : null;
-    const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner: self.pid } as const;
-    return assertKept(bucket, await ClusterServer.call(server, request, caller)).boot;
+    const former = isKept ? await bootOnDisk(env, { server, bucket, partitions, caller }) : null;
+    const request = { kind: 'bucketUp', bucket, partitions, boot: former, isKept, owner: self.pid } as const;
+    const { boot } = assertKept(bucket, await ClusterServer.call(server, request, caller));
+    return { boot, isResumed: boot === former };
   });
-}
-
-/**
- * Null: the partitions have not all the same one. Each is read to its end for that: under its former boot a damaged
- * one would vote with an empty table.
- */
-async function bootOnDisk(
-  env: Env,
-  server: Pid,
-  bucket: string,
-  partitions: number,
-  caller: Caller,
-): Promise<number | null> {
-  const stateDir = await stateDirOf(server, bucket, caller);
-  const placeOf = await openPlaces(caller.self, env, stateDir, bucket);
-  const boots = new Set<number | null>();
-  for (let partition = 0; partition < partitions; partition++) {
-    const found = await findOwnTable(placeOf(partition).folder, { server, bucket, stateDir, caller });
-    boots.add(found?.acceptor.me.boot ?? null);
-  }
-  const [boot = null] = boots;
-  return boots.size === 1 ? boot : null;
 }
 
 interface Asking {
   readonly server: Pid;
   readonly bucket: string;
-  readonly stateDir: string;
+  readonly partitions: number;
   readonly caller: Caller;
 }
 
+/** What the folder of a partition has. */
+interface Finding {
+  /** Null: nothing, or it is damaged. */
+  readonly member: Incarnation | null;
+  readonly hasKeys: boolean;
+  readonly damage: string | null;
+}
+
+async function inspect(folder: Folder): Promise<readonly [Finding, Recovered | null]> {
+  let damage: string | null = null;
+  const found = await findTable(folder, (why) => void (damage = why));
+  return [{ member: found?.acceptor.me ?? null, hasKeys: (found?.acceptor.keys.size ?? 0) > 0, damage }, found];
+}
+
+/** Each partition is read to its end: under its former boot a damaged one would vote with an empty table. */
+async function bootOnDisk(env: Env, asking: Asking): Promise<number | null> {
+  const { server, bucket, partitions, caller } = asking;
+  const stateDir = await stateDirOf(server, bucket, caller);
+  const placeOf = await openPlaces(caller.self, env, stateDir, bucket);
+  const findings: Finding[] = [];
+  for (let partition = 0; partition < partitions; partition++)
+    findings.push((await inspect(placeOf(partition).folder))[0]);
+  return bootOf(findings, stateDir, asking);
+}
+
 /**
- * Before a boot is taken, since a new one gives up what is there. Null: there is nothing, or it is damaged. Rejects
- * with `state_damaged` when nobody else has what is damaged here, and when it is of another record, whose boots have
- * the same numbers.
+ * The boot that all partitions have. Null: a new one is needed, which gives up what is there; so all that speaks
+ * against that is looked at before. Rejects with `partitions_differ`, and with `state_damaged` when nobody else has the
+ * values, or they are of another record, whose boots have the same numbers.
  */
-async function findOwnTable(
-  folder: Folder,
-  { server, bucket, stateDir, caller }: Asking,
-  onDamage?: (why: string) => void,
-): Promise<Recovered | null> {
+async function bootOf(findings: readonly Finding[], stateDir: string, asking: Asking): Promise<number | null> {
+  const { server, bucket, partitions, caller } = asking;
   const place = bucketFolder(stateDir, bucket);
   const refusal = (why: string): StateError => new StateError('state_damaged', `bucket ${bucket} cannot start: ${why}`);
-  const found = await findTable(folder, async (why) => {
-    if (!(await ClusterServer.call(server, { kind: 'holdsAlone', bucket }, caller))) return onDamage?.(why);
+  const { config, boot, isAlone } = await ClusterServer.call(server, { kind: 'keeps', bucket }, caller);
+  const differ = partitionsRefusal(config, partitions);
+  if (differ !== null) throw new QuorateError('partitions_differ', differ);
+  for (const { member } of findings) {
+    if (member === null || (await ClusterServer.call(server, { kind: 'isOwn', member }, caller))) continue;
     throw refusal(
-      `${why}, and no other member has its values: put a backup of ${place} back ` +
-        `(of a node that was not stopped for it: all of ${dirname(place)}), or remove the bucket's folder to begin empty`,
+      `${place} is of another boot record than the one in ${stateDir}: put back what belongs together, ` +
+        `or remove the bucket's folder, which gives up the values that no other member has`,
     );
-  });
-  if (found === null || (await ClusterServer.call(server, { kind: 'isOwn', member: found.acceptor.me }, caller)))
-    return found;
+  }
+  const odd = findings.findIndex(({ member }) => member?.boot !== boot);
+  if (odd < 0) return boot;
+  if (!isAlone || findings.every(({ hasKeys, damage }) => !hasKeys && damage === null)) return null;
+  const damage = findings.find((one) => one.damage !== null)?.damage;
   throw refusal(
-    `${place} is of another boot record than the one in ${stateDir}: put back what belongs together, ` +
-      `or remove the bucket's folder, which gives up the values that no other member has`,
+    `${damage ?? `${join(place, String(odd))} is missing, or not what this node kept there`}, and no other member has its values: ` +
+      `put a backup of ${place} back (of a node that was not stopped for it: all of ${dirname(place)}), ` +
+      `or remove the bucket's folder to begin empty`,
   );
+}
+
+/** What the partition has on the disk, and the boot under which that counts. */
+async function readTable(
+  { boot, isResumed = false }: Partition,
+  folder: Folder,
+  stateDir: string,
+  asking: Asking,
+): Promise<{ readonly found: Recovered | null; readonly boot: number | null; readonly damage: string | null }> {
+  const [finding, found] = await inspect(folder);
+  if (isResumed && finding.member?.boot !== boot)
+    throw new StateError(
+      'state_unusable',
+      `${folder.place} has changed while it was read: see to that disk, and start again`,
+    );
+  return { found, boot: boot ?? (await bootOf([finding], stateDir, asking)), damage: finding.damage };
 }
 
 /** Announces the acceptor's table, and gives it one if it has none. */
@@ -104,11 +131,11 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
   const place = isOpening ? (await openPlaces(self, env, stateDir, bucket))(partition) : null;
   const say = (level: 'info' | 'error', text: string): void =>
     castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
-  const onDamage = (why: string): void =>
-    say('error', `${why}: what this node kept is given up, and it takes its values over from the others`);
   const isRead = stateDir !== null && place !== null && table.core === null;
-  const found = isRead ? await findOwnTable(place.folder, { server, bucket, stateDir, caller }, onDamage) : null;
-  const boot = table.core?.me.boot ?? shared.boot ?? found?.acceptor.me.boot ?? null;
+  const read = isRead ? await readTable(shared, place.folder, stateDir, { server, bucket, partitions, caller }) : null;
+  if (read?.damage != null)
+    say('error', `${read.damage}: what this node kept is given up, and it takes its values over from the others`);
+  const boot = table.core?.me.boot ?? shared.boot ?? read?.boot ?? null;
   const owner = shared.ownerPid ?? table.holder ?? self.pid;
   const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner } as const;
   const me = assertKept(bucket, await ClusterServer.call(server, request, caller));
@@ -120,7 +147,7 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
     );
   }
   if (!isKept) table.core ??= createAcceptor(me, false, new KeyTable());
-  else if (place !== null) await keepTable(table, place, found, me, env, say);
+  else if (place !== null) await keepTable(table, place, read?.found ?? null, me, env, say);
 }
 
 /** Nobody counts on it any more before it is removed. */

@@ -248,14 +248,20 @@ export function keptBoot({ kept = {} }: BootRecord, bucket: string): number | nu
   return Object.hasOwn(kept, bucket) ? (kept[bucket] ?? null) : null;
 }
 
-/** Is what this node keeps of the bucket all that there is? */
-export function holdsAlone(record: BootRecord, bucket: string): boolean {
-  const members = newestOf(chainOf(record, bucket))?.members ?? [];
+/** What a node's disk should have of a bucket. */
+export interface Keeping {
+  readonly config: Config | null;
+  readonly boot: number | null;
+  /** It is all that there is. */
+  readonly isAlone: boolean;
+}
+
+export function keeping(record: BootRecord, bucket: string): Keeping {
+  const config = newestOf(chainOf(record, bucket));
   const { name, id } = record;
   const boot = keptBoot(record, bucket);
-  return (
-    members.length === 1 && boot !== null && members.every((member) => sameIncarnation(member, { name, id, boot }))
-  );
+  const isMe = (member: Incarnation): boolean => boot !== null && sameIncarnation(member, { name, id, boot });
+  return { config, boot, isAlone: config?.members.length === 1 && config.members.every(isMe) };
 }
 
 /** What stands for a bucket that does not run: what is kept of it, or the next number, which shows that nothing is. */
