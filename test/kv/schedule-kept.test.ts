@@ -150,3 +150,20 @@ test('a run that loses its lock while it waits for the copy does not begin', (t)
     await cluster.advance(20_000);
     assert.deepEqual(states, ['held', 'held']);
   }));
+
+test('a run that comes back with the copy is taken for dead, although its end was heard of before', () =>
+  simulate({ nodes: 5, clusterSize: 3, buckets: [onDisk], latencyMs: [2, 10], seed: 1 }, async (cluster) => {
+    const options = { keptIn: bucket, onDeath: 'again' } as const;
+    const begun: number[] = [];
+    const job = ({ attempt }: ScheduledRun): unknown => begun.push(attempt) > 1 || new Promise(() => undefined);
+    const start = (): void => void Schedule.start('report', 2000, job, options);
+    await cluster.node('n4').run(start);
+    await cluster.until(() => begun.length === 1);
+    await cluster.node('n5').run(start);
+    await cluster.advance(500);
+    const members = ['n1', 'n2', 'n3'];
+    for (const name of [...members, 'n4']) cluster.crash(name);
+    await Promise.all(members.map((name) => cluster.restart(name)));
+    await cluster.advance(30_000);
+    assert.equal(begun[1], 2);
+  }));
