@@ -65,7 +65,11 @@ export interface ForeignMembers {
    * Begins to tell of them; what they answer goes to the proposer. Resolves to what callers are to use in its place.
    * Rejects when they cannot be members.
    */
-  open(proposer: LocalProposer, onView: (view: BucketView) => void): Promise<LocalProposer>;
+  open(
+    proposer: LocalProposer,
+    onView: (view: BucketView) => void,
+    tell: (trouble: string) => void,
+  ): Promise<LocalProposer>;
   /** `places` has the bits of the members that are asked. */
   send(places: number, message: RegisterRequest): void;
   /** What a member holds for a key, as `writePart` has it. Null: it does not answer. */

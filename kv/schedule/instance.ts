@@ -15,13 +15,14 @@ import { StoreError } from '../errors.ts';
 import { LOCK_BUCKET, STOPPING } from '../locks/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { onAbort, pause } from '../operations/run-request.ts';
-import { castTo, CLUSTER } from '../server/cast.ts';
+import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
 import { guard, shielded } from '../server/gate.ts';
 import { runJob, takeForDead, type Job } from './job.ts';
 import {
   agreeOn,
   decide,
   isOpen,
+  LATE_MS,
   nextLookMs,
   runOf,
   take,
@@ -162,6 +163,7 @@ export class Instance {
   #onRecord(record: ScheduleRecord): void {
     if (record.version >= (this.#record?.version ?? 0)) this.#tendCopy(this.#record, record);
     this.#record = record;
+    this.#tellIfAhead(record);
     const others = record.running.filter(({ runner }) => !samePid(runner, this.#self.pid));
     const gone = new Map(this.#watched);
     for (const run of others) {
@@ -176,6 +178,14 @@ export class Instance {
       if (runOf(record, run)?.isReplaced === true)
         replace.abort(new StoreError('aborted', 'unknown', 'the next tick has come'));
     this.#arm(record);
+  }
+
+  /** Nobody knows which clock is right: to go back by this one could run ticks twice. */
+  #tellIfAhead({ name, decidedMs }: ScheduleRecord): void {
+    const aheadMs = decidedMs - this.#at.env.systemTime();
+    if (aheadMs <= LATE_MS) return;
+    const why = `its ticks of the next ${Math.round(aheadMs / 60_000)} minutes were given out: a clock is or was wrong`;
+    tellTrouble(this.#at, `schedule ${name} waits, since ${why}; to go on now, remove it and start it again`);
   }
 
   #runOfLost(ref: Ref): Run | undefined {

@@ -324,6 +324,13 @@ test('what is due is run within seconds when the clock was set, or the machine a
       const tookMs = realEnv.now() - setAtMs;
       assert.ok(tookMs < 10_000, `it was run after ${tookMs} ms`);
     }
+    const lines: string[] = [];
+    quorate.on('log', (_level, text) => lines.push(text));
+    aheadMs = 0;
+    await startOn([quorate], {}, undefined, hourMs);
+    await eventually(() =>
+      lines.some((line) => /next 1?\d\d minutes were given out: a clock is or was wrong/.test(line)),
+    );
   });
 });
 

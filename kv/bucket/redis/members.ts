@@ -20,7 +20,7 @@ import { Lives } from './lives.ts';
 import { agreedOn, namesAfter, type Holders } from './listing.ts';
 import { mergeInto, readHeld, type Source } from './merging.ts';
 import { StepQueue, type Listener } from './step-queue.ts';
-import { planStep, type Step } from './plan.ts';
+import { isOutsider, newestSeen, planStep, type Step } from './plan.ts';
 import { OWN } from './scripts.ts';
 import { RedisUpkeep, type Swept } from './upkeep.ts';
 import { ballotText, configText, countText, epochText, readConfigText } from './texts.ts';
@@ -34,6 +34,9 @@ const SWEEPS = 4;
 /** Whoever merges is left alone by the others for so long after its last page. */
 const MERGER_MS = 10_000;
 
+const OUTSIDER =
+  'it has no vote, as it was replaced while it ran, or has another bucket of this name: name the right one, or empty it';
+
 type OnView = (view: BucketView) => void;
 
 export class RedisMembers implements ForeignMembers {
@@ -45,6 +48,7 @@ export class RedisMembers implements ForeignMembers {
   readonly #sweepMs: number;
   #proposer: LocalProposer | null = null;
   #onView: OnView = () => undefined;
+  #tell: (text: string) => void = () => undefined;
   #config: Config | null = null;
   #waits: string | null = 'its servers to answer';
   #timer: TimerHandle | null = null;
@@ -65,7 +69,8 @@ export class RedisMembers implements ForeignMembers {
     this.#name = Buffer.from(env.randomBytes(8)).toString('hex');
   }
 
-  async open(proposer: LocalProposer, onView: OnView): Promise<LocalProposer> {
+  async open(proposer: LocalProposer, onView: OnView, tell: (text: string) => void): Promise<LocalProposer> {
+    this.#tell = tell;
     this.#proposer = proposer;
     this.#onView = onView;
     await Promise.all(this.#servers.map((server) => server.look()));
@@ -177,8 +182,10 @@ export class RedisMembers implements ForeignMembers {
     let isBusy = false;
     try {
       await Promise.all(this.#servers.map((server) => server.look()));
-      const config = this.#newest();
+      const config = newestSeen(this.#servers, this.#bucket);
       if (config !== null) this.#moveTo(config);
+      for (const [i, server] of this.#servers.entries())
+        if (isOutsider(server, config)) this.#tell(`bucket ${this.#bucket}: server ${i + 1}: ${OUTSIDER}`);
       const step = planStep(this.#servers, config);
       this.#waits = step.kind === 'rest' ? this.#explain(step.waits) : null;
       this.#show();
@@ -198,20 +205,11 @@ export class RedisMembers implements ForeignMembers {
   }
 
   #explain(waits: string | null): string | null {
-    const troubles = this.#servers.flatMap(({ trouble }, i) =>
-      trouble === null ? [] : [`server ${i + 1}: ${trouble}`],
-    );
+    const troubles = this.#servers.flatMap((server, i) => {
+      const trouble = isOutsider(server, this.#config) ? OUTSIDER : server.trouble;
+      return trouble === null ? [] : [`server ${i + 1}: ${trouble}`];
+    });
     return waits === null ? null : [waits, ...troubles].join('; ');
-  }
-
-  /**
-   * The newest configuration that a server knows. Not what this client knew: when all of them have lost everything,
-   * they begin anew.
-   */
-  #newest(): Config | null {
-    const texts = this.#servers.flatMap(({ standing }) => standing?.config || []);
-    const configs = texts.map((text) => readConfigText(text, this.#bucket));
-    return configs.reduce<Config | null>((a, b) => (a !== null && a.epoch >= b.epoch ? a : b), null);
   }
 
   #show(): void {
@@ -248,7 +246,7 @@ export class RedisMembers implements ForeignMembers {
         await all(step.servers, (server) => activate(server, epoch));
         return true;
       case 'trust':
-        await all(step.servers, (server) => server.ask('trust', server.lastId));
+        await all(step.servers, (server) => server.ask('trust', server.lastId, server.standing?.run ?? ''));
         return true;
       case 'clear':
         await all(step.servers, (server) => server.ask('clear', server.lastId, epoch));
@@ -265,11 +263,7 @@ export class RedisMembers implements ForeignMembers {
   /** Each server takes one first configuration only: when all have the same, no other can come about. */
   async #found(text: string): Promise<boolean> {
     const answers = await Promise.all(this.#servers.map((server) => server.ask('found', epochText(1), text)));
-    if (!answers.every(([taken]) => taken === text)) {
-      throw new Error(
-        `its first start was interrupted, and its servers do not agree: delete the key ${hashOf(this.#bucket)} on all of them`,
-      );
-    }
+    if (!answers.every(([taken]) => taken === text)) return true;
     await Promise.all(this.#servers.map((server) => server.look()));
     await Promise.all(this.#servers.map((server) => activate(server, epochText(1))));
     return true;

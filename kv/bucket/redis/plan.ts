@@ -10,7 +10,7 @@
 import type { Config } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { Standing } from './client.ts';
-import { configText } from './texts.ts';
+import { configText, readConfigText } from './texts.ts';
 
 export interface Seen {
   /** Null: away. */
@@ -35,6 +35,27 @@ export type Step =
   /** They forget that they were to be members. */
   | { readonly kind: 'clear'; readonly servers: readonly number[] };
 
+/**
+ * The newest configuration that a server knows. Not what the client knew: when all of them have lost everything, they
+ * begin anew. A server with another bucket of this name, or a backup of one, knows one that the others are not in.
+ */
+export function newestSeen(seen: readonly Seen[], bucket: string): Config | null {
+  const all = seen.flatMap(({ standing }) => standing ?? []);
+  const texts = all.flatMap(({ config }) => config || []);
+  const ours = texts.filter((text) => all.filter((one) => isIn(text, one)).length >= quorumSize(seen.length));
+  const configs = (ours.length > 0 ? ours : texts).map((text) => readConfigText(text, bucket));
+  return configs.reduce<Config | null>((a, b) => (a !== null && a.epoch >= b.epoch ? a : b), null);
+}
+
+/** It runs as another member than any of these, and is left alone. */
+export function isOutsider({ standing }: Seen, config: Config | null): boolean {
+  return standing?.isAwake === true && config?.members.every(({ id }) => id !== standing.id) === true;
+}
+
+function isIn(config: string, { id, claim }: Standing): boolean {
+  return config.split(' ').some((one) => one === id || one === claim);
+}
+
 export function planStep(seen: readonly Seen[], config: Config | null): Step {
   const away = seen.filter(({ standing }) => standing === null).length;
   if (config === null) {
@@ -48,13 +69,17 @@ export function planStep(seen: readonly Seen[], config: Config | null): Step {
   const ids = config.members.map(({ id }) => id);
   const find = (is: (standing: Standing, isMember: boolean) => boolean): number[] =>
     seen.flatMap(({ standing }, i) => (standing !== null && is(standing, ids.includes(standing.id)) ? [i] : []));
-  const late = find((s) => (s.isAwake && s.epoch < config.epoch) || (!s.isAwake && ids.includes(s.claim)));
+  const late = find((s, isMember) => (s.isAwake ? isMember && s.epoch < config.epoch : ids.includes(s.claim)));
   if (late.length > 0 && config.epoch > 1) return { kind: 'adopt', servers: late };
   const voting = find((s, isMember) => s.isAwake && isMember && s.isActive);
   const joining = find((s, isMember) => s.isAwake && isMember && !s.isActive);
-  const slept = find((s, isMember) => !s.isAwake && isMember);
+  // of two with the same files nobody knows which has voted
+  const isOnly = (s: Standing): boolean => find(({ id }) => id === s.id).length === 1;
+  const slept = find((s, isMember) => !s.isAwake && isMember && isOnly(s));
   const q = quorumSize(config.seats);
   const lost = find((s, isMember) => !s.isAwake && (!isMember || voting.length >= q));
+  const retreat = config.epoch === 1 && away === 0 ? giveUpFounding(find, configText(1, ids)) : null;
+  if (retreat !== null) return retreat;
   if (config.epoch === 1 && joining.length > 0) {
     if (voting.length > 0) return { kind: 'activate', servers: joining };
     if (away === 0 && slept.length === 0) return { kind: 'found', config: configText(1, ids) };
@@ -76,6 +101,14 @@ export function planStep(seen: readonly Seen[], config: Config | null): Step {
   return rest('a quorum of its servers: too many have lost their data, and what was decided with it');
 }
 
+/** One that not all can take any more, as a server was restarted or flushed meanwhile, and in which nobody has voted. */
+function giveUpFounding(find: (is: (standing: Standing) => boolean) => number[], first: string): Step | null {
+  const isOut = (s: Standing): boolean => (s.config === '' ? !isIn(first, s) : s.config !== first);
+  if (find(isOut).length === 0 || find(({ isActive }) => isActive).length > 0) return null;
+  const slept = find(({ id, isAwake }) => id !== '' && !isAwake);
+  return slept.length > 0 ? { kind: 'trust', servers: slept } : { kind: 'clear', servers: find(({ id }) => id !== '') };
+}
+
 function rest(waits: string | null): Step {
   return { kind: 'rest', waits };
 }
@@ -86,7 +119,8 @@ function replaced(seen: readonly Seen[], ids: readonly string[], lost: readonly 
   const held = seen.map(({ standing }) => (standing?.isAwake === true ? standing.id : ''));
   for (const one of lost) {
     const { standing, lastId } = seen[one] as Seen;
-    const own = ids.indexOf(lastId);
+    // it may have the files of another one
+    const own = held.includes(lastId) ? -1 : ids.indexOf(lastId);
     const vacant = own >= 0 ? own : ids.findIndex((id) => !held.includes(id));
     if (standing === null || vacant < 0 || (own < 0 && !isAllThere)) continue;
     return ids.with(vacant, standing.claim);

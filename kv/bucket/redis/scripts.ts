@@ -43,6 +43,20 @@ if m[3] > ARGV[2] then return {'oldEpoch', redis.call('HGET', H, 'config')} end
 local active, clock, floor = m[4] == '1', m[5], m[6]
 `;
 
+/**
+ * The next page of a walk through the hash, and the cursor after it; `0` is the first and the last. Another run, or
+ * another member, has another order: there the walk begins again. ARGV: ..., cursor, how many.
+ */
+const SCAN = `${MEMBER}
+if not active then return {'inactive'} end
+local function scan(pattern)
+  local own = m[1] .. run .. ':'
+  local cursor = string.sub(ARGV[3], 1, #own) == own and string.sub(ARGV[3], #own + 1) or '0'
+  local page = redis.call('HSCAN', H, cursor, 'MATCH', pattern, 'COUNT', ARGV[4])
+  return page[2], page[1] == '0' and '0' or own .. page[1]
+end
+`;
+
 /** Has the time come that the entry is bound to? By this server's clock. */
 const OVER = `
 local function over(entry)
@@ -177,8 +191,8 @@ return ARGV[2]
 
 /**
  * Takes over a decided configuration (7.3). Whom it lists by its claim begins blank: whatever it may still hold from
- * an earlier life would count as its votes. ARGV: id or nothing, epoch, configuration, field of the register that
- * decided it.
+ * an earlier life would count as its votes. Whom it does not list stays as it is: that may be a server of others,
+ * named by mistake. ARGV: id or nothing, epoch, configuration.
  */
 const ADOPT: Script = script(`${RUN}
 local m = redis.call('HMGET', H, 'id', 'run', 'epoch', 'claim', 'config')
@@ -186,27 +200,28 @@ if m[4] and string.sub(m[4], 1, #run) == run and string.find(ARGV[3], m[4], 1, t
   redis.call('DEL', H)
   redis.call('HSET', H, 'id', m[4], 'run', run, 'epoch', ARGV[2], 'config', ARGV[3], 'active', '0', 'joined', ARGV[2],
     'clock', string.rep('0', 16), 'floor', string.rep('0', 40))
-elseif m[2] == run and m[1] == ARGV[1] and m[3] < ARGV[2] then
+elseif m[2] == run and m[1] == ARGV[1] and m[3] < ARGV[2] and string.find(ARGV[3], m[1], 1, true) then
   redis.call('HSET', H, 'epoch', ARGV[2], 'config', ARGV[3])
   redis.call('HDEL', H, '${OWN}' .. m[5])
-  if not string.find(ARGV[3], m[1], 1, true) then redis.call('HSET', H, 'active', '0') end
 end
 return {'heard'}
 `);
 
-/** After a restart of all: what the append-only file brought back is the memory that it had. ARGV: id. */
+/**
+ * After a restart of all: what the append-only file brought back is the memory that it had. ARGV: id, and the run that
+ * was looked at: a later one may have a backup.
+ */
 const TRUST: Script = script(`${RUN}
-if redis.call('HGET', H, 'id') == ARGV[1] then
+if redis.call('HGET', H, 'id') == ARGV[1] and run == ARGV[2] then
   redis.call('HSET', H, 'run', run)
 end
 return {'heard'}
 `);
 
 /** Some registers after the other, and the epoch since which it votes. ARGV: ..., cursor, how many. */
-const PAGE: Script = script(`${MEMBER}
-if not active then return {'inactive'} end
-local page = redis.call('HSCAN', H, ARGV[3], 'MATCH', 'k*', 'COUNT', ARGV[4])
-return {'page', clock, floor, m[7], page[2], page[1]}
+const PAGE: Script = script(`${SCAN}
+local held, cursor = scan('k*')
+return {'page', clock, floor, m[7], held, cursor}
 `);
 
 /** These registers. ARGV: ..., fields. */
@@ -221,14 +236,12 @@ return {'page', clock, floor, m[7], found, '0'}
 `);
 
 /** The fields of some registers after the other, of those that match. ARGV: ..., cursor, how many, pattern. */
-const NAMES: Script = script(`${MEMBER}
-if not active then return {'inactive'} end
-local page = redis.call('HSCAN', H, ARGV[3], 'MATCH', ARGV[5], 'COUNT', ARGV[4])
-local found, held = {}, page[2]
+const NAMES: Script = script(`${SCAN}
+local found, held, cursor = {}, scan(ARGV[5])
 for i = 1, #held, 2 do
   if string.sub(held[i], 1, ${OWN.length}) ~= '${OWN}' then found[#found + 1] = held[i] end
 end
-return {'page', found, page[1]}
+return {'page', found, cursor}
 `);
 
 /**
@@ -245,10 +258,8 @@ return {'page', found}
 `);
 
 /** As PAGE, of what nobody needs any more: what ended, whose time has come, and what was only promised. */
-const WASTE: Script = script(`${MEMBER}${OVER}
-if not active then return {'inactive'} end
-local page = redis.call('HSCAN', H, ARGV[3], 'MATCH', 'k*', 'COUNT', ARGV[4])
-local found, held = {}, page[2]
+const WASTE: Script = script(`${SCAN}${OVER}
+local found, held, cursor = {}, scan('k*')
 for i = 1, #held, 2 do
   local entry = held[i + 1]
   if over(entry) == '1' or (string.sub(entry, 131, 131) ~= '1' and string.sub(entry, 132, 147) == string.rep('0', 16)) then
@@ -256,7 +267,7 @@ for i = 1, #held, 2 do
     found[#found + 1] = entry
   end
 end
-return {'page', clock, floor, m[7], found, page[1]}
+return {'page', clock, floor, m[7], found, cursor}
 `);
 
 /** What a member that merges takes over. ARGV: ..., field, entry, field, entry, ... */

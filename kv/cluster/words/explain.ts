@@ -61,10 +61,10 @@ function explainNoQuorum(state: ClusterState, own: Config, connected: readonly N
   const lost =
     blank.length === 0
       ? ''
-      : `; ${list(blank)} came back with a new state folder, and can vote again only when a quorum agrees`;
+      : `; ${list(blank)} came back with a new state folder or an outdated one, and can vote again only when a quorum agrees`;
   const force = 'reset the cluster by force (quorate force-reset)';
   if (blank.length > 0 && own.members.length - blank.length < quorumSize(own.seats))
-    return `${counts}${lost}: give them their former folders, or, if those are lost for good, ${force}`;
+    return `${counts}${lost}: give them the folders that they had last, or, if those are lost for good, ${force}`;
   return `${counts}${lost}${startText(state, missing)}; if they run, see what keeps them apart. Only if they are lost for good: ${force}`;
 }
 
@@ -207,8 +207,16 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
       .sort();
     const runners = [state.record.name, ...bucketRunners(state, own, bucket).map((m) => m.name)];
     const down = missing.filter((name) => !runners.includes(name));
+    const without = down.filter((name) => reachableMembers(state, own).includes(name));
+    const there = without.length === 0 ? '' : `; start the bucket on ${list(without)}`;
     const remedy =
-      down.length > 0 ? startText(state, down) : `; the seat of ${list(missing)} is about to be taken again`;
+      down.length > 0
+        ? there +
+          startText(
+            state,
+            down.filter((name) => !without.includes(name)),
+          )
+        : `; the seat of ${list(missing)} is about to be taken again`;
     return `bucket ${bucket} has no quorum: ${present.length} of ${newest.seats}${remedy}`;
   }
   if (everyStateIsGone(state, own, bucket)) {

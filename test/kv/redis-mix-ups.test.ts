@@ -1,0 +1,103 @@
+/** Redis servers that have what is of another server, another bucket or another time. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { RedisServer } from '../../kv/bucket/redis/client.ts';
+import { SCRIPTS } from '../../kv/bucket/redis/scripts.ts';
+import { epochText } from '../../kv/bucket/redis/texts.ts';
+import { Bucket, PaxosKV, redis, waitForBucket, type RedisClient } from '../../kv/index.ts';
+import { realEnv } from '../../runtime/env.ts';
+import { LocalNode } from '../../runtime/index.ts';
+import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../kit/redis-servers.ts';
+import { until } from '../kit/wait.ts';
+
+const bucket = 'Mixed';
+const hash = `quorate:${bucket}`;
+const skip = skipWithoutRedis();
+const PATIENT = { bucket, noQuorum: 'retry', timeoutMs: 15_000 } as const;
+const KEPT = { ok: true, value: 'kept' };
+
+type Three<T> = readonly [T, T, T];
+
+async function startThree(t: TestContext): Promise<{ servers: Three<RedisServerProgram>; clients: Three<Client> }> {
+  const servers = await startServers(t);
+  const clients = await Promise.all(servers.map((server) => server.connect()));
+  return { servers: servers as never, clients: clients as never };
+}
+
+async function startClient(t: TestContext, clients: readonly RedisClient[]): Promise<LocalNode> {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => self.unlink(await Bucket.startLink({ bucket, storage: redis(clients) }, { self })));
+  await node.run(() => waitForBucket(bucket, { timeoutMs: 15_000 }));
+  return node;
+}
+
+const put = (node: LocalNode, value: string): Promise<unknown> => node.run(() => PaxosKV.put('key', value, PATIENT));
+
+function untilVoting(clients: readonly Client[], epoch: number): Promise<unknown> {
+  const votes = async (client: Client): Promise<boolean> =>
+    (await client.hmGet(hash, ['active', 'epoch'])).join() === `1,${epochText(epoch)}`;
+  return until(async () => (await Promise.all(clients.map(votes))).every(Boolean), `epoch ${epoch}`, 15_000);
+}
+
+test('a server with the data of another is replaced, and that one is not', { skip }, async (t) => {
+  const { clients } = await startThree(t);
+  const node = await startClient(t, clients);
+  await put(node, 'kept');
+  const copy = await clients[1].hGetAll(hash);
+  await clients[0].multi().del(hash).hSet(hash, copy).exec();
+  await untilVoting(clients, 2);
+  assert.equal(await clients[1].hGet(hash, 'id'), copy['id']);
+  assert.deepEqual(await put(node, 'other'), KEPT);
+});
+
+test('a server of another installation that is named by mistake costs neither anything', { skip }, async (t) => {
+  const [{ clients: ours }, { clients: theirs }] = await Promise.all([startThree(t), startThree(t)]);
+  const nodes = await Promise.all([ours, theirs].map((clients) => startClient(t, clients)));
+  for (const node of nodes) await put(node, 'kept');
+  await theirs[0].flushAll();
+  await untilVoting(theirs, 2);
+  for (const [own, other] of [
+    [ours, theirs],
+    [theirs, ours],
+  ] as const)
+    assert.deepEqual(await put(await startClient(t, [other[2], own[0], own[1]]), 'other'), KEPT);
+  await Promise.all([untilVoting(ours, 1), untilVoting(theirs, 2)]);
+});
+
+test('a first start during which a server is flushed is made again', { skip }, async (t) => {
+  const { clients } = await startThree(t);
+  let flushed: Promise<unknown> | undefined;
+  const sendCommand = async (args: string[]): Promise<unknown> => {
+    if (args.includes(SCRIPTS.found.sha)) await (flushed ??= clients[0].flushAll());
+    return clients[0].sendCommand(args);
+  };
+  assert.deepEqual(await put(await startClient(t, [{ sendCommand }, ...clients.slice(1)]), 'kept'), KEPT);
+});
+
+test('after a restart neither a cursor counts, nor a trust that was meant for the run before', { skip }, async (t) => {
+  const { servers, clients } = await startThree(t);
+  const node = await startClient(t, clients);
+  const keys = Array.from({ length: 1000 }, (_, i) => i);
+  await node.run(() => Promise.all(keys.map((key) => PaxosKV.put(key, 1, PATIENT))));
+  await node.stop();
+  const server = new RedisServer(clients[0], bucket, realEnv);
+  const look = async (): Promise<string> => (await server.look(), server.standing?.run ?? '');
+  const before = await look();
+  const seen = new Set<string>();
+  const page = async (cursor: string): Promise<string> => {
+    const [, names, next] = await server.ask('names', server.lastId, epochText(1), cursor, '300', 'k*');
+    for (const name of names as readonly string[]) seen.add(name);
+    return next as string;
+  };
+  let cursor = await page('0');
+  await servers[0].kill();
+  await servers[0].begin();
+  await until(async () => ![before, ''].includes(await look()));
+  await server.ask('trust', server.lastId, before);
+  const run = await look();
+  assert.equal(server.standing?.isAwake, false);
+  await server.ask('trust', server.lastId, run);
+  while (cursor !== '0') cursor = await page(cursor);
+  assert.equal(seen.size, (await clients[0].hKeys(hash)).filter((field) => field.startsWith('k')).length);
+});
