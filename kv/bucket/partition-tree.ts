@@ -13,7 +13,7 @@ import { Supervisor, type ChildSpec, type StartError, type SupervisorInit } from
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
 import { guard, guardSupervisor } from '../server/gate.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
-import { takeBoot, type SharedBoot } from './acceptor/take-boot.ts';
+import { takeBoot } from './acceptor/take-boot.ts';
 import { LearnerServer } from './learner/learner-server.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import type { SweepTimes } from './table.ts';
@@ -95,7 +95,7 @@ export function partitionSpecs(
   { bucket, env = realEnv, sweepTimes, storage = 'memory' }: BucketSettings,
   partitions: number,
 ): ChildSpec[] {
-  let boot: SharedBoot = { boot: null, isResumed: false };
+  let boot = 0;
   return Array.from({ length: partitions }, (_, partition) => ({
     id: `partition ${partition}`,
     type: 'supervisor' as const,
@@ -103,7 +103,7 @@ export function partitionSpecs(
       guardSupervisor(self, bucket);
       standIn(self, bucket);
       if (partition === 0) boot = await takeBoot(self, { bucket, partitions, storage, env });
-      const args: PartitionArgs = { bucket, partitions, partition, ...boot, ownerPid: self.pid, storage, sweepTimes };
+      const args: PartitionArgs = { bucket, partitions, partition, boot, ownerPid: self.pid, storage, sweepTimes };
       if (env !== realEnv) return PartitionSupervisor.startLink({ ...args, env }, { self });
       await waitForNames(self, bucket, partition);
       return startSomewhere(self, args);

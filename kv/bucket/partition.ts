@@ -111,8 +111,6 @@ export interface PartitionOptions {
    * for its own.
    */
   readonly boot: number | null;
-  /** That boot is of tables that are on the disk. */
-  readonly isResumed?: boolean;
   /** The bucket's supervisor: while it lives, the bucket runs. Null: the one that holds the table. */
   readonly ownerPid: Pid | null;
   readonly sweepTimes?: SweepTimes | undefined;

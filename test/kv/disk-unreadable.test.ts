@@ -1,7 +1,7 @@
 /** Files that are whole, and cannot be read just then: that costs a start, and no value. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { chmodSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { until } from '../kit/wait.ts';
@@ -96,6 +96,17 @@ test('a bucket that is started without a free file handle says so, and has its v
   await node.ask('closeAll');
   await start();
   assert.deepEqual(await node.ask('get', 'k', { bucket }), { ok: true, value: 1 });
+});
+
+test('no partition votes before all can write: a first start that fails at one is made again', async (t) => {
+  const buckets = [{ bucket: 'PaxosKV', partitions: 2 }];
+  const cluster = await ClusterProgram.create({ ...ALONE, storage: 'disk', buckets }, MERE_USER);
+  t.after(() => cluster.end());
+  const folder = join(cluster.folder, '1', 'buckets/PaxosKV/1');
+  mkdirSync(folder, { recursive: true });
+  await assertRefused(cluster, 1, folder, 0o500);
+  const [node] = await startAll(cluster, [1]);
+  assert.deepEqual(await node?.ask('put', 'k', 1), { ok: true, value: 1 });
 });
 
 test('a folder in which no checkpoint can be made is named before its logs have filled the disk', async (t) => {

@@ -75,6 +75,29 @@ test('a first start during which a server is flushed is made again', { skip }, a
   assert.deepEqual(await put(await startClient(t, [{ sendCommand }, ...clients.slice(1)]), 'kept'), KEPT);
 });
 
+test('a change of configuration that a restart of all has interrupted is finished', { skip }, async (t) => {
+  const { servers, clients } = await startThree(t);
+  let isDeaf = false;
+  const held = clients.map((client): RedisClient => ({
+    sendCommand(args) {
+      isDeaf ||= args.includes(SCRIPTS.adopt.sha);
+      return isDeaf ? Promise.reject(new Error('cut off')) : client.sendCommand(args);
+    },
+  }));
+  const first = await startClient(t, held);
+  await put(first, 'kept');
+  const restart = (server: RedisServerProgram): Promise<void> => server.kill().then(() => server.begin());
+  await restart(servers[2]);
+  await until(() => isDeaf);
+  await first.stop();
+  await Promise.all(servers.map(restart));
+  const node = await startClient(t, clients);
+  await untilVoting(clients, 3);
+  await clients[0].flushAll();
+  await untilVoting(clients, 4);
+  assert.deepEqual(await put(node, 'other'), KEPT);
+});
+
 test('after a restart neither a cursor counts, nor a trust that was meant for the run before', { skip }, async (t) => {
   const { servers, clients } = await startThree(t);
   const node = await startClient(t, clients);

@@ -4,13 +4,14 @@ import { join } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
 import { innerOf } from '../../../runtime/process/inner.ts';
 import type { Self } from '../../../runtime/process/self.ts';
+import { endsInTime } from '../../cluster/record/hang.ts';
 import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
 import { StateError } from '../../errors.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
 import { KeyTable } from '../memory/key-table.ts';
-import type { Table } from '../table.ts';
+import { createTable, type Table } from '../table.ts';
 import { AcceptorDisk } from '../disk/acceptor-disk.ts';
 import { numberOf, tidy } from '../disk/log-files.ts';
 import { withPieces } from '../disk/pieces.ts';
@@ -32,6 +33,8 @@ function folderName(bucket: string): string {
 export function bucketFolder(stateDir: string, bucket: string): string {
   return join(stateDir, BUCKETS_FOLDER, folderName(bucket));
 }
+
+export type Say = (level: 'info' | 'error', text: string) => void;
 
 /** The files of a partition, and its way to the log of the node. */
 export interface Place {
@@ -102,7 +105,7 @@ export async function keepTable(
   found: Recovered | null,
   me: Incarnation,
   env: Env,
-  say: (level: 'info' | 'error', text: string) => void,
+  say: Say,
 ): Promise<void> {
   const newest = await tidy(folder).catch((error: unknown) => Promise.reject(unusable(folder, error)));
   const isFound = table.core === null && found !== null && sameIncarnation(found.acceptor.me, me);
@@ -122,4 +125,18 @@ export async function keepTable(
   table.isBehind = isFound;
   if (isFound) await disk.resume(found);
   else await disk.renew();
+}
+
+/** Puts an empty table of `me` in the place of what is there. Rejects with `state_unusable` when that takes long. */
+export async function keepBlank(place: Place, me: Incarnation, env: Env, say: Say): Promise<void> {
+  const table = createTable();
+  await keepTable(table, place, null, me, env, say);
+  const disk = table.disk as AcceptorDisk;
+  const isKept = await endsInTime(new Promise<void>((resolve) => disk.whenSynced(resolve)), env);
+  const why = (disk.trouble ?? `cannot write to ${place.folder.place}`).replace(
+    /it is tried again$/,
+    'start again then',
+  );
+  await disk.close();
+  if (!isKept) throw new StateError('state_unusable', why);
 }

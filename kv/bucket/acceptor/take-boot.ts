@@ -20,11 +20,8 @@ import { castTo, CLUSTER } from '../../server/cast.ts';
 import type { Recovered } from '../disk/recover.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
-import { bucketFolder, findTable, keepTable, openPlaces } from './kept-table.ts';
+import { bucketFolder, findTable, keepBlank, keepTable, openPlaces, type Say } from './kept-table.ts';
 import type { Partition, BucketStorage } from '../partition.ts';
-
-/** The boot of a bucket with several partitions; `isResumed`: their tables are on the disk. */
-export type SharedBoot = Required<Pick<Partition, 'boot' | 'isResumed'>>;
 
 /**
  * All tables of the boot before are gone when the first partition is started: the others ended with their supervisors.
@@ -32,15 +29,33 @@ export type SharedBoot = Required<Pick<Partition, 'boot' | 'isResumed'>>;
 export function takeBoot(
   self: Self,
   { bucket, partitions, storage, env }: { bucket: string; partitions: number; storage: BucketStorage; env: Env },
-): Promise<SharedBoot> {
+): Promise<number> {
   const server = clusterProcess(self, bucket);
   return askAtStart(self, bucket, async (timeoutMs) => {
     const caller = { self, timeoutMs };
-    const isKept = storage === 'disk';
-    const former = isKept ? await bootOnDisk(env, { server, bucket, partitions, caller }) : null;
-    const request = { kind: 'bucketUp', bucket, partitions, boot: former, isKept, owner: self.pid } as const;
-    const { boot } = assertKept(bucket, await ClusterServer.call(server, request, caller));
-    return { boot, isResumed: boot === former };
+    const announce = async (boot: number | null): Promise<Incarnation> => {
+      const request = {
+        kind: 'bucketUp',
+        bucket,
+        partitions,
+        boot,
+        isKept: storage === 'disk',
+        owner: self.pid,
+      } as const;
+      return assertKept(bucket, await ClusterServer.call(server, request, caller));
+    };
+    if (storage !== 'disk') return (await announce(null)).boot;
+    const stateDir = await stateDirOf(server, bucket, caller);
+    const placeOf = await openPlaces(self, env, stateDir, bucket);
+    const places = Array.from({ length: partitions }, (_, partition) => placeOf(partition));
+    // each is read to its end: under its former boot a damaged one would vote with an empty table
+    const findings: Finding[] = [];
+    for (const { folder } of places) findings.push((await inspect(folder, bucket))[0]);
+    const former = await bootOf(findings, stateDir, { server, bucket, partitions, caller });
+    const me = await announce(former);
+    // before any of them votes: afterwards one that is missing was lost
+    if (me.boot !== former) for (const place of places) await keepBlank(place, me, env, sayer(self, bucket));
+    return me.boot;
   });
 }
 
@@ -56,24 +71,19 @@ interface Finding {
   /** Null: nothing, or it is damaged. */
   readonly member: Incarnation | null;
   readonly hasKeys: boolean;
+  readonly isOfBucket: boolean;
   readonly damage: string | null;
 }
 
-async function inspect(folder: Folder): Promise<readonly [Finding, Recovered | null]> {
+async function inspect(folder: Folder, bucket: string): Promise<readonly [Finding, Recovered | null]> {
   let damage: string | null = null;
   const found = await findTable(folder, (why) => void (damage = why));
-  return [{ member: found?.acceptor.me ?? null, hasKeys: (found?.acceptor.keys.size ?? 0) > 0, damage }, found];
+  const { me: member = null, keys, config } = found?.acceptor ?? {};
+  return [{ member, hasKeys: (keys?.size ?? 0) > 0, isOfBucket: config?.bucket === bucket, damage }, found];
 }
 
-/** Each partition is read to its end: under its former boot a damaged one would vote with an empty table. */
-async function bootOnDisk(env: Env, asking: Asking): Promise<number | null> {
-  const { server, bucket, partitions, caller } = asking;
-  const stateDir = await stateDirOf(server, bucket, caller);
-  const placeOf = await openPlaces(caller.self, env, stateDir, bucket);
-  const findings: Finding[] = [];
-  for (let partition = 0; partition < partitions; partition++)
-    findings.push((await inspect(placeOf(partition).folder))[0]);
-  return bootOf(findings, stateDir, asking);
+function sayer(self: Self, bucket: string): Say {
+  return (level, text) => castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
 }
 
 /**
@@ -97,8 +107,15 @@ async function bootOf(findings: readonly Finding[], stateDir: string, asking: As
   }
   const odd = findings.findIndex(({ member }) => member?.boot !== boot);
   if (odd < 0) return boot;
-  if (!isAlone || findings.every(({ hasKeys, damage }) => !hasKeys && damage === null)) return null;
-  const damage = findings.find((one) => one.damage !== null)?.damage;
+  const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
+  // what is left of an earlier boot was given up then
+  const counts = ({ member, hasKeys, isOfBucket }: Finding): boolean =>
+    hasKeys && (!isOfBucket || (member?.boot ?? 0) >= (boot ?? 0));
+  if (!isAlone || (damage === null && !findings.some(counts))) {
+    const text = `${damage}: what this node kept is given up, and it takes its values over from the others`;
+    if (damage !== null) sayer(caller.self, bucket)('error', text);
+    return null;
+  }
   throw refusal(
     `${damage ?? `${join(place, String(odd))} is missing, or not what this node kept there`}, and no other member has its values: ` +
       `put a backup of ${place} back (of a node that was not stopped for it: all of ${dirname(place)}), ` +
@@ -108,18 +125,16 @@ async function bootOf(findings: readonly Finding[], stateDir: string, asking: As
 
 /** What the partition has on the disk, and the boot under which that counts. */
 async function readTable(
-  { boot, isResumed = false }: Partition,
+  { boot }: Partition,
   folder: Folder,
   stateDir: string,
   asking: Asking,
-): Promise<{ readonly found: Recovered | null; readonly boot: number | null; readonly damage: string | null }> {
-  const [finding, found] = await inspect(folder);
-  if (isResumed && finding.member?.boot !== boot)
-    throw new StateError(
-      'state_unusable',
-      `${folder.place} has changed while it was read: see to that disk, and start again`,
-    );
-  return { found, boot: boot ?? (await bootOf([finding], stateDir, asking)), damage: finding.damage };
+): Promise<{ readonly found: Recovered | null; readonly boot: number | null }> {
+  const [finding, found] = await inspect(folder, asking.bucket);
+  if (boot === null) return { found, boot: await bootOf([finding], stateDir, asking) };
+  if (finding.member?.boot === boot) return { found, boot };
+  const text = `${folder.place} has changed while it was read: see to that disk, and start again`;
+  throw new StateError('state_unusable', text);
 }
 
 /** Announces the acceptor's table, and gives it one if it has none. */
@@ -129,12 +144,8 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
   const stateDir = isKept ? await stateDirOf(server, bucket, caller) : null;
   const isOpening = stateDir !== null && table.disk === null;
   const place = isOpening ? (await openPlaces(self, env, stateDir, bucket))(partition) : null;
-  const say = (level: 'info' | 'error', text: string): void =>
-    castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
   const isRead = stateDir !== null && place !== null && table.core === null;
   const read = isRead ? await readTable(shared, place.folder, stateDir, { server, bucket, partitions, caller }) : null;
-  if (read?.damage != null)
-    say('error', `${read.damage}: what this node kept is given up, and it takes its values over from the others`);
   const boot = table.core?.me.boot ?? shared.boot ?? read?.boot ?? null;
   const owner = shared.ownerPid ?? table.holder ?? self.pid;
   const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner } as const;
@@ -147,7 +158,7 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
     );
   }
   if (!isKept) table.core ??= createAcceptor(me, false, new KeyTable());
-  else if (place !== null) await keepTable(table, place, read?.found ?? null, me, env, say);
+  else if (place !== null) await keepTable(table, place, read?.found ?? null, me, env, sayer(self, bucket));
 }
 
 /** Nobody counts on it any more before it is removed. */

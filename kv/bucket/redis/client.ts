@@ -5,6 +5,7 @@
 import type { Env } from '../../../runtime/env.ts';
 import { hasText, RedisSettingsError, SETTINGS } from './settings.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
+import { readEntryText } from './texts.ts';
 
 /** As `redis` (node-redis) has it: one command as a list of strings. */
 export interface SendingClient {
@@ -29,6 +30,8 @@ export interface Standing {
   readonly config: string;
   /** The id that it would get as a new member. */
   readonly claim: string;
+  /** The configuration that it has accepted to follow its own. */
+  readonly next: string;
 }
 
 export type Reply = readonly (string | readonly string[])[];
@@ -132,7 +135,7 @@ export class RedisServer {
     // one that is full, read-only or cannot save answers all that only reads
     if (this.trouble !== null) await this.#send('SET', `${this.#hash}:probe`, '', 'PX', String(SILENCE_MS));
     const digits = Buffer.from(this.#env.randomBytes(8)).toString('hex');
-    const [run, id, isAwake, epoch, isActive, config, claim] = (await this.run('status', [digits])) as string[];
+    const [run, id, isAwake, epoch, isActive, config, claim, next] = (await this.run('status', [digits])) as string[];
     if (run !== this.#checkedRun) {
       if (this.#checkedRun !== '') await this.#checkSettings();
       this.#checkedRun = run as string;
@@ -147,6 +150,7 @@ export class RedisServer {
       isActive: isActive === '1',
       config: config as string,
       claim: claim as string,
+      next: next === '' ? '' : ((readEntryText(next as string).cell?.value as string | undefined) ?? ''),
     };
     if (id !== '') this.lastId = id as string;
   }

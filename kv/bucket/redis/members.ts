@@ -249,7 +249,11 @@ export class RedisMembers implements ForeignMembers {
         await all(step.servers, (server) => server.ask('trust', server.lastId, server.standing?.run ?? ''));
         return true;
       case 'clear':
-        await all(step.servers, (server) => server.ask('clear', server.lastId, epoch));
+        await inOrder(
+          step.servers.map((i) => this.#servers[i] as RedisServer),
+          ['heard'],
+          (server, id) => server.ask('clear', id, epoch),
+        );
         return true;
       case 'merge':
         this.#doAside((config) => this.#merge(this.#servers[step.server] as RedisServer, config));
@@ -265,7 +269,8 @@ export class RedisMembers implements ForeignMembers {
     const answers = await Promise.all(this.#servers.map((server) => server.ask('found', epochText(1), text)));
     if (!answers.every(([taken]) => taken === text)) return true;
     await Promise.all(this.#servers.map((server) => server.look()));
-    await Promise.all(this.#servers.map((server) => activate(server, epochText(1))));
+    if (this.#servers.every(({ standing }) => standing?.config === text))
+      await inOrder(this.#servers, ['heard', 'active'], (server, id) => activate(server, epochText(1), id));
     return true;
   }
 
@@ -340,6 +345,20 @@ function adopt(server: RedisServer, config: Config): Promise<Reply> {
   return server.ask('adopt', server.standing?.id ?? '', epochText(config.epoch), textOf(config));
 }
 
-function activate(server: RedisServer, epoch: string): Promise<Reply> {
-  return server.ask('activate', server.lastId, epoch, countText(0), ballotText(ZERO));
+/**
+ * By their ids, and only while each answers so: of a client that completes a founding and one that gives it up, the
+ * first server that is left says who goes on.
+ */
+async function inOrder(
+  servers: readonly RedisServer[],
+  answers: readonly unknown[],
+  ask: (server: RedisServer, id: string) => Promise<Reply>,
+): Promise<void> {
+  const byId = new Map(servers.map((server) => [server.lastId, server]));
+  for (const id of [...byId.keys()].sort())
+    if (!answers.includes((await ask(byId.get(id) as RedisServer, id))[0])) return;
+}
+
+function activate(server: RedisServer, epoch: string, id: string = server.lastId): Promise<Reply> {
+  return server.ask('activate', id, epoch, countText(0), ballotText(ZERO));
 }

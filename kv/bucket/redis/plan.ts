@@ -77,6 +77,10 @@ export function planStep(seen: readonly Seen[], config: Config | null): Step {
   const isOnly = (s: Standing): boolean => find(({ id }) => id === s.id).length === 1;
   const slept = find((s, isMember) => !s.isAwake && isMember && isOnly(s));
   const q = quorumSize(config.seats);
+  // left lying, it would be decided at the next loss, and might drop a second one then
+  const offered = seen.flatMap(
+    ({ standing }) => (standing?.config === configText(config.epoch, ids) && standing.next) || [],
+  );
   const lost = find((s, isMember) => !s.isAwake && (!isMember || voting.length >= q));
   const retreat = config.epoch === 1 && away === 0 ? giveUpFounding(find, configText(1, ids)) : null;
   if (retreat !== null) return retreat;
@@ -87,11 +91,12 @@ export function planStep(seen: readonly Seen[], config: Config | null): Step {
   if (voting.length >= q) {
     if (joining[0] !== undefined) return { kind: 'merge', server: joining[0] };
     const next = replaced(seen, ids, lost);
-    if (next !== null) return { kind: 'decide', ids: next };
-    return rest(null);
+    return next !== null || offered.length > 0 ? { kind: 'decide', ids: next ?? ids } : rest(null);
   }
   if (away === 0 && slept.length > 0 && voting.length + joining.length + slept.length >= q) {
-    return { kind: 'trust', servers: slept };
+    const staying = slept.filter((i) => offered.every((text) => text.split(' ').includes(seen[i]?.lastId ?? '')));
+    const isEnough = staying.length > 0 && voting.length + joining.length + staying.length >= q;
+    return { kind: 'trust', servers: isEnough ? staying : slept };
   }
   // one that was to get back what the others had, and have lost meanwhile, is as empty as they are: all begin anew
   const blank = find(({ id }) => id === '');
@@ -101,7 +106,7 @@ export function planStep(seen: readonly Seen[], config: Config | null): Step {
   return rest('a quorum of its servers: too many have lost their data, and what was decided with it');
 }
 
-/** One that not all can take any more, as a server was restarted or flushed meanwhile, and in which nobody has voted. */
+/** One that not all can take any more, as a server was restarted or flushed, and in which nobody has voted. */
 function giveUpFounding(find: (is: (standing: Standing) => boolean) => number[], first: string): Step | null {
   const isOut = (s: Standing): boolean => (s.config === '' ? !isIn(first, s) : s.config !== first);
   if (find(isOut).length === 0 || find(({ isActive }) => isActive).length > 0) return null;

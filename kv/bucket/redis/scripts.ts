@@ -172,7 +172,8 @@ if m[2] ~= run and not (claim and string.sub(claim, 1, #run) == run) then
   claim = run .. '-' .. ARGV[1]
   redis.call('HSET', H, 'claim', claim)
 end
-return {run, m[1] or '', m[2] == run and '1' or '0', m[3] or '', m[4] or '0', m[6] or '', claim or ''}
+local successor = m[6] and redis.call('HGET', H, '${OWN}' .. m[6])
+return {run, m[1] or '', m[2] == run and '1' or '0', m[3] or '', m[4] or '0', m[6] or '', claim or '', successor or ''}
 `);
 
 /**
