@@ -90,6 +90,17 @@ test('a start that is refused for its number of partitions, or for one that is m
   assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
 });
 
+test('a node that is alone does not start with the folder of another bucket, be that empty', async (t) => {
+  const cluster = await clusterOf(t, { ...ALONE, buckets: ['other'] });
+  const [node] = await startReady(cluster, 1);
+  await fill(node);
+  await node?.stop();
+  const folderOf = (bucket: string): string => join(cluster.folder, '1/buckets', bucket);
+  renameSync(folderOf('PaxosKV'), join(cluster.folder, 'away'));
+  cpSync(folderOf('other'), folderOf('PaxosKV'), { recursive: true });
+  await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /not what this node kept there/ });
+});
+
 test('a record and a checkpoint that are removed under a running node are written again', async (t) => {
   const cluster = await clusterOf(t, ALONE);
   const [node] = (await startReady(cluster, 1)) as [NodeProgram];

@@ -71,7 +71,7 @@ interface Finding {
   /** Null: nothing, or it is damaged. */
   readonly member: Incarnation | null;
   readonly hasKeys: boolean;
-  readonly isOfBucket: boolean;
+  readonly isOfOtherBucket: boolean;
   readonly damage: string | null;
 }
 
@@ -79,7 +79,8 @@ async function inspect(folder: Folder, bucket: string): Promise<readonly [Findin
   let damage: string | null = null;
   const found = await findTable(folder, (why) => void (damage = why));
   const { me: member = null, keys, config } = found?.acceptor ?? {};
-  return [{ member, hasKeys: (keys?.size ?? 0) > 0, isOfBucket: config?.bucket === bucket, damage }, found];
+  const isOfOtherBucket = (config?.bucket ?? bucket) !== bucket;
+  return [{ member, hasKeys: (keys?.size ?? 0) > 0, isOfOtherBucket, damage }, found];
 }
 
 function sayer(self: Self, bucket: string): Say {
@@ -109,8 +110,8 @@ async function bootOf(findings: readonly Finding[], stateDir: string, asking: As
   if (odd < 0) return boot;
   const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
   // what is left of an earlier boot was given up then
-  const counts = ({ member, hasKeys, isOfBucket }: Finding): boolean =>
-    hasKeys && (!isOfBucket || (member?.boot ?? 0) >= (boot ?? 0));
+  const counts = ({ member, hasKeys, isOfOtherBucket }: Finding): boolean =>
+    isOfOtherBucket || (hasKeys && (member?.boot ?? 0) >= (boot ?? 0));
   if (!isAlone || (damage === null && !findings.some(counts))) {
     const text = `${damage}: what this node kept is given up, and it takes its values over from the others`;
     if (damage !== null) sayer(caller.self, bucket)('error', text);

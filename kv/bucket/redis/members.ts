@@ -56,7 +56,7 @@ export class RedisMembers implements ForeignMembers {
   #isLooking = false;
   #isAside = false;
   /** The put by which this client wants to get the next configuration decided. */
-  #deciding: Operation | null = null;
+  #deciding: { readonly put: Operation; readonly ids: readonly string[] } | null = null;
   #isLate = false;
   #isClosed = false;
 
@@ -200,8 +200,10 @@ export class RedisMembers implements ForeignMembers {
   #moveTo(config: Config): void {
     const isOther = this.#config === null || textOf(this.#config) !== textOf(config);
     this.#config = config;
-    // others were faster: what follows the one before is decided
-    if (isOther && this.#deciding !== null) this.#proposer?.cancel(this.#deciding);
+    if (this.#deciding === null) return;
+    const known = [...config.members.map(({ id }) => id), ...this.#servers.map(({ standing }) => standing?.claim)];
+    // others were faster, or the server that was to be let in has restarted again
+    if (isOther || !this.#deciding.ids.every((id) => known.includes(id))) this.#proposer?.cancel(this.#deciding.put);
   }
 
   #explain(waits: string | null): string | null {
@@ -317,8 +319,8 @@ export class RedisMembers implements ForeignMembers {
       };
       const settings = { deadlineMs: this.#env.now() + DECIDE_MS, tag };
       const key = `${OWN}${present}`.slice(1);
-      this.#deciding = createPut(key, configText(config.epoch + 1, ids), null, settings);
-      this.#proposer?.run(this.#deciding);
+      this.#deciding = { put: createPut(key, configText(config.epoch + 1, ids), null, settings), ids };
+      this.#proposer?.run(this.#deciding.put);
     });
     this.#deciding = null;
     if (cell?.created.epoch !== config.epoch) return false;
