@@ -8,6 +8,7 @@ import { test, type TestContext } from 'node:test';
 import { atom, Exit, isDown, isExit, isTuple, LocalNode, Pid, tuple, type Self } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
+import { until } from '../kit/wait.ts';
 
 const cookie = 'system-thread';
 const PATIENCE = { timeoutMs: 60_000 };
@@ -21,11 +22,13 @@ async function start(t: TestContext, name: string, port: number, threads: number
 /** As another node would name it. */
 const afar = ({ nodeAtom, id, serial, creation }: Pid): Pid => new Pid(nodeAtom, id, serial, creation);
 
-/** Resolves at the next event of that name. */
-function once(node: LocalNode, event: 'nodeup' | 'nodedown', from: string): Promise<void> {
-  return new Promise((resolve) => {
-    node.on(event, (...[name]: [string, ...unknown[]]) => void (name === from && resolve()));
-  });
+/** What becomes of its connections from now on. */
+function eventsOf(node: LocalNode): string[] {
+  const events: string[] = [];
+  node.on('nodeup', () => events.push('up'));
+  node.on('nodedown', () => events.push('down'));
+  node.on('unreachable', (_name, reason) => events.push(reason));
+  return events;
 }
 
 for (const served of ['by another node', 'by the thread that dies']) {
@@ -49,12 +52,11 @@ for (const served of ['by another node', 'by the thread that dies']) {
       self.send(tuple(atom('echo'), loud.nodeAtom), tuple(self.pid, 'before'));
       assert.equal(await self.receive(PATIENCE), 'before');
       const ref = self.monitor(echo);
-      const down = once(quiet, 'nodedown', loud.name);
-      const back = down.then(() => once(quiet, 'nodeup', loud.name));
-      const [lost, again] = [once(loud, 'nodedown', quiet.name), once(loud, 'nodeup', quiet.name)];
+      const events = [quiet, loud].map(eventsOf);
       loud.killThread(1);
       assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
-      await Promise.all([down, lost, again, back]);
+      const isBack = (): boolean => events.every((own) => /down.*up/.test(own.join()));
+      await until(isBack, 'both', PATIENCE.timeoutMs).catch(() => assert.fail(JSON.stringify(events)));
       self.send(echo, tuple(self.pid, 'after, by the same pid'));
       assert.equal(await self.receive(PATIENCE), 'after, by the same pid');
       assert.equal(await quiet.disconnect(loud.nodeAtom), true);
