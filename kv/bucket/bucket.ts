@@ -68,7 +68,7 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
     const { bucket, partitions = 1, storage = 'memory', env = presentEnv() } = options;
     const { sweepTimes, more = () => [] } = options;
     if (storage instanceof RedisStorage)
-      return foreignOf(bucket, new RedisMembers(bucket, storage.clients, env, sweepTimes), env);
+      return foreignOf(bucket, () => new RedisMembers(bucket, storage.clients, env, sweepTimes), env);
     const seat = seatSpec(bucket);
     if (partitions > 1) {
       const children = [...partitionSpecs({ ...options, storage, env }, partitions), seat];

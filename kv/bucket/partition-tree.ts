@@ -57,12 +57,12 @@ export function tripleOf(shared: Partition): SupervisorInit {
   return { ...INTENSITY, strategy: 'oneForOne', children };
 }
 
-/** Only the proposer: the members are elsewhere. */
-export function foreignOf(bucket: string, foreign: ForeignMembers, env: Env): SupervisorInit {
+/** Only the proposer: the members are elsewhere. What speaks with them ends with it, and is made anew with it. */
+export function foreignOf(bucket: string, createMembers: () => ForeignMembers, env: Env): SupervisorInit {
   const options = { bucket, partitions: 1, partition: 0, boot: null, ownerPid: null, storage: 'memory' } as const;
-  const shared = createPartition(options, env, foreign);
   const start = (self: Self): Promise<Pid> => {
     guardSupervisor(self, bucket);
+    const shared = createPartition(options, env, createMembers());
     return ProposerServer.startLink(shared, { self, name: proposerName(bucket) });
   };
   return { ...INTENSITY, strategy: 'oneForOne', children: [{ id: 'proposer', start }] };

@@ -121,19 +121,17 @@ export class RedisMembers implements ForeignMembers {
 
   /** Whoever sweeps has the turn for all clients. */
   async #takeSweep(forMs: number): Promise<Swept | null> {
-    const { members, epoch } = this.#config as Config;
-    const [id = ''] = members.map((member) => member.id);
-    const server = this.#holderOf(id);
-    if (server === undefined) return null;
-    const isOurs = await server.command(
-      'SET',
-      `${hashOf(this.#bucket)}:sweeper`,
-      this.#name,
-      'NX',
-      'PX',
-      String(forMs),
-    );
-    return isOurs ? { server, id, epoch } : null;
+    const config = this.#config as Config;
+    const sources = this.#sources(config);
+    const turn = [`${hashOf(this.#bucket)}:sweeper`, this.#name, 'NX', 'PX', String(forMs)];
+    return (await sources[0]?.server.command('SET', ...turn)) ? { sources, epoch: config.epoch } : null;
+  }
+
+  #sources({ members }: Config): Source[] {
+    return members.flatMap(({ id }) => {
+      const server = this.#holderOf(id);
+      return server === undefined ? [] : [{ server, id }];
+    });
   }
 
   send(places: number, message: RegisterRequest): void {
@@ -293,10 +291,7 @@ export class RedisMembers implements ForeignMembers {
     const keep = (): Promise<unknown> => to.command('SET', merger, this.#name, 'PX', String(MERGER_MS));
     const ids = config.members.map(({ id }) => id);
     try {
-      const sources = ids.flatMap((id): Source[] => {
-        const server = this.#holderOf(id);
-        return server === undefined || server === to ? [] : [{ server, id }];
-      });
+      const sources = this.#sources(config).filter(({ server }) => server !== to);
       // where too many vote only since this epoch, others can merge from them in the next one
       return (
         (await mergeInto({ server: to, id: to.lastId }, sources, config, keep)) || (await this.#decide(config, ids))

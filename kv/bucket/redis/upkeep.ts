@@ -1,7 +1,7 @@
 /**
  * What is left of keys that have ended is forgotten (PROTOCOL.md, 6): soon by the client that met it, else by a sweep
- * that goes through all keys of one server every few minutes. One client does that for all; should two do it, no harm
- * is done.
+ * that goes through all keys of each server every few minutes: one that was away lacks some. One client does that for
+ * all; should two do it, no harm is done.
  */
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { KeyMap } from '../../key-map.ts';
@@ -10,7 +10,7 @@ import { createCollect, createErase, type Operation } from '../../paxos/operatio
 import type { Settled } from '../requests.ts';
 import type { LocalProposer } from '../partition.ts';
 import { readHeld, type Source } from './merging.ts';
-import { epochText } from './texts.ts';
+import { ballotText, epochText } from './texts.ts';
 
 const TICK_MS = 1000;
 const PAGE_KEYS = '500';
@@ -18,7 +18,8 @@ const AT_ONCE = 100;
 const GONE_MAX = 10_000;
 const CHORE_MS = 5000;
 
-export interface Swept extends Source {
+export interface Swept {
+  readonly sources: readonly Source[];
   readonly epoch: number;
 }
 
@@ -26,11 +27,11 @@ export class RedisUpkeep {
   readonly #proposer: LocalProposer;
   readonly #env: Env;
   readonly #sweepMs: number;
-  /** A server to sweep, if it is this client's turn. */
+  /** The servers to sweep, if it is this client's turn. */
   readonly #takeTurn: (forMs: number) => Promise<Swept | null>;
   readonly #gone: Map<Key, true> = new KeyMap();
   /** What the sweep before found only promised: somebody may just have been at work there. */
-  #suspects: Map<Key, string> = new KeyMap();
+  #suspects: Map<string, true> = new KeyMap();
   #sweepAtMs: number;
   #isSweeping = false;
   #timer: TimerHandle | null = null;
@@ -84,15 +85,19 @@ export class RedisUpkeep {
     if (swept === null) return;
     const before = this.#suspects;
     this.#suspects = new KeyMap();
+    for (const source of swept.sources) await this.#sweepOne(source, swept.epoch, before);
+  }
+
+  async #sweepOne({ server, id }: Source, epoch: number, before: ReadonlyMap<string, true>): Promise<void> {
     let cursor = '0';
     do {
-      const page = await swept.server.ask('waste', swept.id, epochText(swept.epoch), cursor, PAGE_KEYS);
+      const page = await server.ask('waste', id, epochText(epoch), cursor, PAGE_KEYS);
       if (page[0] !== 'page') return;
       for (const [key, { cell, promised }] of readHeld(page[4] as readonly string[])) {
-        const seen = `${promised.epoch} ${promised.round}`;
+        const seen = ballotText(promised) + key;
         if (cell?.bind) await this.#erase(key, cell.bind.life);
-        else if (before.get(key) === seen) this.collectLater(key);
-        else this.#suspects.set(key, seen);
+        else if (before.has(seen)) this.collectLater(key);
+        else this.#suspects.set(seen, true);
       }
       cursor = page[5] as string;
     } while (cursor !== '0');

@@ -11,7 +11,7 @@ import { loadSystem, type System } from './system.ts';
 const loaded: Map<string, Promise<System>> = new Map();
 
 /** The compiled library, or a copy with a control's rule switched off, or with small limits. Loaded once. */
-function loadFor(off: string | undefined, isSmall = false): Promise<System> {
+export function loadFor(off: string | undefined, isSmall = false): Promise<System> {
   const name = `${off ?? ''} ${isSmall}`;
   let system = loaded.get(name);
   if (system === undefined)

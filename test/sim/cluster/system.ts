@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as KvModule from '../../../kv/index.ts';
 import type * as LocalModule from '../../../kv/bucket/local.ts';
+import type * as ScriptsModule from '../../../kv/bucket/redis/scripts.ts';
 import type * as WireModule from '../../../kv/bucket/wire.ts';
 import type * as LockMessagesModule from '../../../kv/locks/messages.ts';
 import type * as LockTimesModule from '../../../kv/locks/times.ts';
@@ -34,8 +35,9 @@ export type {
 
 export type System = Pick<
   typeof KvModule,
-  'startQuorate' | 'PaxosKV' | 'CASPaxos' | 'Register' | 'Cluster' | 'Paxtor' | 'DEFAULT_BUCKET'
+  'startQuorate' | 'PaxosKV' | 'CASPaxos' | 'Register' | 'Cluster' | 'Paxtor' | 'DEFAULT_BUCKET' | 'redis'
 > &
+  Pick<typeof ScriptsModule, 'SCRIPTS'> &
   Pick<typeof LocalModule, 'localBucket'> &
   Pick<typeof WireModule, 'pushReply' | 'replyTerm'> &
   Pick<typeof LockMessagesModule, 'LOCK_BUCKET' | 'LOCK_SERVER'> &
@@ -52,6 +54,7 @@ export interface ModuleReplacement {
 const MODULES = [
   'kv/index',
   'kv/bucket/local',
+  'kv/bucket/redis/scripts',
   'kv/bucket/wire',
   'kv/locks/messages',
   'kv/locks/times',

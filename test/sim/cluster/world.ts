@@ -29,7 +29,7 @@ export class World extends SimulatedWorld {
     }
   }
 
-  protected override optionsOf(): QuorateOptions {
+  protected override optionsOf(_site: Site): QuorateOptions {
     const { clusterSize, netTicktimeMs, storage, locks } = this.parameters;
     const times = locks === null ? null : { ...locks.times, takeoverMs: this.system.leastTakeoverMs(locks.times) };
     return { clusterSize, netTicktimeMs, storage, locks: times ?? false, globalNames: times === null };

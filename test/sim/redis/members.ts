@@ -1,0 +1,77 @@
+/** How the servers stand in the bucket, read from their files, and what must hold of that at every moment. */
+import { hashOf } from '../../../kv/bucket/redis/client.ts';
+import { OWN } from '../../../kv/bucket/redis/scripts.ts';
+import { Violation } from '../invariants.ts';
+import type { SimulatedRedis } from './server.ts';
+import type { RedisWorld } from './world.ts';
+
+export class Members {
+  readonly counts = { configurations: 0, foundings: 0 };
+  readonly #world: RedisWorld;
+  readonly #onAnew: () => void;
+  /** Of the present founding, by epoch. */
+  #decided: string[] = [];
+  /** Those of all foundings. */
+  readonly #known: Set<string> = new Set();
+
+  /** `onAnew`: the bucket begins empty, and not for the first time. */
+  constructor(world: RedisWorld, onAnew: () => void) {
+    this.#world = world;
+    this.#onAnew = onAnew;
+    world.listeners.add((name, _site, server) => {
+      if (name === 'adopt' || name === 'activate') this.#onChanged(server);
+    });
+  }
+
+  hashOf(server: SimulatedRedis): ReadonlyMap<string, string> {
+    return server.files.get(hashOf(this.#world.bucket)) ?? new Map();
+  }
+
+  /** It votes in the newest configuration, and no successor of that is on its way. */
+  isSettled(server: SimulatedRedis): boolean {
+    const hash = this.hashOf(server);
+    const config = hash.get('config') ?? '';
+    const isAwake = server.isUp && hash.get('run') === server.run;
+    return isAwake && hash.get('active') === '1' && config === this.#decided.at(-1) && !this.#isOffered(hash, config);
+  }
+
+  describe(): string {
+    const { servers, sites } = this.#world;
+    const lines = servers.map((server) => {
+      const fields = [...this.hashOf(server)].filter(([field]) => /^(id|run|active|config|claim|k\$next)/.test(field));
+      const shown = fields.map(([field, text]) => `${field}: ${text.replace(/^\d{100,}/, '')}`);
+      return `${this.#world.nameOf(server)} (${server.isUp ? server.run : 'away'}) ${JSON.stringify(shown)}`;
+    });
+    const waits = sites.map((site) => `${site.name} waits for: ${this.waitsOf(site) ?? 'nothing'}`);
+    return [...lines, ...waits].join('\n');
+  }
+
+  waitsOf(site: RedisWorld['sites'][number]): string | null {
+    const proposer = this.#world.bucketOf(site)?.proposer;
+    return proposer?.isWhole() === true ? null : 'members';
+  }
+
+  #isOffered(hash: ReadonlyMap<string, string>, config: string): boolean {
+    return hash.get(OWN + config)?.charAt(130) === '1';
+  }
+
+  #onChanged(server: SimulatedRedis): void {
+    const hash = this.hashOf(server);
+    const config = hash.get('config');
+    const epoch = Number(hash.get('epoch'));
+    // a first one counts when somebody votes in it
+    if (config === undefined || this.#known.has(config) || (epoch === 1 && hash.get('active') !== '1')) return;
+    this.#known.add(config);
+    this.counts.configurations += 1;
+    if (epoch === 1) return this.#onFounded(config);
+    const other = this.#decided[epoch - 1];
+    if (other !== undefined) this.#world.fail(new Violation(`two configurations: ${other} and ${config}`));
+    this.#decided[epoch - 1] = config;
+  }
+
+  #onFounded(config: string): void {
+    this.#decided = [config];
+    this.counts.foundings += 1;
+    if (this.counts.foundings > 1) this.#onAnew();
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * A Redis server under virtual time: the commands that a bucket uses, and its scripts as they are. All that it answers
+ * is in its files. `redis.test.ts` holds it against a real one.
+ */
+import { createHash } from 'node:crypto';
+import { streamOf, type Random } from '../../../kv/testing/random.ts';
+import { runScript, type Value } from './lua.ts';
+
+type Hash = Map<string, string>;
+
+/** What is in its files, but for the keys that end by themselves. */
+export type Files = ReadonlyMap<string, ReadonlyMap<string, string>>;
+
+const SETTINGS: Readonly<Record<string, string>> = {
+  appendonly: 'yes',
+  appendfsync: 'always',
+  'no-appendfsync-on-rewrite': 'no',
+  'maxmemory-policy': 'noeviction',
+};
+const WRITES = ['SET', 'DEL', 'HSET', 'HDEL'];
+/** A walk through a hash takes so many pages, whatever it asks for: Redis promises nothing else. */
+const PAGES = 3;
+
+export class SimulatedRedis {
+  run = '';
+  isUp = false;
+  /** As when its disk is full. */
+  isRefusing = false;
+  readonly #random: Random;
+  readonly #clock: () => number;
+  #hashes: Map<string, Hash> = new Map();
+  readonly #texts: Map<string, { readonly text: string; readonly untilMs: number }> = new Map();
+  readonly #scripts: Map<string, string> = new Map();
+
+  /** `clock`: milliseconds since 1970. */
+  constructor(random: Random, clock: () => number) {
+    this.#random = random;
+    this.#clock = clock;
+    this.begin();
+  }
+
+  begin(): void {
+    this.run = Array.from({ length: 8 }, () => this.#random.below(16).toString(16)).join('');
+    this.#scripts.clear();
+    this.isUp = true;
+  }
+
+  get files(): Files {
+    return this.#hashes;
+  }
+
+  /** It has a copy of these from now on, and nothing else. */
+  restore(files: Files): void {
+    this.#hashes = structuredClone(files) as Map<string, Hash>;
+    this.#texts.clear();
+  }
+
+  /** Throws what Redis answers as an error. */
+  execute([command = '', key = '', ...args]: readonly string[]): Value {
+    if (this.isRefusing && WRITES.includes(command)) throw new Error('MISCONF Errors writing to the AOF file');
+    switch (command) {
+      case 'EVAL': {
+        const sha = createHash('sha1').update(key).digest('hex');
+        this.#scripts.set(sha, key);
+        return this.#evaluate(sha, args);
+      }
+      case 'EVALSHA':
+        return this.#evaluate(key, args);
+      case 'INFO':
+        return `run_id:${this.run}\r\ncluster_enabled:0\r\nrole:master\r\n`;
+      case 'CONFIG':
+        return [args[0] ?? '', SETTINGS[args[0] ?? ''] ?? ''];
+      case 'TIME':
+        return [String(Math.floor(this.#clock() / 1000)), String(Math.floor((this.#clock() % 1000) * 1000))];
+      case 'SET':
+        return this.#set(key, args);
+      case 'DEL':
+        return Number(this.#hashes.delete(key) || this.#texts.delete(key));
+      default:
+        return this.#onHash(command, key, args);
+    }
+  }
+
+  #evaluate(sha: string, [count, ...args]: readonly string[]): Value {
+    const text = this.#scripts.get(sha);
+    if (text === undefined) throw new Error('NOSCRIPT No matching script');
+    return runScript(sha, text, args.slice(0, Number(count)), args.slice(Number(count)), (one) => this.execute(one));
+  }
+
+  #set(key: string, [text = '', ...options]: readonly string[]): Value {
+    if (options[0] === 'NX' && (this.#texts.get(key)?.untilMs ?? 0) > this.#clock()) return null;
+    this.#texts.set(key, { text, untilMs: this.#clock() + Number(options.at(-1)) });
+    return 'OK';
+  }
+
+  #onHash(command: string, key: string, args: readonly string[]): Value {
+    const hash: Hash = this.#hashes.get(key) ?? new Map();
+    switch (command) {
+      case 'HGET':
+        return hash.get(args[0] ?? '') ?? null;
+      case 'HMGET':
+        return args.map((field) => hash.get(field) ?? null);
+      case 'HSET':
+        for (let i = 0; i < args.length; i += 2) hash.set(args[i] as string, args[i + 1] as string);
+        this.#hashes.set(key, hash);
+        return 0;
+      case 'HDEL':
+        return args.filter((field) => hash.delete(field)).length;
+      case 'HSCAN':
+        return this.#scan(hash, Number(args[0]), args[2] ?? '');
+      default:
+        throw new Error(`ERR unknown command '${command}'`);
+    }
+  }
+
+  /** Each run has an order of its own. Of patterns it knows the beginning, up to the first star. */
+  #scan(hash: Hash, page: number, pattern: string): Value {
+    const [start = ''] = pattern.split('*');
+    const isIn = (field: string): boolean =>
+      field.startsWith(start) && streamOf(0, this.run + field).below(PAGES) === page;
+    return [String((page + 1) % PAGES), [...hash].filter(([field]) => isIn(field)).flat()];
+  }
+}
