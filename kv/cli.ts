@@ -5,9 +5,9 @@
  */
 import { createRequire } from 'node:module';
 import { realEnv } from '../runtime/env.ts';
+import { hasCode } from '../runtime/errors.ts';
 import { endWith, EXIT_CODES } from './cli/exit-codes.ts';
 import { runNodeCommand } from './cli/node-command.ts';
-import { print } from './cli/print.ts';
 import { parseCommand } from './cli/options.ts';
 import type { Command } from './cli/commands.ts';
 import { runAskCommand } from './cli/ask-command.ts';
@@ -24,10 +24,10 @@ import { removeRecord } from './cluster/record/record-file.ts';
 function run(command: Command): number | Promise<number> {
   switch (command.command) {
     case 'help':
-      print(usage());
+      process.stdout.write(usage());
       return EXIT_CODES.ok.code;
     case 'version':
-      print(`${readVersion()}\n`);
+      process.stdout.write(`${readVersion()}\n`);
       return EXIT_CODES.ok.code;
     case 'reset':
       return runResetCommand(command, removeRecord);
@@ -57,6 +57,10 @@ function readVersion(): string {
   return (createRequire(import.meta.url)('quorate/package.json') as { version: string }).version;
 }
 
+// A reader that has had enough, as `head`, is no failure.
+process.stdout.on('error', (error) => {
+  if (!hasCode(error, 'EPIPE')) throw error;
+});
 // Not process.exit: what was written to a pipe would be lost.
 process.exitCode = await endWith(() => run(parseCommand(process.argv.slice(2))));
 // Whoever typed may keep the other end open, and something may have come after the last thing that was read.

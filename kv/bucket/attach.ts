@@ -10,6 +10,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import type { BucketView } from '../cluster/messages/view.ts';
+import { givenUp } from '../cluster/record/hang.ts';
 import { StateError } from '../errors.ts';
 import { CLUSTER } from '../server/cast.ts';
 
@@ -50,11 +51,11 @@ export async function askAtStart<T>(self: Self, bucket: string, ask: (timeoutMs:
     if (!(error instanceof CallError) || error.code !== 'timeout') throw error;
     const caller = { self, timeoutMs: WHY_MS };
     const why = await ClusterServer.call(clusterProcess(self, bucket), { kind: 'unsaved' }, caller).catch(() => null);
-    if (why !== null) {
-      // not for this start any more
-      const words = why.replace(/it is tried again.*/, 'start again then');
-      throw new StateError('state_unusable', `bucket ${bucket} has waited ${START_PATIENCE_MS} ms to start: ${words}`);
-    }
+    if (why !== null)
+      throw new StateError(
+        'state_unusable',
+        `bucket ${bucket} has waited ${START_PATIENCE_MS} ms to start: ${givenUp(why)}`,
+      );
     throw new QuorateError(
       'timeout',
       `bucket ${bucket} cannot start: the cluster service of this node has not answered within ${START_PATIENCE_MS} ms; ` +

@@ -1,15 +1,8 @@
 /** Keys, names and errors are other people's texts: none gets to a terminal with characters that it obeys. */
-import { hasCode } from '../../runtime/errors.ts';
 import { plainLines, plainText } from '../../runtime/plain-text.ts';
 
-/** A reader that has had enough, as `head`, is no failure. */
-export function print(text: string): void {
-  const { stdout } = process;
-  stdout.write(text, (error) => hasCode(error, 'EPIPE') && stdout.once('error', () => undefined));
-}
-
 export function printLines(lines: readonly string[]): void {
-  print(lines.map((line) => `${plainText(line, Infinity)}\n`).join(''));
+  process.stdout.write(lines.map((line) => `${plainText(line, Infinity)}\n`).join(''));
 }
 
 /** Those characters are written as JSON may write any. */
@@ -18,7 +11,7 @@ export function jsonLine(value: unknown): string {
 }
 
 export function printJson(value: unknown): void {
-  print(jsonLine(value));
+  process.stdout.write(jsonLine(value));
 }
 
 /** What is no result. */

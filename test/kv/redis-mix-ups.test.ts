@@ -107,9 +107,10 @@ test('after a restart neither a cursor counts, nor a trust that was meant for th
   const server = new RedisServer(clients[0], bucket, realEnv);
   const look = async (): Promise<string> => (await server.look(), server.standing?.run ?? '');
   const before = await look();
+  const id = server.lastId;
   const seen = new Set<string>();
   const page = async (cursor: string): Promise<string> => {
-    const [, names, next] = await server.ask('names', server.lastId, epochText(1), cursor, '300', 'k*');
+    const [, names, next] = await server.ask('names', id, epochText(1), cursor, '300', 'k*');
     for (const name of names as readonly string[]) seen.add(name);
     return next as string;
   };
@@ -117,10 +118,10 @@ test('after a restart neither a cursor counts, nor a trust that was meant for th
   await servers[0].kill();
   await servers[0].begin();
   await until(async () => ![before, ''].includes(await look()));
-  await server.ask('trust', server.lastId, before);
+  await server.ask('trust', id, before);
   const run = await look();
   assert.equal(server.standing?.isAwake, false);
-  await server.ask('trust', server.lastId, run);
+  await server.ask('trust', id, run);
   while (cursor !== '0') cursor = await page(cursor);
   assert.equal(seen.size, (await clients[0].hKeys(hash)).filter((field) => field.startsWith('k')).length);
 });

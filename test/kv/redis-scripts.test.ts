@@ -7,7 +7,7 @@ import { test, type TestContext } from 'node:test';
 import { RedisServer } from '../../kv/bucket/redis/client.ts';
 import { readHeld } from '../../kv/bucket/redis/merging.ts';
 import { readReply, stepOf } from '../../kv/bucket/redis/steps.ts';
-import { ballotText, configText, countText, epochText, readConfigText } from '../../kv/bucket/redis/texts.ts';
+import { ballotText, configText, countText, epochText, firstConfig } from '../../kv/bucket/redis/texts.ts';
 import { createAcceptor, setConfig, stepAcceptor, type AcceptorEffect } from '../../kv/paxos/acceptor.ts';
 import { floorAbove, ZERO } from '../../kv/paxos/ballot.ts';
 import { makeCell, TOMBSTONE } from '../../kv/paxos/change.ts';
@@ -65,7 +65,7 @@ async function startAcceptor(client: Client): Promise<{ readonly server: RedisSe
   const server = new RedisServer(client, bucket, realEnv);
   await server.look();
   const id = server.standing?.claim ?? '';
-  await server.ask('found', epochText(epoch), configText(epoch, [id]));
+  await server.ask('found', epochText(epoch), configText(firstConfig([id])));
   await server.ask('activate', id, epochText(epoch), countText(0), ballotText(ZERO));
   return { server, id };
 }
@@ -80,7 +80,7 @@ async function stepBeside(t: TestContext, name?: string): Promise<void> {
   for (let seed = 1; seed <= 10; seed++) {
     await client.flushAll();
     const { server, id } = await startAcceptor(client);
-    const config = readConfigText(configText(epoch, [id]), bucket);
+    const config = firstConfig([id]);
     const acceptor = createAcceptor(config.members[0] as (typeof config.members)[0], false);
     setConfig(acceptor, config);
     acceptor.active = true;

@@ -231,7 +231,7 @@ test('a node of a cluster has such a bucket beside its own, and all its threads 
   for (const server of servers.slice(1)) await server.kill();
   await until(() => !quorate.health().ready);
   assert.match(quorate.health().waits.join(), /bucket Foreign: too few of its Redis servers/);
-  await assert.rejects(quorate.ready({ timeoutMs: 100 }), /bucket Foreign was not up in time: .*2 of 3 are away/);
+  await assert.rejects(quorate.ready({ timeoutMs: 100 }), /bucket Foreign was not up in time: .*2 of 3 cannot be used/);
   assert.equal((await PaxosKV.put('other', 1, { bucket: 'Own' })).ok, true);
   for (const server of servers.slice(1)) await server.begin();
   await until(() => quorate.health().ready);

@@ -5,6 +5,7 @@ import { compareTwice } from './cli/recording.ts';
 import { CLUSTER_CONTROLS } from './cluster/controls.ts';
 import { createClusterScenario, CLUSTER_SCENARIOS } from './cluster/scenarios.ts';
 import { loadSystem } from './cluster/system.ts';
+import { REDIS_SCENARIOS } from './redis/scenarios.ts';
 import type { Scenario } from './scenario.ts';
 import { isThorough, unlessThorough } from '../kit/thorough.ts';
 
@@ -15,6 +16,8 @@ const SEEDS = isThorough ? 24 : 2;
  */
 const SEEDS_OF_CONTROLS = 60;
 
+const SCENARIOS = [...CLUSTER_SCENARIOS, ...REDIS_SCENARIOS];
+
 async function firstViolation(scenario: Scenario, seeds: number, off?: string): Promise<string | null> {
   for (let seed = 1; seed <= seeds; seed++) {
     const { violation, parameters } = await scenario.run(seed, { print: null, ...(off === undefined ? {} : { off }) });
@@ -24,7 +27,7 @@ async function firstViolation(scenario: Scenario, seeds: number, off?: string): 
 }
 
 describe('a cluster of whole nodes', () => {
-  for (const scenario of CLUSTER_SCENARIOS) {
+  for (const scenario of SCENARIOS) {
     const seeds = Math.max(1, SEEDS / (scenario.oneIn ?? 1));
     it(`holds in ${seeds} seeds of ${scenario.name}`, async () => {
       assert.equal(await firstViolation(scenario, seeds), null);
@@ -38,13 +41,13 @@ describe('a cluster of whole nodes', () => {
       `catches it within ${control.seedsMax} seeds of ${control.scenario} when this is off: ${control.rule}`,
       { skip: !isQuick && unlessThorough },
       async () => {
-        const scenario = CLUSTER_SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
+        const scenario = SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
         assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name), null);
       },
     );
   }
 
-  for (const scenario of CLUSTER_SCENARIOS) {
+  for (const scenario of SCENARIOS) {
     it(`has the same events for the same seed: ${scenario.name}`, { skip: unlessThorough }, async () => {
       assert.equal(await compareTwice(scenario, 17), null);
     });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
 import { innerOf } from '../../../runtime/process/inner.ts';
 import type { Self } from '../../../runtime/process/self.ts';
-import { endsInTime } from '../../cluster/record/hang.ts';
+import { endsInTime, givenUp } from '../../cluster/record/hang.ts';
 import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
 import { StateError } from '../../errors.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
@@ -133,10 +133,7 @@ export async function keepBlank(place: Place, me: Incarnation, env: Env, say: Sa
   await keepTable(table, place, null, me, env, say);
   const disk = table.disk as AcceptorDisk;
   const isKept = await endsInTime(new Promise<void>((resolve) => disk.whenSynced(resolve)), env);
-  const why = (disk.trouble ?? `cannot write to ${place.folder.place}`).replace(
-    /it is tried again$/,
-    'start again then',
-  );
+  const why = givenUp(disk.trouble ?? `cannot write to ${place.folder.place}`);
   await disk.close();
   if (!isKept) throw new StateError('state_unusable', why);
 }

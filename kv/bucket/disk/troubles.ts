@@ -1,7 +1,7 @@
 /** What is wrong with the disk of an acceptor, in words. */
 import { hasCode } from '../../../runtime/errors.ts';
 import { isFull } from '../../../runtime/files.ts';
-import { HANGS, LOOKS_MAX } from '../../cluster/record/hang.ts';
+import { HANGS, LOOKS_MAX, TRIED_AGAIN } from '../../cluster/record/hang.ts';
 import { remedyOf } from '../../cluster/record/record-file.ts';
 
 /** `bytes`: as many as wait to be written. */
@@ -10,7 +10,7 @@ export function whyUnwritable(place: string, error: unknown, bytes: number): str
   const needs = isFull(error) ? `it needs ${room} there, ` : '';
   const gone = 'if that folder is gone, bring it back or make it anew before this node stops; ';
   const remedy = hasCode(error, 'ENOENT') ? gone : remedyOf(error);
-  return `cannot write to ${place} (${(error as Error).message}): ${needs}${remedy}it is tried again`;
+  return `cannot write to ${place} (${(error as Error).message}): ${needs}${remedy}${TRIED_AGAIN}`;
 }
 
 /** A checkpoint has failed, and the logs go on. */

@@ -24,7 +24,7 @@ import {
   stepTime,
 } from '../../paxos/proposer.ts';
 import type { Proposer, ProposerEffect } from '../../paxos/proposer-state.ts';
-import type { Chosen, Config, Forget, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
+import type { Chosen, Forget, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Admission, AT_ONCE } from '../admission.ts';
 import { Batches } from './batches.ts';
@@ -132,8 +132,12 @@ export class ProposerEngine implements LocalProposer {
     this.#ownPlace = config.members.findIndex((m) => view.me !== null && sameIncarnation(m, view.me));
     const connected = maskOf(config, view);
     const now = this.#look();
-    if (!isSameConfig(config, this.core.config)) {
+    const isAnew = config.cluster !== this.core.config?.cluster;
+    if (isAnew || config.epoch !== this.core.config?.epoch) {
       this.#flush();
+      // what may have taken effect before all was lost must not do so again (PROTOCOL.md, 7.9)
+      const exposed = isAnew ? [...this.core.running.values()].filter(({ isExposed }) => isExposed) : [];
+      for (const operation of exposed) cancelOperation(this.core, operation, this.#effects);
       this.#batches = new Batches(this.#shared, this.#self, config, this.core.number);
       stepConfig(this.core, config, connected, now, this.#effects);
     } else {
@@ -340,9 +344,4 @@ export class ProposerEngine implements LocalProposer {
     for (const { wakeAtMs, deadlineMs } of this.core.running.values()) dueMs = Math.min(dueMs, wakeAtMs, deadlineMs);
     return Math.max(TICK_MS, dueMs - this.#nowMs);
   }
-}
-
-/** Redis servers that have all lost everything count their epochs anew: what the former members promised is void. */
-function isSameConfig({ epoch, members }: Config, other: Config | null): boolean {
-  return epoch === other?.epoch && members.every(({ id }, place) => id === other.members[place]?.id);
 }

@@ -48,7 +48,7 @@ export class RedisServer {
   trouble: string | null = null;
   /** It would lose votes. */
   refusal: RedisSettingsError | null = null;
-  /** The id that it last had: where a member belongs that has lost it. */
+  /** As `Seen` has it. */
   lastId = '';
   readonly #client: RedisClient;
   readonly #hash: string;
@@ -152,7 +152,7 @@ export class RedisServer {
       claim: claim as string,
       next: next === '' ? '' : ((readEntryText(next as string).cell?.value as string | undefined) ?? ''),
     };
-    if (id !== '') this.lastId = id as string;
+    if (isAwake === '1') this.lastId = id as string;
   }
 
   async #checkSettings(): Promise<void> {

@@ -20,10 +20,10 @@ import { Lives } from './lives.ts';
 import { agreedOn, namesAfter, type Holders } from './listing.ts';
 import { mergeInto, readHeld, type Source } from './merging.ts';
 import { StepQueue, type Listener } from './step-queue.ts';
-import { isOutsider, newestSeen, planStep, type Step } from './plan.ts';
+import { isOfOthers, isOutdated, isReplaced, newestSeen, planStep, type Step } from './plan.ts';
 import { OWN } from './scripts.ts';
 import { RedisUpkeep, type Swept } from './upkeep.ts';
-import { ballotText, configText, countText, epochText, readConfigText } from './texts.ts';
+import { ballotText, configText, countText, epochText, idsOf, nextConfig, readConfigText } from './texts.ts';
 
 /** How often the servers are looked at while all is well, and after something was not. */
 const LOOK_MS = 1000;
@@ -34,8 +34,10 @@ const SWEEPS = 4;
 /** Whoever merges is left alone by the others for so long after its last page. */
 const MERGER_MS = 10_000;
 
-const OUTSIDER =
-  'it has no vote, as it was replaced while it ran, or has another bucket of this name: name the right one, or empty it';
+const OF_OTHERS =
+  'it has another bucket of this name, and is left alone: name the right server; empty this one only if nobody needs what it has';
+const REPLACED =
+  'it was replaced while it ran, and has no vote: name its successor, or empty it to give it the place back';
 
 type OnView = (view: BucketView) => void;
 
@@ -57,6 +59,8 @@ export class RedisMembers implements ForeignMembers {
   #isAside = false;
   /** The put by which this client wants to get the next configuration decided. */
   #deciding: { readonly put: Operation; readonly ids: readonly string[] } | null = null;
+  /** What the last look has led to, as a text. */
+  #lastStep = '';
   #isLate = false;
   #isClosed = false;
 
@@ -180,47 +184,56 @@ export class RedisMembers implements ForeignMembers {
     let isBusy = false;
     try {
       await Promise.all(this.#servers.map((server) => server.look()));
-      const config = newestSeen(this.#servers, this.#bucket);
+      const config = newestSeen(this.#servers);
       if (config !== null) this.#moveTo(config);
-      for (const [i, server] of this.#servers.entries())
-        if (isOutsider(server, config)) this.#tell(`bucket ${this.#bucket}: server ${i + 1}: ${OUTSIDER}`);
       const step = planStep(this.#servers, config);
-      this.#waits = step.kind === 'rest' ? this.#explain(step.waits) : null;
+      const text = JSON.stringify([step, this.#servers.map(({ standing }) => standing)]);
+      // what has changed nothing is not hurried again
+      const isNew = text !== this.#lastStep;
+      this.#lastStep = text;
+      const waits = step.kind === 'rest' ? step.waits : `its servers to take the step '${step.kind}'`;
+      this.#waits = waits === null ? null : [waits, ...this.#troubles(({ trouble }) => trouble)].join('; ');
+      // at the first look some answers may be older than others
+      if (!isNew) for (const line of this.#troubles(() => null)) this.#tell(`bucket ${this.#bucket}: ${line}`);
       this.#show();
-      isBusy = await this.#carryOut(step);
+      isBusy = (await this.#carryOut(step)) && isNew;
     } catch (error) {
       this.#waits = (error as Error).message;
+      this.#show();
     }
     this.#isLooking = false;
     this.#lookIn(isBusy || this.#isLate ? SOON_MS : LOOK_MS);
   }
 
   #moveTo(config: Config): void {
-    const isOther = this.#config === null || textOf(this.#config) !== textOf(config);
+    const isOther = this.#config === null || configText(this.#config) !== configText(config);
     this.#config = config;
-    if (this.#deciding === null) return;
-    const known = [...config.members.map(({ id }) => id), ...this.#servers.map(({ standing }) => standing?.claim)];
-    // others were faster, or the server that was to be let in has restarted again
-    if (isOther || !this.#deciding.ids.every((id) => known.includes(id))) this.#proposer?.cancel(this.#deciding.put);
+    if (this.#deciding !== null && (isOther || isOutdated(this.#deciding.ids, this.#servers, config)))
+      this.#proposer?.cancel(this.#deciding.put);
   }
 
-  #explain(waits: string | null): string | null {
-    const troubles = this.#servers.flatMap((server, i) => {
-      const trouble = isOutsider(server, this.#config) ? OUTSIDER : server.trouble;
+  /** A line for each server that is left alone, or of which `otherwise` says something. */
+  #troubles(otherwise: (server: RedisServer) => string | null): string[] {
+    return this.#servers.flatMap((server, i) => {
+      const config = this.#config;
+      const trouble = isOfOthers(server, config)
+        ? OF_OTHERS
+        : isReplaced(server, config)
+          ? REPLACED
+          : otherwise(server);
       return trouble === null ? [] : [`server ${i + 1}: ${trouble}`];
     });
-    return waits === null ? null : [waits, ...troubles].join('; ');
   }
 
   #show(): void {
     const config = this.#config;
-    if (config === null || this.#isClosed) return;
+    if (this.#isClosed) return;
     // one that is an epoch behind is told of this one before anything else is asked of it
-    const present = config.members.filter(({ id }) => this.#holderOf(id)?.standing?.isActive === true);
+    const present = config?.members.filter(({ id }) => this.#holderOf(id)?.standing?.isActive === true) ?? [];
     this.#onView({
       bucket: this.#bucket,
       me: null,
-      configs: [config],
+      configs: config === null ? [] : [config],
       present,
       renew: null,
       isSettled: true,
@@ -232,28 +245,27 @@ export class RedisMembers implements ForeignMembers {
   /** True when there may be more to do. */
   async #carryOut(step: Step): Promise<boolean> {
     const epoch = epochText(this.#config?.epoch ?? 1);
-    const all = (places: readonly number[], ask: (server: RedisServer) => Promise<Reply>): Promise<Reply[]> =>
-      Promise.all(places.map((i) => ask(this.#servers[i] as RedisServer)));
+    const places = 'servers' in step ? step.servers : [...this.#servers.keys()];
+    // as they stood for the plan
+    const asked = places.map((i) => this.#servers[i] as RedisServer).map((server) => ({ server, ...server.standing }));
     switch (step.kind) {
       case 'rest':
         return false;
       case 'found':
-        return this.#found(step.config);
-      case 'adopt':
-        await all(step.servers, (server) => adopt(server, this.#config as Config));
+        await Promise.all(asked.map(({ server }) => server.ask('found', epochText(1), configText(step.config))));
         return true;
-      case 'activate':
-        await all(step.servers, (server) => activate(server, epoch));
+      case 'adopt':
+        await Promise.all(asked.map(({ server }) => adopt(server, this.#config as Config)));
         return true;
       case 'trust':
-        await all(step.servers, (server) => server.ask('trust', server.lastId, server.standing?.run ?? ''));
+        await Promise.all(asked.map(({ server, id = '', run = '' }) => server.ask('trust', id, run)));
         return true;
+      case 'activate':
       case 'clear':
-        await inOrder(
-          step.servers.map((i) => this.#servers[i] as RedisServer),
-          ['heard'],
-          (server, id) => server.ask('clear', id, epoch),
-        );
+        for (const { server, id = '' } of asked) {
+          const [answer] = await server.ask(step.kind, id, epoch, countText(0), ballotText(ZERO));
+          if (answer !== 'heard' && !(answer === 'active' && step.kind === 'activate')) break;
+        }
         return true;
       case 'merge':
         this.#doAside((config) => this.#merge(this.#servers[step.server] as RedisServer, config));
@@ -262,16 +274,6 @@ export class RedisMembers implements ForeignMembers {
         this.#doAside((config) => this.#decide(config, step.ids));
         return false;
     }
-  }
-
-  /** Each server takes one first configuration only: when all have the same, no other can come about. */
-  async #found(text: string): Promise<boolean> {
-    const answers = await Promise.all(this.#servers.map((server) => server.ask('found', epochText(1), text)));
-    if (!answers.every(([taken]) => taken === text)) return true;
-    await Promise.all(this.#servers.map((server) => server.look()));
-    if (this.#servers.every(({ standing }) => standing?.config === text))
-      await inOrder(this.#servers, ['heard', 'active'], (server, id) => activate(server, epochText(1), id));
-    return true;
   }
 
   /** It may take long. The servers are looked at meanwhile, as other clients may get them to go on without this one. */
@@ -289,12 +291,12 @@ export class RedisMembers implements ForeignMembers {
     const merger = `${hashOf(this.#bucket)}:merger`;
     if (!(await to.command('SET', merger, this.#name, 'NX', 'PX', String(MERGER_MS)))) return false;
     const keep = (): Promise<unknown> => to.command('SET', merger, this.#name, 'PX', String(MERGER_MS));
-    const ids = config.members.map(({ id }) => id);
     try {
       const sources = this.#sources(config).filter(({ server }) => server !== to);
       // where too many vote only since this epoch, others can merge from them in the next one
       return (
-        (await mergeInto({ server: to, id: to.lastId }, sources, config, keep)) || (await this.#decide(config, ids))
+        (await mergeInto({ server: to, id: to.lastId }, sources, config, keep)) ||
+        (await this.#decide(config, idsOf(config)))
       );
     } finally {
       await to.command('DEL', merger);
@@ -306,31 +308,24 @@ export class RedisMembers implements ForeignMembers {
    * servers lose everything meanwhile, and begin anew, it has no say in what is there then.
    */
   async #decide(config: Config, ids: readonly string[]): Promise<boolean> {
-    const present = textOf(config);
+    const present = configText(config);
     const cell = await new Promise<Cell | null>((resolve) => {
       const tag = (settled: Settled): void => {
-        const isThere = this.#config !== null && textOf(this.#config) === present;
+        const isThere = this.#config !== null && configText(this.#config) === present;
         resolve(isThere && settled.kind === 'ok' ? settled.cell : null);
       };
       const settings = { deadlineMs: this.#env.now() + DECIDE_MS, tag };
       const key = `${OWN}${present}`.slice(1);
-      this.#deciding = { put: createPut(key, configText(config.epoch + 1, ids), null, settings), ids };
+      this.#deciding = { put: createPut(key, configText(nextConfig(config, ids)), null, settings), ids };
       this.#proposer?.run(this.#deciding.put);
     });
     this.#deciding = null;
     if (cell?.created.epoch !== config.epoch) return false;
-    const next = readConfigText(cell.value as string, this.#bucket);
+    const next = readConfigText(cell.value as string);
     const there = this.#servers.filter(({ standing }) => standing !== null);
     await Promise.all(there.map((server) => adopt(server, next)));
     return true;
   }
-}
-
-function textOf({ epoch, members }: Config): string {
-  return configText(
-    epoch,
-    members.map(({ id }) => id),
-  );
 }
 
 function isHolder({ standing }: RedisServer, id: string): boolean {
@@ -339,23 +334,5 @@ function isHolder({ standing }: RedisServer, id: string): boolean {
 
 /** Whoever has lost its memory since it was looked at does not take it. */
 function adopt(server: RedisServer, config: Config): Promise<Reply> {
-  return server.ask('adopt', server.standing?.id ?? '', epochText(config.epoch), textOf(config));
-}
-
-/**
- * By their ids, and only while each answers so: of a client that completes a founding and one that gives it up, the
- * first server that is left says who goes on.
- */
-async function inOrder(
-  servers: readonly RedisServer[],
-  answers: readonly unknown[],
-  ask: (server: RedisServer, id: string) => Promise<Reply>,
-): Promise<void> {
-  const byId = new Map(servers.map((server) => [server.lastId, server]));
-  for (const id of [...byId.keys()].sort())
-    if (!answers.includes((await ask(byId.get(id) as RedisServer, id))[0])) return;
-}
-
-function activate(server: RedisServer, epoch: string, id: string = server.lastId): Promise<Reply> {
-  return server.ask('activate', id, epoch, countText(0), ballotText(ZERO));
+  return server.ask('adopt', server.standing?.id ?? '', epochText(config.epoch), configText(config));
 }

@@ -1,6 +1,6 @@
 /**
  * What is to be done so that all servers of a bucket vote: a pure function of how they stand. Each client does it,
- * when it sees that it is due; steps that several take at the same time do no harm.
+ * when it sees that it is due; steps that several take at the same time do no harm, nor do those that arrive late.
  *
  * A server whose memory is not the one that it had (flushed, restarted, failed over, brought back from a backup) is
  * replaced by itself under a new id, in a new epoch (PROTOCOL.md, 7): it merges from the others before it votes. The
@@ -10,11 +10,12 @@
 import type { Config } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { Standing } from './client.ts';
-import { configText, readConfigText } from './texts.ts';
+import { configText, firstConfig, idsOf, readConfigText } from './texts.ts';
 
 export interface Seen {
   /** Null: away. */
   readonly standing: Standing | null;
+  /** The id with which this client last saw it awake: where it belongs when it has lost that. Files may be copies. */
   readonly lastId: string;
 }
 
@@ -22,96 +23,121 @@ export interface Seen {
 export type Step =
   /** Nothing to do; `waits` says what is missing, in words. */
   | { readonly kind: 'rest'; readonly waits: string | null }
-  /** All of them take this first configuration, and vote. */
-  | { readonly kind: 'found'; readonly config: string }
-  /** Tell them of the present configuration. */
-  | { readonly kind: 'adopt'; readonly servers: readonly number[] }
-  /** They vote at once: in the first epoch there is nothing to merge. */
-  | { readonly kind: 'activate'; readonly servers: readonly number[] }
+  /** Each takes one first configuration only: when all have the same, no other can come about. */
+  | { readonly kind: 'found'; readonly config: Config }
+  /** They are told of the present configuration; they go on with their files. */
+  | { readonly kind: 'adopt' | 'trust'; readonly servers: readonly number[] }
+  /**
+   * They vote at once, as there is nothing to merge in the first epoch; they forget that they were to be members. One
+   * after the other, by their ids, and only while each does: of a client that completes a founding and one that gives
+   * it up, the first server that is left says who goes on.
+   */
+  | { readonly kind: 'activate' | 'clear'; readonly servers: readonly number[] }
   | { readonly kind: 'merge'; readonly server: number }
   /** Get a successor of the present configuration decided; one with these members is proposed. */
-  | { readonly kind: 'decide'; readonly ids: readonly string[] }
-  | { readonly kind: 'trust'; readonly servers: readonly number[] }
-  /** They forget that they were to be members. */
-  | { readonly kind: 'clear'; readonly servers: readonly number[] };
+  | { readonly kind: 'decide'; readonly ids: readonly string[] };
+
+/** Places of the servers of which it is true, by their ids. */
+type Find = (is: (standing: Standing) => boolean) => number[];
 
 /**
- * The newest configuration that a server knows. Not what the client knew: when all of them have lost everything, they
- * begin anew. A server with another bucket of this name, or a backup of one, knows one that the others are not in.
+ * The newest configuration of the founding that most servers are of. Not what the client knew: when all of them have
+ * lost everything, they begin anew.
  */
-export function newestSeen(seen: readonly Seen[], bucket: string): Config | null {
-  const all = seen.flatMap(({ standing }) => standing ?? []);
-  const texts = all.flatMap(({ config }) => config || []);
-  const ours = texts.filter((text) => all.filter((one) => isIn(text, one)).length >= quorumSize(seen.length));
-  const configs = (ours.length > 0 ? ours : texts).map((text) => readConfigText(text, bucket));
-  return configs.reduce<Config | null>((a, b) => (a !== null && a.epoch >= b.epoch ? a : b), null);
+export function newestSeen(seen: readonly Seen[]): Config | null {
+  const configs = seen.flatMap(({ standing }) => (standing?.config ? [readConfigText(standing.config)] : []));
+  const weight = ({ cluster }: Config): number => configs.filter((other) => other.cluster === cluster).length;
+  return configs.toSorted((a, b) => weight(b) - weight(a) || b.epoch - a.epoch)[0] ?? null;
 }
 
-/** It runs as another member than any of these, and is left alone. */
-export function isOutsider({ standing }: Seen, config: Config | null): boolean {
-  return standing?.isAwake === true && config?.members.every(({ id }) => id !== standing.id) === true;
+/** It has values of another bucket of this name: another installation's, or an earlier one's. It is left alone. */
+export function isOfOthers({ standing }: Seen, config: Config | null): boolean {
+  if (config === null || standing === null || !(standing.isActive || standing.epoch > 1)) return false;
+  return readConfigText(standing.config).cluster !== config.cluster;
 }
 
-function isIn(config: string, { id, claim }: Standing): boolean {
-  return config.split(' ').some((one) => one === id || one === claim);
+/** It runs, and another one has got its place: it is left alone as well, or they would take it from each other. */
+export function isReplaced({ standing }: Seen, config: Config | null): boolean {
+  if (config === null || standing?.isAwake !== true || standing.epoch >= config.epoch) return false;
+  return idsOf(config).every((id) => id !== standing.id && id !== standing.claim);
 }
 
-export function planStep(seen: readonly Seen[], config: Config | null): Step {
+/** Has whom these members would let in restarted again? */
+export function isOutdated(ids: readonly string[], seen: readonly Seen[], config: Config): boolean {
+  return ids.some((id) => !idsOf(config).includes(id) && seen.every(({ standing }) => standing?.claim !== id));
+}
+
+export function planStep(all: readonly Seen[], config: Config | null): Step {
+  const seen = all.map((one) => (isOfOthers(one, config) ? { standing: null, lastId: '' } : one));
   const away = seen.filter(({ standing }) => standing === null).length;
+  const missing = `${away} of ${seen.length} cannot be used`;
   if (config === null) {
-    if (away > 0) return rest(`all ${seen.length} servers for its first start, and ${away} are away`);
-    const claims = seen.map(({ standing }) => standing?.claim ?? '');
-    return { kind: 'found', config: configText(1, claims.toSorted()) };
+    if (away > 0) return rest(`all its servers for its first start: ${missing}`);
+    return { kind: 'found', config: firstConfig(seen.map(({ standing }) => standing?.claim ?? '')) };
   }
   if (config.members.length !== seen.length) {
     return rest(`it was founded with ${config.members.length} servers, and this node names ${seen.length}`);
   }
-  const ids = config.members.map(({ id }) => id);
-  const find = (is: (standing: Standing, isMember: boolean) => boolean): number[] =>
-    seen.flatMap(({ standing }, i) => (standing !== null && is(standing, ids.includes(standing.id)) ? [i] : []));
-  const late = find((s, isMember) => (s.isAwake ? isMember && s.epoch < config.epoch : ids.includes(s.claim)));
+  const idAt = (i: number): string => seen[i]?.standing?.id ?? '';
+  const find: Find = (is) =>
+    seen
+      .flatMap(({ standing }, i) => (standing !== null && is(standing) ? [i] : []))
+      .toSorted((a, b) => (idAt(a) < idAt(b) ? -1 : 1));
+  const step = (config.epoch === 1 ? planFounding(find, config, away) : null) ?? planRepair(seen, find, config, away);
+  const why = away > 0 ? missing : 'too many have lost their data, and what was decided with it';
+  return step ?? rest(`a quorum of its servers: ${why}`);
+}
+
+function planFounding(find: Find, config: Config, away: number): Step | null {
+  const [text, ids] = [configText(config), idsOf(config)];
+  const joining = find((s) => s.isAwake && s.config === text && !s.isActive);
+  if (find(({ isActive }) => isActive).length > 0)
+    return joining.length > 0 ? { kind: 'activate', servers: joining } : null;
+  if (away > 0) return rest(`all its servers for its first start: ${away} of ${ids.length} cannot be used`);
+  const slept = find(({ id, isAwake }) => id !== '' && !isAwake);
+  if (slept.length > 0) return { kind: 'trust', servers: slept };
+  if (joining.length === ids.length) return { kind: 'activate', servers: joining };
+  // a server that was restarted or flushed cannot take it any more, and nobody has voted in it
+  const isOut = (s: Standing): boolean => (s.config === '' ? !ids.includes(s.claim) : s.config !== text);
+  return find(isOut).length > 0 ? { kind: 'clear', servers: find(({ id }) => id !== '') } : { kind: 'found', config };
+}
+
+/** Null: too few vote, and nothing can be done about it. */
+function planRepair(seen: readonly Seen[], find: Find, config: Config, away: number): Step | null {
+  const ids = idsOf(config);
+  const isMember = ({ id }: Standing): boolean => ids.includes(id);
+  // by its claim also one that was trusted while others had it replaced
+  const late = find((s) => ids.includes(s.claim) || (s.isAwake && isMember(s) && s.epoch < config.epoch));
   if (late.length > 0 && config.epoch > 1) return { kind: 'adopt', servers: late };
-  const voting = find((s, isMember) => s.isAwake && isMember && s.isActive);
-  const joining = find((s, isMember) => s.isAwake && isMember && !s.isActive);
-  // of two with the same files nobody knows which has voted
-  const isOnly = (s: Standing): boolean => find(({ id }) => id === s.id).length === 1;
-  const slept = find((s, isMember) => !s.isAwake && isMember && isOnly(s));
+  const voting = find((s) => s.isAwake && isMember(s) && s.isActive);
+  const joining = find((s) => s.isAwake && isMember(s) && !s.isActive);
   const q = quorumSize(config.seats);
   // left lying, it would be decided at the next loss, and might drop a second one then
-  const offered = seen.flatMap(
-    ({ standing }) => (standing?.config === configText(config.epoch, ids) && standing.next) || [],
+  const offered = seen.flatMap(({ standing }) =>
+    standing?.config === configText(config) && standing.next !== '' ? [idsOf(readConfigText(standing.next))] : [],
   );
-  const lost = find((s, isMember) => !s.isAwake && (!isMember || voting.length >= q));
-  const retreat = config.epoch === 1 && away === 0 ? giveUpFounding(find, configText(1, ids)) : null;
-  if (retreat !== null) return retreat;
-  if (config.epoch === 1 && joining.length > 0) {
-    if (voting.length > 0) return { kind: 'activate', servers: joining };
-    if (away === 0 && slept.length === 0) return { kind: 'found', config: configText(1, ids) };
-  }
   if (voting.length >= q) {
     if (joining[0] !== undefined) return { kind: 'merge', server: joining[0] };
-    const next = replaced(seen, ids, lost);
+    const next = replaced(
+      seen,
+      ids,
+      find((s) => !s.isAwake),
+    );
     return next !== null || offered.length > 0 ? { kind: 'decide', ids: next ?? ids } : rest(null);
   }
-  if (away === 0 && slept.length > 0 && voting.length + joining.length + slept.length >= q) {
-    const staying = slept.filter((i) => offered.every((text) => text.split(' ').includes(seen[i]?.lastId ?? '')));
-    const isEnough = staying.length > 0 && voting.length + joining.length + staying.length >= q;
-    return { kind: 'trust', servers: isEnough ? staying : slept };
+  // of two with the same files nobody knows which has voted
+  const slept = find((s) => !s.isAwake && isMember(s) && find(({ id }) => id === s.id).length === 1);
+  const isEnough = ({ length }: readonly number[]): boolean =>
+    length > 0 && voting.length + joining.length + length >= q;
+  if (away === 0 && isEnough(slept)) {
+    const staying = slept.filter((i) => offered.every((next) => next.includes(seen[i]?.standing?.id ?? '')));
+    return { kind: 'trust', servers: isEnough(staying) ? staying : slept };
   }
   // one that was to get back what the others had, and have lost meanwhile, is as empty as they are: all begin anew
   const blank = find(({ id }) => id === '');
-  if (config.epoch > 1 && joining.length > 0 && joining.length + blank.length === seen.length)
-    return { kind: 'clear', servers: joining };
-  if (away > 0) return rest(`a quorum of its servers: ${away} of ${seen.length} are away`);
-  return rest('a quorum of its servers: too many have lost their data, and what was decided with it');
-}
-
-/** One that not all can take any more, as a server was restarted or flushed, and in which nobody has voted. */
-function giveUpFounding(find: (is: (standing: Standing) => boolean) => number[], first: string): Step | null {
-  const isOut = (s: Standing): boolean => (s.config === '' ? !isIn(first, s) : s.config !== first);
-  if (find(isOut).length === 0 || find(({ isActive }) => isActive).length > 0) return null;
-  const slept = find(({ id, isAwake }) => id !== '' && !isAwake);
-  return slept.length > 0 ? { kind: 'trust', servers: slept } : { kind: 'clear', servers: find(({ id }) => id !== '') };
+  return joining.length > 0 && joining.length + blank.length === seen.length
+    ? { kind: 'clear', servers: joining }
+    : null;
 }
 
 function rest(waits: string | null): Step {
@@ -124,7 +150,6 @@ function replaced(seen: readonly Seen[], ids: readonly string[], lost: readonly 
   const held = seen.map(({ standing }) => (standing?.isAwake === true ? standing.id : ''));
   for (const one of lost) {
     const { standing, lastId } = seen[one] as Seen;
-    // it may have the files of another one
     const own = held.includes(lastId) ? -1 : ids.indexOf(lastId);
     const vacant = own >= 0 ? own : ids.findIndex((id) => !held.includes(id));
     if (standing === null || vacant < 0 || (own < 0 && !isAllThere)) continue;

@@ -3,10 +3,9 @@
  * (PROTOCOL.md, 3, 4 and 6), each atomic and in the append-only file before its answer leaves (3.5).
  *
  * All of a bucket is one hash, so that it is lost as a whole or not at all. Its fields are `id`, `run`, `epoch`,
- * `active`,
- * `joined`, `clock`, `floor` and `config`; `claim`, the id that a blank server may get; and `k` with the key for each
- * register, whose entry has the form of texts.ts. Numbers and ballots are digits of a fixed width and are compared as
- * texts: Lua's numbers would round them, and other characters have an order of their own in every locale.
+ * `active`, `joined`, `clock`, `floor` and `config`; `claim`, the id that a blank server may get; and `k` with the key
+ * for each register, whose entry has the form of texts.ts. Numbers and ballots are digits of a fixed width and are
+ * compared as texts: Lua's numbers would round them, and other characters have an order of their own in every locale.
  */
 import { createHash } from 'node:crypto';
 

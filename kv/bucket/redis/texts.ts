@@ -7,6 +7,7 @@
  *
  * Characters above U+007F travel as UTF-8, which every client of Redis does by itself, both ways.
  */
+import { createHash } from 'node:crypto';
 import { ZERO } from '../../paxos/ballot.ts';
 import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Ballot, Cell, Config, Entry, Holding, Observation } from '../../paxos/messages.ts';
@@ -14,6 +15,7 @@ import { quorumSize } from '../../paxos/quorum.ts';
 import { fieldsOf, malformed, readAll, readCell, readCellHead, writeCell } from '../fields.ts';
 
 const EPOCH_DIGITS = 8;
+const FOUNDING_DIGITS = 16;
 const DIGITS = 16;
 const BALLOT = EPOCH_DIGITS + 2 * DIGITS;
 const FLAGS = 3 * BALLOT + EPOCH_DIGITS;
@@ -91,23 +93,35 @@ export function readHoldingText(text: string, floor: string): Holding {
   return { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore };
 }
 
-/** The epoch and the ids of the members, in the order of their places. */
-export function configText(epoch: number, ids: readonly string[]): string {
-  return [epoch, ...ids].join(' ');
+export function idsOf({ members }: Config): string[] {
+  return members.map(({ id }) => id);
 }
 
-export function readConfigText(text: string, bucket: string): Config {
-  const [epoch = '', ...ids] = text.split(' ');
-  if (!/^[1-9]\d{0,7}$/.test(epoch) || ids.length === 0) throw malformed('a configuration in a Redis server');
+/** Clients that see the same claims make the same one. Its `cluster` names this founding, in all that follow it. */
+export function firstConfig(claims: readonly string[]): Config {
+  const ids = claims.toSorted();
+  return configOf(createHash('sha256').update(ids.join()).digest('hex').slice(0, FOUNDING_DIGITS), 1, ids);
+}
+
+export function nextConfig({ cluster, epoch }: Config, ids: readonly string[]): Config {
+  return configOf(cluster, epoch + 1, ids);
+}
+
+/** The epoch with the founding, and the ids of the members in the order of their places. */
+export function configText(config: Config): string {
+  return [`${config.epoch}${config.cluster && `@${config.cluster}`}`, ...idsOf(config)].join(' ');
+}
+
+export function readConfigText(text: string): Config {
+  // the first builds did not name the founding
+  const [, epoch, founding = '', ids] = /^([1-9]\d{0,7})(?:@(\w+))? (.+)$/.exec(text) ?? [];
+  if (ids === undefined) throw malformed('a configuration in a Redis server');
+  return configOf(founding, Number(epoch), ids.split(' '));
+}
+
+function configOf(cluster: string, epoch: number, ids: readonly string[]): Config {
   const seats = ids.length;
-  return {
-    cluster: bucket,
-    epoch: Number(epoch),
-    seats,
-    members: ids.map((id) => ({ name: id, id, boot: 1 })),
-    mergeSize: seats - quorumSize(seats) + 1,
-    uniform: false,
-    mergeAll: false,
-    prev: null,
-  };
+  const members = ids.map((id) => ({ name: id, id, boot: 1 }));
+  const mergeSize = seats - quorumSize(seats) + 1;
+  return { cluster, epoch, seats, members, mergeSize, uniform: false, mergeAll: false, prev: null };
 }

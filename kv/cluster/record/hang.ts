@@ -9,6 +9,14 @@ export const LOOKS_MAX = 5;
 
 export const HANGS: string = `the disk has not answered for ${(LOOKS_MAX * LOOK_MS) / 1000} s`;
 
+/** How the words for a disk that fails end, as long as somebody goes on trying. */
+export const TRIED_AGAIN = 'it is tried again';
+
+/** Those words for a start that is given up. */
+export function givenUp(why: string): string {
+  return why.includes(TRIED_AGAIN) ? `${why.slice(0, why.lastIndexOf(TRIED_AGAIN))}start again then` : why;
+}
+
 /** Resolves when the work has ended, however; false: it has not after so many looks, and goes on. */
 export function endsInTime(work: Promise<unknown>, env: Env, looks: number = LOOKS_MAX): Promise<boolean> {
   return new Promise((resolve) => {

@@ -1,6 +1,6 @@
 /** Saves the boot record of a node that goes on when that fails or hangs: it is tried again, less and less often. */
 import type { Env } from '../../../runtime/env.ts';
-import { endsInTime, HANGS } from './hang.ts';
+import { endsInTime, HANGS, TRIED_AGAIN } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
 
@@ -35,7 +35,7 @@ export class RecordKeeper {
     } catch (error) {
       this.#dueAt = this.#env.now() + Math.min(AGAIN_MAX_MS, AGAIN_MS * 2 ** this.#failures);
       this.#failures += 1;
-      return `${(error as Error).message}; it is tried again, and until then this node keeps its values, but gives no votes on who is a member`;
+      return `${(error as Error).message}; ${TRIED_AGAIN}, and until then this node keeps its values, but gives no votes on who is a member`;
     }
     this.saved = record;
     // an old record may fit where a new one does not: that is no reason to be quick again

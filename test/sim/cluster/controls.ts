@@ -2,6 +2,7 @@
  * Negative controls of whole clusters: something that a node must do is not done, by a change in the compiled library.
  * The scenario that is named must catch it within `seedsMax` seeds from 1 on; the true library passes the same seeds.
  */
+import { REDIS_CONTROLS } from '../redis/controls.ts';
 import { LOCK_CONTROLS } from './lock-controls.ts';
 import type { ModuleReplacement } from './system.ts';
 
@@ -149,6 +150,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     replacements: [{ module: 'kv/cluster/view-of', from: 'hasBucketMerged(state, own, bucket, newest) &&', to: '' }],
   },
   ...LOCK_CONTROLS,
+  ...REDIS_CONTROLS,
 ];
 
 /** The replacements of a control. @throws for a name that none has */

@@ -23,6 +23,9 @@ export type BlowKind =
   | 'backup'
   | 'clone'
   | 'flushAll'
+  /** Clients are restarted, one by one, with a new one in its place; one is, with that of another installation. */
+  | 'replace'
+  | 'misname'
   /** Between a client and a server; between a client and all. */
   | 'break'
   | 'hold'
@@ -41,7 +44,16 @@ export interface Blow {
 }
 
 /** After these a server is another member, or has to be trusted. */
-const OF_MEMORY: readonly BlowKind[] = ['restart', 'blackout', 'flush', 'lose', 'backup', 'clone', 'flushAll'];
+const OF_MEMORY: readonly BlowKind[] = [
+  'restart',
+  'blackout',
+  'flush',
+  'lose',
+  'backup',
+  'clone',
+  'flushAll',
+  'replace',
+];
 /** So long a blow waits for its script. */
 const LURK_MS = 2500;
 const SCRIPTS = [
@@ -80,7 +92,7 @@ export class Blows {
   readonly #members: Members;
   readonly #isReckless: boolean;
   readonly #backups: Map<SimulatedRedis, Files[]> = new Map();
-  /** Those that have files that are not their latest, and the run that they have them in. */
+  /** Until these vote no other may restart: they have files that are not their latest, or not all clients name them. */
   readonly #misled: Set<SimulatedRedis> = new Set();
   #isHealed = false;
 
@@ -117,7 +129,7 @@ export class Blows {
   }
 
   #strike({ kind, server: place, forMs, roll }: Blow, site: Site): void {
-    const { servers, links, random, clockwork } = this.#world;
+    const { servers, sites, links, random, clockwork } = this.#world;
     const server = servers[place] as SimulatedRedis;
     if (!this.#isAllowed(kind, server)) return;
     this.#world.note(site.place, `blow: ${kind}`, `${this.#world.nameOf(server)}, ${forMs.toFixed(0)} ms`);
@@ -136,7 +148,7 @@ export class Blows {
         return this.#restore(server, new Map());
       case 'flushAll':
         return servers.forEach((one) =>
-          clockwork.after(random.between(0, forMs * roll), () => this.#restore(one, new Map())),
+          clockwork.after(random.between(0, forMs * roll), () => this.#isHealed || this.#restore(one, new Map())),
         );
       case 'lose':
       case 'backup':
@@ -150,9 +162,21 @@ export class Blows {
       case 'holdAll':
         return own.forEach((link) => link.hold(roll < 0.6 ? 'there' : 'back', forMs));
       case 'crash':
-        this.#world.crash(site, true);
-        return clockwork.after(forMs, () => this.#world.start(site));
+        return this.#restartClient(site, forMs);
+      case 'replace':
+        servers[place] = this.#world.createServer(sites[place] as Site);
+        if (!this.#isReckless) this.#misled.add(servers[place]);
+        return sites.forEach((one) => clockwork.after(random.between(0, forMs), () => this.#restartClient(one, 0)));
+      case 'misname':
+        this.#world.misnamed.set(site, servers.with(place, this.#members.createOthers(site, roll < 0.5)));
+        this.#restartClient(site, 0);
+        return clockwork.after(forMs + LURK_MS, () => this.#restartClient(site, 0));
     }
+  }
+
+  #restartClient(site: Site, forMs: number): void {
+    this.#world.crash(site, true);
+    this.#world.clockwork.after(forMs, () => this.#world.start(site));
   }
 
   /** As docs/redis.md has it. */
@@ -161,6 +185,7 @@ export class Blows {
     for (const one of this.#misled) if (this.#members.isSettled(one)) this.#misled.delete(one);
     const unsettled = servers.filter((one) => one !== server && !this.#members.isSettled(one)).length;
     const isFounded = this.#members.counts.foundings > 0;
+    if (kind === 'replace') return unsettled === 0 && this.#members.isSettled(server);
     if (kind === 'backup' || kind === 'clone') return unsettled === 0;
     if (!OF_MEMORY.includes(kind)) return true;
     if (this.#misled.size > 0) return false;

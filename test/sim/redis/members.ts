@@ -1,9 +1,13 @@
 /** How the servers stand in the bucket, read from their files, and what must hold of that at every moment. */
 import { hashOf } from '../../../kv/bucket/redis/client.ts';
 import { OWN } from '../../../kv/bucket/redis/scripts.ts';
+import { configText, epochText, firstConfig } from '../../../kv/bucket/redis/texts.ts';
+import type { Site } from '../cluster/world.ts';
 import { Violation } from '../invariants.ts';
 import type { SimulatedRedis } from './server.ts';
 import type { RedisWorld } from './world.ts';
+
+const OTHERS_EPOCH = 99;
 
 export class Members {
   readonly counts = { configurations: 0, foundings: 0 };
@@ -14,12 +18,15 @@ export class Members {
   /** Those of all foundings. */
   readonly #known: Set<string> = new Set();
 
+  readonly #others: Set<SimulatedRedis> = new Set();
+
   /** `onAnew`: the bucket begins empty, and not for the first time. */
   constructor(world: RedisWorld, onAnew: () => void) {
     this.#world = world;
     this.#onAnew = onAnew;
     world.listeners.add((name, _site, server) => {
-      if (name === 'adopt' || name === 'activate') this.#onChanged(server);
+      if (this.#others.has(server)) this.#checkOthers(server);
+      else if (name === 'adopt' || name === 'activate') this.#onChanged(server);
     });
   }
 
@@ -35,6 +42,17 @@ export class Members {
     return isAwake && hash.get('active') === '1' && config === this.#decided.at(-1) && !this.#isOffered(hash, config);
   }
 
+  /** A server of another installation that has a bucket of the same name, and is further on. */
+  createOthers(site: Site, isAwake: boolean): SimulatedRedis {
+    const server = this.#world.createServer(site);
+    const config = { ...firstConfig(this.#world.sites.map(({ place }) => `other${place}`)), epoch: OTHERS_EPOCH };
+    const fields = { id: 'other0', run: isAwake ? server.run : '', epoch: epochText(OTHERS_EPOCH), active: '1' };
+    const hash = new Map(Object.entries({ ...fields, config: configText(config) }));
+    server.restore(new Map([[hashOf(this.#world.bucket), hash]]));
+    this.#others.add(server);
+    return server;
+  }
+
   describe(): string {
     const { servers, sites } = this.#world;
     const lines = servers.map((server) => {
@@ -42,13 +60,18 @@ export class Members {
       const shown = fields.map(([field, text]) => `${field}: ${text.replace(/^\d{100,}/, '')}`);
       return `${this.#world.nameOf(server)} (${server.isUp ? server.run : 'away'}) ${JSON.stringify(shown)}`;
     });
-    const waits = sites.map((site) => `${site.name} waits for: ${this.waitsOf(site) ?? 'nothing'}`);
-    return [...lines, ...waits].join('\n');
+    const lacking = sites.filter((site) => !this.isWhole(site)).map(({ name }) => name);
+    return [...lines, `clients that lack some: ${lacking.join(', ')}`].join('\n');
   }
 
-  waitsOf(site: RedisWorld['sites'][number]): string | null {
-    const proposer = this.#world.bucketOf(site)?.proposer;
-    return proposer?.isWhole() === true ? null : 'members';
+  /** Its program counts on all servers. */
+  isWhole(site: Site): boolean {
+    return this.#world.bucketOf(site)?.proposer?.isWhole() === true;
+  }
+
+  #checkOthers(server: SimulatedRedis): void {
+    if (this.hashOf(server).get('id') !== 'other0')
+      this.#world.fail(new Violation('a server of others was taken over'));
   }
 
   #isOffered(hash: ReadonlyMap<string, string>, config: string): boolean {

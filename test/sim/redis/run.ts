@@ -87,6 +87,9 @@ class Run {
     await world.run(world.nowMs + CALM_MS, () => this.#isSettled());
     if (!this.#isSettled() && this.#mayStop) return this.history.finish();
     await this.#until(() => this.#isSettled(), 'the servers do not all vote');
+    const advice = world.errors.find((line) => line.includes('empty'));
+    if (advice !== undefined && !blows.some(({ kind }) => kind === 'replace' || kind === 'misname') && !this.#mayStop)
+      throw new Violation(`all name the right servers, and the log says: ${advice}`);
     workload.readEverything();
     await this.#answers();
     this.history.finish();
@@ -99,9 +102,7 @@ class Run {
 
   #isSettled(): boolean {
     const { servers, sites } = this.world;
-    return (
-      servers.every((one) => this.members.isSettled(one)) && sites.every((site) => this.members.waitsOf(site) === null)
-    );
+    return servers.every((one) => this.members.isSettled(one)) && sites.every((site) => this.members.isWhole(site));
   }
 
   #answers(): Promise<void> {

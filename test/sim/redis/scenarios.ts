@@ -36,8 +36,11 @@ export const REDIS_SCENARIOS: readonly Scenario[] = [
       faults: { freeze: [0, 2] },
     },
   ),
+  createScenario('rollouts', 'clients that name a new Redis server in the place of another, or a wrong one', {
+    kinds: ['replace', 'replace', 'misname', 'misname', 'flush', 'restart', 'restart', 'restart', ...WAYS],
+  }),
   createScenario('ruin', 'Redis servers of which too many are emptied, or all: the bucket stops or begins anew', {
-    kinds: ['flushAll', 'flushAll', 'flush', 'lose', 'restart', 'restart', ...WAYS],
+    kinds: ['flushAll', 'flushAll', 'flush', 'lose', 'restart', 'restart', 'replace', 'misname', ...WAYS],
     faults: { freeze: [0, 2] },
     mayStop: true,
   }),

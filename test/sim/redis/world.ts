@@ -19,31 +19,45 @@ const SWEEP_TIMES = { collectAfterMs: 500, settleAfterMs: 750 };
 export type OnScript = (name: ScriptName, site: Site, server: SimulatedRedis) => void;
 
 export class RedisWorld extends World {
-  readonly servers: readonly SimulatedRedis[];
+  /** The bucket's. */
+  readonly servers: SimulatedRedis[];
+  /** By machine: what its next program names instead of those. */
+  readonly misnamed: Map<Site, readonly SimulatedRedis[]> = new Map();
   readonly listeners: Set<OnScript> = new Set();
   /** Of the program that ran last on each machine, to each server. */
   readonly links: (readonly Link[])[] = this.sites.map(() => []);
+  /** What the programs have logged as errors. */
+  readonly errors: string[] = [];
   readonly #names: ReadonlyMap<string, ScriptName>;
 
   constructor(system: System, seed: number, parameters: Parameters, print: ((line: string) => void) | null) {
     super(system, seed, parameters, print);
-    this.servers = this.sites.map(
-      (site) => new SimulatedRedis(new Random(this.random.word()), () => this.systemTimeOf(site)),
-    );
+    this.servers = this.sites.map((site) => this.createServer(site));
     const names = Object.keys(SCRIPTS) as ScriptName[];
     this.#names = new Map(names.flatMap((name) => Object.values(system.SCRIPTS[name]).map((text) => [text, name])));
   }
 
+  createServer(site: Site): SimulatedRedis {
+    return new SimulatedRedis(new Random(this.random.word()), () => this.systemTimeOf(site));
+  }
+
+  /** `s0` is none of the bucket's. */
   nameOf(server: SimulatedRedis): string {
     return `s${this.servers.indexOf(server) + 1}`;
   }
 
+  override note(place: number, what: string, detail = ''): void {
+    if (what === 'error') this.errors.push(detail);
+    super.note(place, what, detail);
+  }
+
   protected override optionsOf(site: Site): QuorateOptions {
     const { place, life } = site;
-    const links = this.servers.map(
+    const links = (this.misnamed.get(site) ?? this.servers).map(
       (server) => new Link(this, life as Life, server, (args) => this.#execute(site, server, args)),
     );
     this.links[place] = links;
+    this.misnamed.delete(site);
     // each names them in an order of its own
     const storage = this.system.redis([...links.slice(place), ...links.slice(0, place)]);
     const buckets = [{ bucket: this.bucket, storage, sweepTimes: SWEEP_TIMES }];

@@ -1,0 +1,61 @@
+/** Negative controls of buckets in Redis, as those of whole clusters are (../cluster/controls.ts). */
+import type { ClusterControl } from '../cluster/controls.ts';
+
+function control(
+  name: string,
+  rule: string,
+  scenario: string,
+  seedsMax: number,
+  [module, from, to]: readonly [string, string, string],
+): ClusterControl {
+  return {
+    name: `redis-${name}`,
+    rule,
+    scenario: `redis/${scenario}`,
+    seedsMax,
+    replacements: [{ module: `kv/bucket/${module}`, from, to }],
+  };
+}
+
+export const REDIS_CONTROLS: readonly ClusterControl[] = [
+  control('unmerged', 'a Redis server merges before it votes', 'losses', 60, [
+    'redis/merging',
+    'if (taken.length > 0)',
+    'if (false)',
+  ]),
+  control('trusts-at-once', "a Redis server's files count only when too few have kept running", 'losses', 60, [
+    'redis/plan',
+    'if (voting.length >= q) {',
+    'if (voting.length >= q && find((s) => !s.isAwake && isMember(s)).length === 0) {',
+  ]),
+  control('takes-others', 'a Redis server of another founding is left alone', 'rollouts', 60, [
+    'redis/plan',
+    'isOfOthers(one, config) ?',
+    'false ?',
+  ]),
+  control('founding-stays', 'a founding that not all Redis servers can take is given up', 'restarts', 60, [
+    'redis/plan',
+    'find(isOut).length > 0',
+    'false',
+  ]),
+  control('sweeps-one', 'the sweep goes through all Redis servers', 'losses', 60, [
+    'redis/upkeep',
+    'of swept.sources)',
+    'of swept.sources.slice(0, 1))',
+  ]),
+  control('applies-again', 'what may have taken effect does not when the bucket has begun anew', 'ruin', 1000, [
+    'proposer/proposer-engine',
+    'const exposed = isAnew ?',
+    'const exposed = false ?',
+  ]),
+  control('place-by-files', 'the files of a Redis server do not say whose place it takes', 'losses', 1000, [
+    'redis/client',
+    "if (isAwake === '1')",
+    "if (id !== '')",
+  ]),
+  control('same-members', 'a proposer that restarts speaks with the Redis servers anew', 'restarts', 60, [
+    'partition-tree',
+    'env, createMembers())',
+    'env, (createMembers.made ??= createMembers()))',
+  ]),
+];
