@@ -4,9 +4,10 @@ import { test, type TestContext } from 'node:test';
 import { RedisServer } from '../../kv/bucket/redis/client.ts';
 import { SCRIPTS } from '../../kv/bucket/redis/scripts.ts';
 import { epochText } from '../../kv/bucket/redis/texts.ts';
-import { Bucket, PaxosKV, redis, waitForBucket, type RedisClient } from '../../kv/index.ts';
+import { Bucket, PaxosKV, redis, startQuorate, waitForBucket, type RedisClient } from '../../kv/index.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { LocalNode } from '../../runtime/index.ts';
+import { freePort } from '../kit/ports.ts';
 import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
 
@@ -24,11 +25,11 @@ async function startThree(t: TestContext): Promise<{ servers: Three<RedisServerP
   return { servers: servers as never, clients: clients as never };
 }
 
-async function startClient(t: TestContext, clients: readonly RedisClient[]): Promise<LocalNode> {
+async function startClient(t: TestContext, clients: readonly RedisClient[], timeoutMs = 15_000): Promise<LocalNode> {
   const node = await LocalNode.start({ threads: 0, logger: false });
   t.after(() => node.stop());
   await node.run(async (self) => self.unlink(await Bucket.startLink({ bucket, storage: redis(clients) }, { self })));
-  await node.run(() => waitForBucket(bucket, { timeoutMs: 15_000 }));
+  await node.run(() => waitForBucket(bucket, { timeoutMs }));
   return node;
 }
 
@@ -63,6 +64,36 @@ test('a server of another installation that is named by mistake costs neither an
   ] as const)
     assert.deepEqual(await put(await startClient(t, [other[2], own[0], own[1]]), 'other'), KEPT);
   await Promise.all([untilVoting(ours, 1), untilVoting(theirs, 2)]);
+});
+
+test('a server of others that has restarted is left alone too, and the log says which', { skip }, async (t) => {
+  const [{ clients: ours }, { servers, clients: theirs }] = await Promise.all([startThree(t), startThree(t)]);
+  for (const clients of [ours, theirs]) await (await startClient(t, clients)).stop();
+  const before = await theirs[0].hGet(hash, 'id');
+  await servers[0].kill();
+  await servers[0].begin();
+  const lines: string[] = [];
+  const quorate = await startQuorate({
+    name: 'n1@127.0.0.1',
+    cookie: 'secret',
+    clusterSize: 1,
+    stateDir: null,
+    bootstrap: 'new',
+    threads: 0,
+    epmd: { port: await freePort() },
+    buckets: [{ bucket, storage: redis([ours[0], ours[1], theirs[0]]) }],
+    logger: (_level, line) => void lines.push(line),
+  });
+  t.after(() => quorate.stop());
+  await until(() => lines.some((line) => /server 3: it has another bucket .* only if nobody needs/.test(line)));
+  assert.equal(await theirs[0].hGet(hash, 'id'), before);
+  await untilVoting(ours, 1);
+});
+
+test('who waits for the first start is told which server is missing', { skip }, async (t) => {
+  const { servers, clients } = await startThree(t);
+  await servers[1].kill();
+  await assert.rejects(startClient(t, clients, 300), /all its servers for its first start: 1 of 3 .*; server 2: /);
 });
 
 test('a first start during which a server is flushed is made again', { skip }, async (t) => {

@@ -1,6 +1,5 @@
 /** Each foreseeable failure of the command: one line that names the remedy, and its exit code. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -36,11 +35,14 @@ test('--help prints the usage to stdout and is no failure', async (context) => {
   assert.match(stdout, /^Usage: quorate \[command\] \[options\]\n/);
 });
 
-test('a reader that has had enough is no failure', () => {
-  const { stderr } = spawnSync('sh', ['-c', '"$0" "$1" --help | true', process.execPath, COMMAND], {
-    encoding: 'utf8',
-  });
-  assert.equal(stderr, '');
+test('a reader that has had enough is no failure', async (context) => {
+  const machine = await Machine.create(context);
+  for (const args of [['--help'], ['node', '1', '--cluster-size', '1', '--eval', '1']]) {
+    const command = machine.start(args);
+    command.child.stdout?.destroy();
+    const { status, stderr } = await command.ended;
+    assert.equal(status, 0, stderr);
+  }
 });
 
 test('--version prints the version of the package', async (context) => {
