@@ -184,7 +184,7 @@ export class RedisMembers implements ForeignMembers {
     let isBusy = false;
     try {
       await Promise.all(this.#servers.map((server) => server.look()));
-      const config = newestSeen(this.#servers);
+      const config = newestSeen(this.#servers, this.#config);
       if (config !== null) this.#moveTo(config);
       const step = planStep(this.#servers, config);
       const text = JSON.stringify([step, this.#servers.map(({ standing }) => standing)]);

@@ -41,12 +41,13 @@ export type Step =
 type Find = (is: (standing: Standing) => boolean) => number[];
 
 /**
- * The newest configuration of the founding that most servers are of. Not what the client knew: when all of them have
- * lost everything, they begin anew.
+ * The newest configuration of the founding that most servers are of. What the client knew only decides a tie: when
+ * all of them have lost everything, they begin anew.
  */
-export function newestSeen(seen: readonly Seen[]): Config | null {
+export function newestSeen(seen: readonly Seen[], known: Config | null): Config | null {
   const configs = seen.flatMap(({ standing }) => (standing?.config ? [readConfigText(standing.config)] : []));
-  const weight = ({ cluster }: Config): number => configs.filter((other) => other.cluster === cluster).length;
+  const weight = ({ cluster }: Config): number =>
+    configs.filter((other) => other.cluster === cluster).length + (cluster === known?.cluster ? 0.5 : 0);
   return configs.toSorted((a, b) => weight(b) - weight(a) || b.epoch - a.epoch)[0] ?? null;
 }
 
@@ -68,7 +69,10 @@ export function isOutdated(ids: readonly string[], seen: readonly Seen[], config
 }
 
 export function planStep(all: readonly Seen[], config: Config | null): Step {
-  const seen = all.map((one) => (isOfOthers(one, config) ? { standing: null, lastId: '' } : one));
+  // the member in whose place it is named is not there
+  const seen = all.map((one) =>
+    isOfOthers(one, config) || isReplaced(one, config) ? { standing: null, lastId: '' } : one,
+  );
   const away = seen.filter(({ standing }) => standing === null).length;
   const missing = `${away} of ${seen.length} cannot be used`;
   if (config === null) {
@@ -144,16 +148,18 @@ function rest(waits: string | null): Step {
   return { kind: 'rest', waits };
 }
 
-/** The members with the first of the lost ones under its new id, in its own place; null when that is not known. */
+/**
+ * The members with the first of the lost ones under its new id, in its own place; null when that is not known. Another
+ * one's it must not be: that one may be away, or just being trusted, and would never get it back.
+ */
 function replaced(seen: readonly Seen[], ids: readonly string[], lost: readonly number[]): readonly string[] | null {
   const isAllThere = seen.every(({ standing }) => standing !== null);
-  const held = seen.map(({ standing }) => (standing?.isAwake === true ? standing.id : ''));
   for (const one of lost) {
-    const { standing, lastId } = seen[one] as Seen;
-    const own = held.includes(lastId) ? -1 : ids.indexOf(lastId);
-    const vacant = own >= 0 ? own : ids.findIndex((id) => !held.includes(id));
-    if (standing === null || vacant < 0 || (own < 0 && !isAllThere)) continue;
-    return ids.with(vacant, standing.claim);
+    const { standing, lastId } = seen[one] as Seen & { readonly standing: Standing };
+    const isFree = (id: string): boolean =>
+      ids.includes(id) && seen.every((other, i) => i === one || other.standing?.id !== id);
+    const own = [lastId, ...(isAllThere ? [standing.id, ...ids] : [])].find(isFree);
+    if (own !== undefined) return ids.with(ids.indexOf(own), standing.claim);
   }
   return null;
 }

@@ -30,8 +30,8 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
   ]),
   control('takes-others', 'a Redis server of another founding is left alone', 'rollouts', 60, [
     'redis/plan',
-    'isOfOthers(one, config) ?',
-    'false ?',
+    'isOfOthers(one, config) ||',
+    'false ||',
   ]),
   control('founding-stays', 'a founding that not all Redis servers can take is given up', 'restarts', 60, [
     'redis/plan',

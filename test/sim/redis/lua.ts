@@ -31,7 +31,8 @@ interface Fengari {
   };
 }
 
-const { lua, lauxlib, lualib } = createRequire(import.meta.url)('fengari') as Fengari;
+const require = createRequire(import.meta.url);
+const { lua, lauxlib, lualib } = require('fengari') as Fengari;
 
 type Call = (args: readonly string[]) => Value;
 
