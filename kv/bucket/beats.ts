@@ -5,7 +5,7 @@
  *   { Version, beat, From, Seal, Ticket, Epoch, Number, Known }
  *   { Version, beaten, Ticket, Place, Epoch, Number, Count, Lives }
  *
- * `Known` is how many observations the sender has had from this member, `Count` how many there are: those between
+ * `Known` is how many of this member's observations the sender needs no more, `Count` how many there are: those between
  * follow.
  */
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';

@@ -13,31 +13,31 @@ export interface Reply {
 }
 
 export function describeEvaluation(evaluation: Evaluation, colors: boolean): Reply {
-  const options = { colors, depth: 8, breakLength: 120 };
   switch (evaluation.kind) {
     case 'value':
-      return { kind: 'value', text: evaluation.value === undefined ? '' : plain(inspect(evaluation.value, options)) };
+      return { kind: 'value', text: evaluation.value === undefined ? '' : shown(evaluation.value, colors) };
     case 'error':
-      return { kind: 'error', text: plain(describeThrown(evaluation.error, options)) };
+      return { kind: 'error', text: describeThrown(evaluation.error, colors) };
     case 'incomplete':
       return { kind: 'incomplete', text: '' };
   }
 }
 
-/** The colours of `inspect`, and the ends of lines. */
-// eslint-disable-next-line no-control-regex
-const KEPT = /(\u001B\[(?:1|2|4|22|24|3\d|90)m|\n)/;
+/** Values and errors may be other people's: one that has what a terminal obeys is shown without colours. */
+function shown(value: unknown, colors: boolean): string {
+  const options = { depth: 8, breakLength: 120 };
+  const text = inspect(value, options);
+  return colors && plain(text) === text ? inspect(value, { ...options, colors }) : plain(text);
+}
 
-/** Values and errors may be other people's. */
 function plain(text: string): string {
-  return text
-    .split(KEPT)
-    .map((part, index) => (index % 2 === 1 ? part : plainText(part, Infinity)))
-    .join('');
+  return text.replace(/[^\n]+/g, (line) => plainText(line, Infinity));
 }
 
 /** An error of ours speaks for itself; others need their stack. */
-function describeThrown(thrown: unknown, options: { readonly colors: boolean }): string {
-  if (thrown instanceof Error && 'code' in thrown) return `${thrown.name} [${String(thrown.code)}]: ${thrown.message}`;
-  return thrown instanceof Error ? (thrown.stack ?? String(thrown)) : `Uncaught ${inspect(thrown, options)}`;
+function describeThrown(thrown: unknown, colors: boolean): string {
+  if (!(thrown instanceof Error)) return `Uncaught ${shown(thrown, colors)}`;
+  return plain(
+    'code' in thrown ? `${thrown.name} [${String(thrown.code)}]: ${thrown.message}` : (thrown.stack ?? String(thrown)),
+  );
 }

@@ -13,6 +13,7 @@ import type { Needs } from '../bucket/partition.ts';
 import { acceptorName, type BucketView } from '../cluster/messages/view.ts';
 import { createTicket, sealOf, type Addressee } from '../bucket/wire.ts';
 import type { Ballot, Config, Incarnation } from '../paxos/messages.ts';
+import { sameBallot } from '../paxos/ballot.ts';
 import { sameIncarnation } from '../paxos/quorum.ts';
 import { ALL, holdTerm, LOCK_SERVER } from './messages.ts';
 import { Pulse, type Beating } from './pulse.ts';
@@ -38,9 +39,10 @@ interface Member extends Addressee {
   readonly to: RemoteName;
   readonly incarnation: Incarnation;
   isPresent: boolean;
-  /** How many observations it has told. */
+  /** How many observations it has told, and the last of them. */
   known: number;
-  /** The newest beat when it told the last of them: what answers earlier ones tells the same again. */
+  last: Ballot | null;
+  /** The newest beat when that changed: what answers earlier ones begins elsewhere. */
   toldAt: number;
 }
 
@@ -187,20 +189,31 @@ export class Heartbeat {
   onBeaten({ ticket, place, epoch, number, count, lives }: Beaten): void {
     const member = this.#members[place] ?? null;
     if (member === null || member.ticket !== ticket || epoch !== this.#pulse.config?.epoch) return;
-    if (lives.length > 0) {
-      if (number <= member.toldAt) return;
-      member.toldAt = this.#pulse.number;
-      this.#beaters.onDoubted(lives, (one) => {
-        this.#pulse.doubted(one, member.incarnation, this.now());
-        this.#doubted.add(one);
-        this.#arm(this.leftMs(one));
-      });
-      member.known += lives.length;
-    }
+    if (number <= member.toldAt) return;
+    const hasNews = this.#takeNews(member, lives);
+    if (hasNews) member.toldAt = this.#pulse.number;
     // what it has not told yet may be about any of them
-    if (member.known < count) return;
+    if (member.known !== count) return void (hasNews && this.#send(member, epoch, this.#pulse.beat(this.now())));
     this.#pulse.answered(place, number);
     this.#tellSilence();
+  }
+
+  /** `lives` begin with the last one that it has told, unless it has forgotten those. False: nothing has changed. */
+  #takeNews(member: Member, lives: readonly Ballot[]): boolean {
+    const { last } = member;
+    if (last !== null && (lives[0] === undefined || !sameBallot(lives[0], last))) {
+      Object.assign(member, { known: 0, last: null });
+      return true;
+    }
+    const news = last === null ? lives : lives.slice(1);
+    if (news.length === 0) return false;
+    this.#beaters.onDoubted(news, (one) => {
+      this.#pulse.doubted(one, member.incarnation, this.now());
+      this.#doubted.add(one);
+      this.#arm(this.leftMs(one));
+    });
+    Object.assign(member, { known: member.known + news.length, last: news.at(-1) });
+    return true;
   }
 
   #arm(leftMs: number): void {
@@ -241,13 +254,12 @@ export class Heartbeat {
     this.#pulse.setOwnPlace(isVoting && own !== null ? acceptor.place : -1, this.now());
     if (config === null) return;
     const number = this.#pulse.beat(this.now());
-    const { epoch } = config;
-    for (const member of this.#members) {
-      if (member === null || !member.isPresent) continue;
-      const { to, seal, ticket, known } = member;
-      this.#self.send(to, beatTerm({ from: this.#self.pid, seal, ticket, epoch, number, known }));
-    }
+    for (const member of this.#members) if (member?.isPresent === true) this.#send(member, config.epoch, number);
     this.#look();
+  }
+
+  #send({ to, seal, ticket, known }: Member, epoch: number, number: number): void {
+    this.#self.send(to, beatTerm({ from: this.#self.pid, seal, ticket, epoch, number, known: Math.max(0, known - 1) }));
   }
 
   #look(): void {
@@ -278,7 +290,7 @@ export class Heartbeat {
       if (incarnation.name === own) return null;
       const to = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(incarnation.name));
       const seal = sealOf(config.cluster, this.#shared, incarnation);
-      return { to, incarnation, seal, ticket: createTicket(env), isPresent: false, known: 0, toldAt: 0 };
+      return { to, incarnation, seal, ticket: createTicket(env), isPresent: false, known: 0, last: null, toldAt: 0 };
     });
   }
 }

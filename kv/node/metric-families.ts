@@ -1,4 +1,5 @@
 /** The figures of a node under the names that others know them by: Prometheus, and OpenTelemetry (otel/). */
+import { plainText } from '../../runtime/plain-text.ts';
 import type { ThreadStats } from '../../runtime/index.ts';
 import { DURATIONS_MS } from '../bucket/proposer/operation-counts.ts';
 import { isAnswered, type ClusterStatus } from '../cluster/status.ts';
@@ -43,12 +44,17 @@ export function metricsText(metrics: Metrics): string {
   for (const { name, type, help, samples } of familiesOf(metrics)) {
     text += `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
     for (const { value, labels, suffix } of samples) {
-      const pairs = Object.entries(labels).map(([label, given]) => `${label}=${JSON.stringify(String(given))}`);
+      const pairs = Object.entries(labels).map(([label, given]) => `${label}="${labelText(String(given))}"`);
       const shown = value === Infinity ? '+Inf' : value;
       text += `${name}${suffix}${pairs.length === 0 ? '' : `{${pairs.join(',')}}`} ${shown}\n`;
     }
   }
   return text;
+}
+
+/** The format has no other escapes than these. */
+function labelText(text: string): string {
+  return plainText(text, Infinity).replace(/["\\]/g, '\\$&');
 }
 
 function clusterFamilies(cluster: ClusterStatus | null): Family[] {

@@ -6,8 +6,9 @@ import { crashChannel, longScheduleChannel, supervisorChannel } from '../../runt
 import type { CrashReport, LongScheduleReport, SupervisorReport } from '../../runtime/channels.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { explainReason, nameOf } from '../../runtime/term/explain.ts';
+import { explainReason } from '../../runtime/term/explain.ts';
 import type { Happening } from './answers.ts';
+import { describeName } from './ids.ts';
 
 const KEPT_MAX = 100;
 const TEXT_MAX = 300;
@@ -33,16 +34,12 @@ export class Diary {
     return this.#kept;
   }
 
-  add({ text, ...line }: Line): void {
+  add({ text, subject, ...line }: Line): void {
     this.#number += 1;
     const blank = { isBad: false, stack: [], supervisor: null, child: null };
-    this.#kept.push({
-      ...blank,
-      number: this.#number,
-      atMs: this.#now(),
-      text: text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text,
-      ...line,
-    });
+    const cut = { subject: describeName(subject), text: text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text };
+    // a copy: a piece of a text keeps all of it alive
+    this.#kept.push(structuredClone({ ...blank, number: this.#number, atMs: this.#now(), ...cut, ...line }));
     if (this.#kept.length > KEPT_MAX) this.#kept.shift();
   }
 
@@ -94,7 +91,7 @@ export class Diary {
       text: `${WORDS[context]}: ${explainReason(reason).text}`,
       isBad: context !== 'child_terminated',
       supervisor: supervisor.toString(),
-      child: nameOf(child.id),
+      child: describeName(child.id),
     });
   }
 

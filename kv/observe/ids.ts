@@ -1,5 +1,6 @@
-/** By which the page asks for a key again: its encoding, as a place in an address can have it. */
+/** What the page calls a key, and by which it asks for it again: its encoding, as a place in an address can have it. */
 import { createHash } from 'node:crypto';
+import { nameOf } from '../../runtime/term/explain.ts';
 import { decodeKey, encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import type { Key } from '../paxos/messages.ts';
@@ -9,6 +10,13 @@ const KEY_BYTES_MAX = 4096;
 const TOO_LONG = '~';
 
 export const TOO_LONG_TEXT: string = `its key has more than ${KEY_BYTES_MAX} bytes: the page lists it, and can do no more`;
+
+export const NAME_MAX = 200;
+
+export function describeName(key: unknown): string {
+  const name = nameOf(key);
+  return name.length > NAME_MAX ? `${name.slice(0, NAME_MAX)}…` : name;
+}
 
 export function keyId(key: unknown): string {
   const bytes = Buffer.from(accepted('observe', encodeKey(key)), 'latin1');

@@ -7,8 +7,8 @@ import { liveCell } from '../operations/lifetime.ts';
 import { runRequest } from '../operations/run-request.ts';
 import type { Cell } from '../paxos/messages.ts';
 import type { KeyAnswer, KeysAnswer } from './answers.ts';
-import { encodedOfId, isTooLong, keyId, keyOfId, TOO_LONG_TEXT } from './ids.ts';
-import { describeName, fitting } from './work.ts';
+import { describeName, encodedOfId, isTooLong, keyId, keyOfId, TOO_LONG_TEXT } from './ids.ts';
+import { fitting } from './work.ts';
 
 const SHOWN_MAX = 200;
 const VALUE_MAX = 20_000;

@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
+import { plainText } from '../../runtime/plain-text.ts';
 import { hasCode, QuorateError } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { StoreError } from '../errors.ts';
@@ -21,6 +22,8 @@ export interface ObserverPage {
 }
 
 const LOOPBACK = '127.0.0.1';
+/** More than the id of a key, or a value as it is shown. */
+const TEXT_MAX = 32_000;
 const TOKEN_BYTES = 18;
 const BODY_BYTES_MAX = 64 * 1024;
 
@@ -115,13 +118,20 @@ async function serve(
   if (request.method === 'POST') {
     const done = path === 'do' ? await answers.act(await readJson(request)) : null;
     if (done === null) return answer(response, 400, 'text', 'there is no such action\n');
-    return answer(response, 200, 'json', JSON.stringify(done));
+    return answer(response, 200, 'json', JSON.stringify(done, plain));
   }
   const file = files[path === '' ? 'index.html' : path];
   if (typeof file === 'string') return sendFile(request, response, path === '' ? 'html' : path, file);
   const found = path.startsWith('data/') ? answers.find(path.slice('data/'.length), query) : undefined;
   if (found === undefined) return answer(response, 404, 'text', 'there is nothing of that name\n');
-  answer(response, 200, 'json', JSON.stringify(await found));
+  answer(response, 200, 'json', JSON.stringify(await found, plain));
+}
+
+/** Whoever has made a text: it neither fills the page nor turns round what stands beside it. */
+function plain(_name: string, value: unknown): unknown {
+  if (typeof value !== 'string') return value;
+  const lines = (value.length > TEXT_MAX ? `${value.slice(0, TEXT_MAX)}…` : value).split('\n');
+  return lines.map((line) => plainText(line, Infinity)).join('\n');
 }
 
 function answer(response: ServerResponse, status: number, type: string, body: string | Uint8Array): void {

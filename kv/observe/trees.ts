@@ -1,7 +1,7 @@
 /** What supervises what on a node, asked of the supervisors themselves. */
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { nameOf } from '../../runtime/term/explain.ts';
+import { describeName } from './ids.ts';
 import { pidCount, pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { Supervisor, type ChildInfo } from '../../supervisors/index.ts';
 import { within } from '../operations/within.ts';
@@ -50,7 +50,7 @@ function childBranch(
   infos: ReadonlyMap<string, ObservedProcess>,
   branchOf: (row: ObservedProcess, child: string | null) => Branch,
 ): Branch {
-  const child = id === undefined ? null : nameOf(id);
+  const child = id === undefined ? null : describeName(id);
   const info = pid === undefined ? undefined : infos.get(idOf(pid));
   if (info !== undefined) return branchOf(info, child);
   const kind = type === 'supervisor' ? 'supervisor' : 'process';

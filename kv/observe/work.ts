@@ -1,7 +1,6 @@
 /** Locks, singletons, leaders and schedules: everything that the cluster agrees on by its locks, for the page. */
 import { hasCode } from '../../runtime/errors.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import { nameOf } from '../../runtime/term/explain.ts';
 import { Register } from '../keys/register.ts';
 import { leaderOf, proclaimedKeyOf, readProclaimed } from '../leader/proclaimed.ts';
 import { listLocks, type LockStatus, type LockTicket } from '../locks/list-locks.ts';
@@ -10,12 +9,11 @@ import { isLockOfRun } from '../schedule/register.ts';
 import { Schedule } from '../schedule/schedule.ts';
 import type { ScheduleStatus } from '../schedule/status.ts';
 import { singletonOf } from '../singletons/messages.ts';
-import { isTooLong, keyId, keyOfId } from './ids.ts';
+import { describeName, isTooLong, keyId, keyOfId, NAME_MAX } from './ids.ts';
 import type { Holder, Listed, ObservedLeader, ObservedLock, ObservedSchedule, WorkAnswer } from './answers.ts';
 
 const LISTED_MAX = 500;
 const WAITERS_MAX = 20;
-const NAME_MAX = 200;
 const ANSWER_MS = 2500;
 const NO_QUORUM =
   'Not known: too few members answer. Until more are back no lock is given, and no singleton or job begins.';
@@ -67,11 +65,6 @@ export function listed<T>(all: readonly T[], order: (a: T, b: T) => number, most
 export function fitting(find: string): (name: string) => boolean {
   const wanted = find.toLowerCase();
   return (name) => wanted === '' || name.toLowerCase().includes(wanted);
-}
-
-export function describeName(key: unknown): string {
-  const name = nameOf(key);
-  return name.length > NAME_MAX ? `${name.slice(0, NAME_MAX)}…` : name;
 }
 
 function observedLock({ key, holders, waiters }: LockStatus, name: string): ObservedLock {

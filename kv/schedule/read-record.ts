@@ -20,13 +20,15 @@ const INSTANT_MS_MAX = Date.UTC(9999, 0);
 
 const isSpan: Shape = (value) => Number.isFinite(value) && (value as number) >= 0;
 const isInstant: Shape = (value) => typeof value === 'number' && Math.abs(value) <= INSTANT_MS_MAX;
+/** What is added to an instant, which has to stay one. */
+const isOffset: Shape = (value) => isSpan(value) && isInstant(value);
 const oneOf =
   (choices: readonly unknown[]): Shape =>
   (value) =>
     choices.includes(value);
 
 const hasPlanFields = object({
-  when: (value) => isText(value) || (isCount(value) && (value as number) >= INTERVAL_MS_MIN),
+  when: (value) => isText(value) || (isCount(value) && isOffset(value) && (value as number) >= INTERVAL_MS_MIN),
   timeZone: isText,
   missed: oneOf(CHOICES.missed),
   overlap: oneOf(CHOICES.overlap),
@@ -44,7 +46,7 @@ const isRecord = object({
   name: isText,
   plan: (plan) => hasPlanFields(plan) && isReadable(plan as Plan),
   sinceMs: isInstant,
-  delayMs: isSpan,
+  delayMs: isOffset,
   decidedMs: isInstant,
   isPaused: isFlag,
   version: isSpan,

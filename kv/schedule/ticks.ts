@@ -23,6 +23,8 @@ const HOUR_MS = 60 * MINUTE_MS;
 const GAP_STEP_MS = 24 * HOUR_MS;
 /** No clock was ever put forward by more. */
 const GAP_MS_MAX = 24 * HOUR_MS;
+/** No clock was ever further from UTC, with such a gap on top. */
+const NEAR_MS = 2 * GAP_MS_MAX;
 
 /** The first tick after that instant; null: there is none any more. */
 export function tickAfter({ plan: { when, timeZone }, sinceMs }: Timing, afterMs: number): number | null {
@@ -116,6 +118,12 @@ function cronOf(when: string, timezone: string): Cron {
 /** The parser leaves out some of what falls into an hour that is skipped. */
 function tickOfGap(when: string, timeZone: string, afterMs: number, beforeMs: number): number | null {
   for (let fromMs = afterMs; fromMs < beforeMs; fromMs += GAP_STEP_MS) {
+    if (beforeMs - fromMs > NEAR_MS) {
+      // it may be years: only days are looked at on which some clock shows a time that is meant
+      const meant = cronOf(when, 'UTC').nextRun(new Date(fromMs - GAP_MS_MAX));
+      fromMs = Math.max(fromMs, (meant?.getTime() ?? Infinity) - NEAR_MS);
+      if (fromMs >= beforeMs) break;
+    }
     const toMs = Math.min(fromMs + GAP_STEP_MS, beforeMs);
     const before = offsetOf(timeZone, fromMs);
     const gapMs = offsetOf(timeZone, toMs) - before;

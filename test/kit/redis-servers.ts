@@ -8,6 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { createClient, type RedisClientType } from 'redis';
+import { Bucket, type BucketOptions } from '../../kv/index.ts';
+import { LocalNode } from '../../runtime/index.ts';
 import { startProgram, type Program } from './programs.ts';
 import { freePort } from './ports.ts';
 
@@ -107,4 +109,12 @@ export class RedisServerProgram {
 
 export function startServers(test: TestContext, count = 3, name?: string): Promise<RedisServerProgram[]> {
   return Promise.all(Array.from({ length: count }, () => RedisServerProgram.start(test, [], name)));
+}
+
+/** A node that talks to nobody, and runs that bucket. */
+export async function startBucketNode(test: TestContext, options: BucketOptions): Promise<LocalNode> {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  test.after(() => node.stop());
+  await node.run(async (self) => self.unlink(await Bucket.startLink(options, { self })));
+  return node;
 }

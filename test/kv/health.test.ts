@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
+import { metricsText } from '../../kv/node/metric-families.ts';
 import { STARTING } from '../../kv/node/health.ts';
 import { serveHealth } from '../../kv/node/health-server.ts';
 import { freePort } from '../kit/ports.ts';
@@ -63,6 +64,11 @@ test('metrics tell how long each connected node takes to answer, and how late th
     while (performance.now() < busyUntil);
     await new Promise((resolve) => setTimeout(resolve, 50));
     assert.ok(((await first.metrics()).threads[0]?.loopDelayMs ?? 0) > 50);
+    const peers = before.peers.map((peer) => ({ ...peer, node: 'a\t"\\' }));
+    assert.ok(
+      metricsText({ ...before, peers }).includes(String.raw`{node="a\\u0009\"\\"}`),
+      'only escapes of the format',
+    );
     assert.match(await first.metricsText(), /^quorate_peer_round_trip_seconds\{node="n2@127\.0\.0\.1"\} 0\.\d+$/m);
   }));
 

@@ -89,3 +89,20 @@ test('a store goes on whose new member can merge from too few, since the others 
     await Promise.all([cluster.restart(n2), cluster.restart(n3)]);
     assert.equal(await n1.run(() => Register.get('kept')), 1);
   }));
+
+test('a lock that was given back is not held again when the bucket goes on with what a member had before', () =>
+  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
+    const client = cluster.node('n4');
+    let release = (): void => undefined;
+    const held = client.run(() => Paxtor.withLock('job', () => new Promise<void>((resolve) => (release = resolve))));
+    await cluster.advance(1000);
+    cluster.cut('n3');
+    await cluster.advance(8000);
+    release();
+    await held;
+    for (const name of ['n1', 'n2']) cluster.crash(name);
+    cluster.heal();
+    const again = client.run(() => Paxtor.withLock('job', () => 'again'), { withinMs: 60_000 });
+    await Promise.all(['n1', 'n2'].map((name) => cluster.restart(name)));
+    assert.equal(await again, 'again');
+  }));

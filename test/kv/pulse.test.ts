@@ -1,14 +1,14 @@
 /** Since when a node with locks may be taken for lost, as it can tell itself. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { readBeat, type Beat } from '../../kv/bucket/beats.ts';
-
+import { test, type TestContext } from 'node:test';
+import { OBSERVATIONS_MAX, readBeat, type Beat } from '../../kv/bucket/beats.ts';
 import type { BucketView } from '../../kv/cluster/messages/view.ts';
 import { Heartbeat } from '../../kv/locks/heartbeat.ts';
-import { Pulse, type Beating } from '../../kv/locks/pulse.ts';
+import { Pulse } from '../../kv/locks/pulse.ts';
 import { LOCK_TIMES } from '../../kv/locks/times.ts';
 import type { Ballot, Config } from '../../kv/paxos/messages.ts';
 import { realEnv } from '../../runtime/env.ts';
+import type { Self } from '../../runtime/process/self.ts';
 import { inProcess } from '../kit/scheduler.ts';
 
 function configOf(epoch: number): Config {
@@ -53,47 +53,61 @@ test('an own member that votes no more is one that does not answer, and none in 
   assert.equal(pulse.base(650), 600);
 });
 
-test(
-  'a member that answers many beats at once, after a standstill, tells each of its observations once, and all of them',
+/** A node that beats every millisecond, and how one of its members answers. */
+function startBeating(self: Self, t: TestContext) {
+  const all: Beat[] = [];
+  const sending = Object.create(self, {
+    send: { value: (_to: unknown, term: unknown) => all.push(readBeat(term) as Beat) },
+  }) as Self;
+  const doubted: Ballot[] = [];
+  const beaters = {
+    size: 1,
+    onDoubted: (lives: readonly Ballot[]) => void doubted.push(...lives),
+    onDoubtful: () => undefined,
+    onOverdue: () => Infinity,
+  };
+  const shared = { bucket: 'b', partition: 0, env: realEnv, acceptor: null };
+  const heartbeat = new Heartbeat(shared, sending, { ...LOCK_TIMES, beatMs: 1 }, beaters);
+  const config = configOf(1);
+  heartbeat.onView({ bucket: 'b', me: null, configs: [config], present: config.members } as unknown as BucketView);
+  heartbeat.start();
+  t.after(() => heartbeat.stop());
+  const beats = (): Beat[] => all.filter(({ seal }) => seal === all[0]?.seal);
+  const answer = ({ ticket, epoch, number, known }: Beat, observed: readonly Ballot[]): void => {
+    const lives = observed.slice(known, known + OBSERVATIONS_MAX);
+    heartbeat.onBeaten({ ticket, place: 0, epoch, number, count: observed.length, lives });
+  };
+  const nextBeat = (count = beats().length): Promise<Beat> => firstOf(() => beats()[count]);
+  return { doubted, beats, answer, nextBeat };
+}
+
+const livesOf = (from: number, count: number): Ballot[] =>
+  Array.from({ length: count }, (_, i) => ({ epoch: 1, round: from + i, proposer: 1 }));
+
+test('a member that answers many beats at once, after a standstill, tells each of its observations once, and all of them', (t) =>
   inProcess(async (self) => {
-    const beats: Beat[] = [];
-    const sending = Object.create(self, {
-      send: { value: (_to: unknown, term: unknown) => beats.push(readBeat(term) as Beat) },
-    }) as typeof self;
-    const doubted: Ballot[] = [];
-    const one: Beating = { sinceMs: realEnv.now(), doubters: null };
-    const heartbeat = new Heartbeat(
-      { bucket: 'b', partition: 0, env: realEnv, acceptor: null },
-      sending,
-      { ...LOCK_TIMES, beatMs: 1 },
-      {
-        size: 1,
-        onDoubted: (lives, doubt) => {
-          doubted.push(...lives);
-          doubt(one);
-        },
-        onDoubtful: () => undefined,
-        onOverdue: () => Infinity,
-      },
-    );
-    const config = configOf(1);
-    const view = { bucket: 'b', me: null, configs: [config], present: config.members } as unknown as BucketView;
-    heartbeat.onView(view);
-    heartbeat.start();
-    const { seal } = await firstOf(() => beats[0]);
-    const ofMember = (): Beat[] => beats.filter((beat) => beat.seal === seal);
-    const observed: Ballot[] = [1, 2].map((round) => ({ round, from: 'a' }) as unknown as Ballot);
-    const answer = ({ ticket, epoch, number, known }: Beat, count: number): void =>
-      heartbeat.onBeaten({ ticket, place: 0, epoch, number, count, lives: observed.slice(known, count) });
-    await firstOf(() => ofMember()[4]);
-    for (const beat of ofMember()) answer(beat, 1);
-    assert.deepEqual(doubted, observed.slice(0, 1));
-    const known = ofMember().length;
-    answer(await firstOf(() => ofMember()[known]), 2);
+    const { doubted, beats, answer, nextBeat } = startBeating(self, t);
+    await nextBeat(4);
+    for (const beat of beats()) answer(beat, livesOf(1, 1));
+    assert.deepEqual(doubted, livesOf(1, 1));
+    answer(await nextBeat(), livesOf(1, 2));
+    assert.deepEqual(doubted, livesOf(1, 2));
+  })());
+
+test('a member that has forgotten its observations, and has made as many new ones, tells these', (t) =>
+  inProcess(async (self) => {
+    const { doubted, answer, nextBeat } = startBeating(self, t);
+    for (const observed of [livesOf(1, 1), livesOf(2, 1), livesOf(2, 1)]) answer(await nextBeat(), observed);
+    assert.deepEqual(doubted, livesOf(1, 2));
+  })());
+
+test('a long list of observations is asked for without a wait for the next beat', (t) =>
+  inProcess(async (self) => {
+    const { doubted, beats, answer } = startBeating(self, t);
+    const observed = livesOf(1, 5 * OBSERVATIONS_MAX);
+    for (let at = 0; at < beats().length; at++) answer(beats()[at] as Beat, observed);
     assert.deepEqual(doubted, observed);
-    heartbeat.stop();
-  }),
-);
+  })());
 
 async function firstOf<T>(find: () => T | undefined): Promise<T> {
   for (;;) {

@@ -4,11 +4,17 @@ import { test, type TestContext } from 'node:test';
 import { RedisServer } from '../../kv/bucket/redis/client.ts';
 import { SCRIPTS } from '../../kv/bucket/redis/scripts.ts';
 import { epochText } from '../../kv/bucket/redis/texts.ts';
-import { Bucket, PaxosKV, redis, startQuorate, waitForBucket, type RedisClient } from '../../kv/index.ts';
+import { PaxosKV, redis, startQuorate, waitForBucket, type RedisClient } from '../../kv/index.ts';
 import { realEnv } from '../../runtime/env.ts';
-import { LocalNode } from '../../runtime/index.ts';
+import type { LocalNode } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
-import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../kit/redis-servers.ts';
+import {
+  skipWithoutRedis,
+  startBucketNode,
+  startServers,
+  type Client,
+  type RedisServerProgram,
+} from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
 
 const bucket = 'Mixed';
@@ -26,9 +32,7 @@ async function startThree(t: TestContext): Promise<{ servers: Three<RedisServerP
 }
 
 async function startClient(t: TestContext, clients: readonly RedisClient[], timeoutMs = 15_000): Promise<LocalNode> {
-  const node = await LocalNode.start({ threads: 0, logger: false });
-  t.after(() => node.stop());
-  await node.run(async (self) => self.unlink(await Bucket.startLink({ bucket, storage: redis(clients) }, { self })));
+  const node = await startBucketNode(t, { bucket, storage: redis(clients) });
   await node.run(() => waitForBucket(bucket, { timeoutMs }));
   return node;
 }
@@ -141,7 +145,7 @@ test('after a restart neither a cursor counts, nor a trust that was meant for th
   const id = server.lastId;
   const seen = new Set<string>();
   const page = async (cursor: string): Promise<string> => {
-    const [, names, next] = await server.ask('names', id, epochText(1), cursor, '300', 'k*');
+    const [, names, next] = await server.ask('names', id, epochText(1), cursor, '300', '');
     for (const name of names as readonly string[]) seen.add(name);
     return next as string;
   };

@@ -98,7 +98,7 @@ async function stepBeside(t: TestContext, name?: string): Promise<void> {
       assert.deepEqual(found, expected, `seed ${seed}, step ${step}: ${JSON.stringify(request)}`);
       for (const { kind } of expected) kinds.add(kind);
     }
-    const [, , , , held] = await server.ask('page', id, epochText(epoch), '0', '100');
+    const [, , , , held] = await server.ask('some', id, epochText(epoch), ...KEYS.map((key) => `k${key}`));
     assert.deepEqual(new Map(readHeld(held as readonly string[])), new Map(acceptor.keys));
     assert.equal(await client.hGet(`quorate:${bucket}`, 'floor'), ballotText(acceptor.floor));
   }

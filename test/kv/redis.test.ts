@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
+import { besideOf } from '../../kv/bucket/redis/client.ts';
 import {
   Bucket,
   CASPaxos,
@@ -19,11 +20,12 @@ import {
   type RedisClient,
 } from '../../kv/index.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
-import { LocalNode } from '../../runtime/index.ts';
+import type { LocalNode } from '../../runtime/index.ts';
 import {
   RedisServerProgram,
   skipWithoutRedis,
   skipWithoutValkey,
+  startBucketNode,
   startServers,
   VALKEY,
   type Client,
@@ -37,17 +39,12 @@ const skip = skipWithoutRedis();
 /**
  * A node that is a client of the bucket, alone or beside others in this program: what it does, it does in a process.
  */
-async function startClient(
+function startClient(
   t: TestContext,
   clients: readonly RedisClient[],
   more: Partial<BucketOptions> = {},
 ): Promise<LocalNode> {
-  const node = await LocalNode.start({ threads: 0, logger: false });
-  t.after(() => node.stop());
-  await node.run(async (self) =>
-    self.unlink(await Bucket.startLink({ bucket, storage: redis(clients), ...more }, { self })),
-  );
-  return node;
+  return startBucketNode(t, { bucket, storage: redis(clients), ...more });
 }
 
 async function startBucket(
@@ -325,7 +322,7 @@ test('... and when one of them was to get back what the others had', { skip }, a
   const { node, clients } = await startBucket(t);
   const [first, ...others] = clients as [Client, ...Client[]];
   // somebody else is said to merge already, so that it has to wait
-  await first.multi().flushAll().set(`quorate:${bucket}:merger`, 'nobody').exec();
+  await first.multi().flushAll().set(besideOf(bucket, 'merger'), 'nobody').exec();
   await until(async () => (await first.hGet(`quorate:${bucket}`, 'active')) === '0');
   await Promise.all(others.map((client) => client.flushAll()));
   await until(async () => (await node.run(() => PaxosKV.put('new', 1, { bucket }))).ok);

@@ -19,6 +19,7 @@ import {
   type Plan,
   type ScheduleRecord,
 } from '../../kv/schedule/record.ts';
+import { readRecord } from '../../kv/schedule/read-record.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { makePid } from '../../runtime/term/pid.ts';
 import { Random } from '../../kv/testing/random.ts';
@@ -195,4 +196,10 @@ test('a run that the next tick has replaced is not begun again, whether it had b
   const taken = take(decide(createRecord({ overlap: 'replace', onDeath: 'again' }), 1010), claimOf(1), 1010);
   assert.deepEqual(due(end(decide(begin(taken, claimOf(1)), 2010), claimOf(1), 'died', null, 2500)), [2000]);
   assert.deepEqual(due(giveBack(decide(decide(taken, 2010), 3010), claimOf(1), 3500)), [3000]);
+});
+
+test('a record whose next tick no date can show counts as none', () => {
+  assert.notEqual(readRecord(createRecord()), null);
+  assert.equal(readRecord({ ...createRecord(), delayMs: 1e300 }), null);
+  assert.equal(readRecord(createRecord({ when: Number.MAX_SAFE_INTEGER })), null);
 });

@@ -87,3 +87,10 @@ test('the newest ticks are found without listing the millions before them, and f
     Array.from({ length: 100 }, (_, i) => nowMs - (99 - i) * 1000),
   );
 });
+
+test('a tick that is far away is found at once, also in an hour that is skipped', () => {
+  const before = performance.now();
+  assert.deepEqual(ticks('0 0 12 1 7 * 2900', '2026-01-01T00:00:00Z', 1), ['07-01T10:00:00']);
+  assert.deepEqual(ticks('0 30 2 31 3 * 2030', '2026-01-01T00:00:00Z', 1), ['03-31T01:00:00']);
+  assert.ok(performance.now() - before < 2000);
+});

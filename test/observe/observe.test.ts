@@ -14,11 +14,13 @@ import type {
   WorkAnswer,
 } from '../../kv/observe/answers.ts';
 import { Collector } from '../../kv/observe/collect.ts';
+import { Diary } from '../../kv/observe/diary.ts';
 import { OBSERVER } from '../../kv/observe/reporter.ts';
-import type { Pid } from '../../runtime/index.ts';
+import type { Pid, Self } from '../../runtime/index.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { callServer, GenServer, Next, Supervisor } from '../../supervisors/index.ts';
+import { heapKept } from '../kit/heap.ts';
 import { eventually, PATIENT, withInside } from '../kv/kit/cluster-inside.ts';
 
 type Ask = <T>(path: string) => Promise<T>;
@@ -302,3 +304,21 @@ test('nothing is looked at but for a browser that asks', (t) => {
     assert.equal(mock.callCount(), 1);
   });
 });
+
+test("other people's texts are neither long nor turned round, and what is cut off of them is not kept", () =>
+  withPage(async ([first], ask) => {
+    assert.ok(first);
+    const diary = new Diary(first.node, Date.now);
+    const before = heapKept();
+    for (let i = 0; i < 10; i++)
+      diary.add({ kind: 'crash', subject: 'worker', text: JSON.stringify(String(i).repeat(1e6)) });
+    assert.ok(heapKept() - before < 3e6);
+    assert.equal(diary.lines.length, 10);
+    await first.node.run(() => void Schedule.start(`x\u202ekcots`, '@daily', () => 0));
+    await eventually(async () => (await ask<WorkAnswer>('work')).schedules.shown[0]?.name === 'x\\u202ekcots');
+    const start = (self: Self): Pid => self.spawnLink((child) => child.receive());
+    await first.node.run(async (self) =>
+      self.unlink(await Supervisor.startLink({ children: [{ id: 'y'.repeat(1e6), start }] }, { self })),
+    );
+    await eventually(async () => JSON.stringify(await ask('trees')).includes(`"${'y'.repeat(200)}…"`));
+  }));

@@ -1,11 +1,11 @@
 /** The simulated Redis server is held against a real one: both get what a bucket sends, and must answer alike. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
 import { SCRIPTS } from '../../kv/bucket/redis/scripts.ts';
-import { Bucket, PaxosKV, redis, Register, waitForBucket } from '../../kv/index.ts';
+import { PaxosKV, redis, Register, waitForBucket } from '../../kv/index.ts';
 import { Random } from '../../kv/testing/random.ts';
-import { LocalNode } from '../../runtime/index.ts';
-import { skipWithoutRedis, startServers, type Client } from '../kit/redis-servers.ts';
+import { skipWithoutRedis, startBucketNode, startServers, type Client } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
 import { SimulatedRedis } from './redis/server.ts';
 
@@ -13,7 +13,7 @@ const bucket = 'Twins';
 const hash = `quorate:${bucket}`;
 const PATIENT = { bucket, noQuorum: 'retry', timeoutMs: 15_000 } as const;
 /** Their order is each server's own. */
-const WALKS = [SCRIPTS.page, SCRIPTS.names, SCRIPTS.waste].flatMap(({ sha, text }) => [sha, text]);
+const WALKS = [SCRIPTS.names, SCRIPTS.waste].flatMap(({ sha, text }) => [sha, text]);
 
 class Twins {
   readonly real: Client;
@@ -42,9 +42,7 @@ class Twins {
 test('a simulated Redis server answers as a real one does', { skip: skipWithoutRedis() }, async (t) => {
   const servers = await startServers(t);
   const all = await Promise.all(servers.map(async (server) => new Twins(await server.connect())));
-  const node = await LocalNode.start({ threads: 0, logger: false });
-  t.after(() => node.stop());
-  await node.run(async (self) => self.unlink(await Bucket.startLink({ bucket, storage: redis(all) }, { self })));
+  const node = await startBucketNode(t, { bucket, storage: redis(all) });
   const work = (key: string): Promise<unknown> =>
     node.run(async () => {
       await waitForBucket(bucket);
@@ -62,11 +60,13 @@ test('a simulated Redis server answers as a real one does', { skip: skipWithoutR
   await work('second');
   await node.stop();
   for (const { answers, real, simulated } of all) {
-    assert.deepEqual(new Map(Object.entries(await real.hGetAll(hash))), simulated.files.get(hash));
+    const isSame = async (): Promise<boolean> =>
+      isDeepStrictEqual(new Map(Object.entries(await real.hGetAll(hash))), simulated.files.get(hash));
+    await until(isSame, 'the same data, when the last hints have arrived');
     for (const answer of answers) assert.deepEqual(answer.simulated, answer.real, answer.script);
   }
   assert.deepEqual(
     Object.keys(SCRIPTS).filter((name) => !hasRun(name)),
-    ['page', 'names', 'waste', 'clear'],
+    ['names', 'waste', 'clear'],
   );
 });

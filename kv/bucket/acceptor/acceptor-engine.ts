@@ -168,6 +168,7 @@ export class AcceptorEngine implements LocalAcceptor {
     if (this.#isGivenUp(view)) return false;
     if (partitionsRefusal(view.configs.at(-1) ?? null, this.#shared.partitions) !== null) return true;
     for (const config of view.configs) this.#adopt(config);
+    this.#tickets.onConfigs(view.configs);
     this.#joining?.ask(view, false);
     // those between are kept nowhere any more
     return this.core.epoch >= (view.configs.at(-1)?.epoch ?? 0);

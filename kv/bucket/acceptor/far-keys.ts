@@ -4,15 +4,15 @@
  * is the member's own observation.
  *
  *   { $keyAsk, Pid, Key, Ballot }       to the acceptor that has the key; once for any number of keys bound to that
- *   incarnation, and again
- *                                       when another process has taken that acceptor's place
+ *                                       incarnation, and again when another process has taken that acceptor's place
  *   { $keyGone, Key, Ballot }           back, once
+ *   { $keySpread, Key }                 to the acceptor that has the key: the other members are to hear of it
  */
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { textOf } from '../../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
-import { isTagged, tuple, tuple3 } from '../../../runtime/term/tuple.ts';
+import { isTagged, tuple, tuple2, tuple3 } from '../../../runtime/term/tuple.ts';
 import { KeyMap } from '../../key-map.ts';
 import { partitionOf } from '../../cluster/partitions.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
@@ -26,6 +26,13 @@ import { fieldsOf, readAll, readBallot, writeBallot } from '../fields.ts';
 
 const KEY_ASK: Atom = nameAtom('$keyAsk');
 const KEY_GONE: Atom = nameAtom('$keyGone');
+const KEY_SPREAD: Atom = nameAtom('$keySpread');
+
+export interface Spreader {
+  /** Has all members that are there accept what is chosen. */
+  spread(key: Key): void;
+}
+
 interface Asker {
   readonly pid: Pid;
   readonly created: Ballot;
@@ -43,11 +50,13 @@ export class FarKeys {
   readonly #shared: Shared;
   readonly #self: Self;
   readonly #acceptor: Acceptor;
+  readonly #upkeep: Spreader;
   /** Who wants to know of the keys of this partition. */
   readonly #askers: Map<Key, Map<string, Asker>> = new KeyMap();
   readonly #asked: Map<Key, Asked> = new KeyMap();
 
-  constructor(shared: Shared, self: Self, acceptor: Acceptor) {
+  constructor(shared: Shared, self: Self, acceptor: Acceptor, upkeep: Spreader) {
+    this.#upkeep = upkeep;
     this.#shared = shared;
     this.#self = self;
     this.#acceptor = acceptor;
@@ -59,9 +68,19 @@ export class FarKeys {
     return partitionOf(key, partitions) !== partition;
   }
 
-  ask(key: Key, created: Ballot): void {
+  /** Of any partition. */
+  spread(key: Key): void {
+    const pid = this.#acceptorOf(key);
+    if (pid !== undefined) this.#self.send(pid, tuple2(KEY_SPREAD, key));
+  }
+
+  #acceptorOf(key: Key): Pid | undefined {
     const { bucket, partitions } = this.#shared;
-    const pid = this.#self.whereis(nameAtom(acceptorName(bucket, partitionOf(key, partitions))));
+    return this.#self.whereis(nameAtom(acceptorName(bucket, partitionOf(key, partitions))));
+  }
+
+  ask(key: Key, created: Ballot): void {
+    const pid = this.#acceptorOf(key);
     if (pid === undefined) return; // the sweep asks again
     let asked = this.#asked.get(key);
     if (asked?.pid.equals(pid) !== true) this.#asked.set(key, (asked = { pid, versions: new Set() }));
@@ -83,6 +102,10 @@ export class FarKeys {
 
   /** An acceptor of another partition asks: true when the message was that. */
   onMessage(message: unknown): boolean {
+    if (isTagged(message, KEY_SPREAD, 2)) {
+      this.#upkeep.spread(textOf(message[1]));
+      return true;
+    }
     if (!isTagged(message, KEY_ASK, 4)) return false;
     const [, pid, key] = message;
     if (!isPid(pid) || typeof key !== 'string') return true;

@@ -17,7 +17,7 @@ import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { isName } from '../../key.ts';
 import { BoundKeys } from '../memory/bound-keys.ts';
 import type { KeyTable } from '../memory/key-table.ts';
-import { FarKeys, readKeyGone } from './far-keys.ts';
+import { FarKeys, readKeyGone, type Spreader } from './far-keys.ts';
 import { MassEnds, type Eraser } from './mass-ends.ts';
 import { Overdue } from './overdue.ts';
 import type { Needs } from '../partition.ts';
@@ -91,13 +91,13 @@ export class LifetimeWatch {
     shared: Needs<'bucket' | 'partition' | 'partitions' | 'env'>,
     self: Self,
     witness: Witness,
-    upkeep: Eraser,
+    upkeep: Eraser & Spreader,
   ) {
     this.#env = shared.env;
     this.#self = self;
     this.#witness = witness;
     this.#upkeep = upkeep;
-    this.#far = new FarKeys(shared, self, witness.core);
+    this.#far = new FarKeys(shared, self, witness.core, upkeep);
     this.#masses = new MassEnds(shared.env, witness.core, upkeep, (key, life) => this.#over.add(key, life));
   }
 
@@ -142,10 +142,15 @@ export class LifetimeWatch {
   /** Repeats erases that did not go through, and looks again at keys bound to keys (a hint may have been lost). */
   sweep(connected: number): void {
     const { turns, effects, core } = this.#witness;
+    const spread = new KeyMap<true>();
     turns.each(this.#over.sweep(`${core.epoch} ${core.active} ${connected}`), ([key, life]) => {
       if (life === null || this.#upkeep.willErase(key)) return;
-      if (hasLife(this.#table.peek(key)?.cell ?? null, life)) effects.push({ kind: 'eraseSoon', key, life });
-      else this.#over.delete(key);
+      const cell = this.#table.peek(key)?.cell ?? null;
+      if (!hasLife(cell, life)) return this.#over.delete(key);
+      effects.push({ kind: 'eraseSoon', key, life });
+      // those who have to agree may have missed the end of the other key
+      const other = cell?.bind?.key?.key;
+      if (other !== undefined && !spread.has(other) && spread.set(other, true)) this.#far.spread(other);
     });
     turns.each(this.#others.keys(), (other) => this.#lookAtOther(other));
     this.#far.sweep(turns);

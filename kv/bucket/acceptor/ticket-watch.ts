@@ -14,7 +14,7 @@ import { KeyMap } from '../../key-map.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { observe } from '../../paxos/lifetimes.ts';
-import type { Ballot, Cell, Key, Ticket } from '../../paxos/messages.ts';
+import type { Ballot, Cell, Config, Key, Ticket } from '../../paxos/messages.ts';
 import { ticketsOf } from '../../paxos/tickets.ts';
 import type { Needs } from '../partition.ts';
 import type { Witness } from './witness.ts';
@@ -74,6 +74,8 @@ export class TicketWatch {
   #clockMs = 0;
   #lookedMs: number;
   #timer: TimerHandle | null = null;
+  /** The newest configuration that went on with what was left, and since when it is known here. */
+  #forced = { epoch: 0, sinceMs: 0 };
 
   constructor(shared: Shared, self: Self, witness: Witness) {
     this.#shared = shared;
@@ -145,9 +147,16 @@ export class TicketWatch {
     return this.#shared.table.doubts.get(placeOf(from))?.lives ?? [];
   }
 
+  /** What was left may have tickets that were given back long ago: no beat speaks for those from before (10.11). */
+  onConfigs(configs: readonly Config[]): void {
+    const epoch = configs.findLast(({ forced }) => forced === true)?.epoch ?? 0;
+    if (epoch > this.#forced.epoch) this.#forced = { epoch, sinceMs: this.#shared.env.now() };
+  }
+
   /** Repeats erases that did not go through. */
   sweep(upkeep: { willErase(key: Key): boolean }): void {
     this.#witness.turns.each(this.#byKey.values(), (watched) => {
+      for (const one of watched) if (!one.isOver && this.#isFormer(one.ticket)) this.#observe(one, true);
       const over = watched.find(({ isOver }) => isOver);
       if (over === undefined || upkeep.willErase(over.key)) return;
       const { key, ticket } = over;
@@ -169,6 +178,10 @@ export class TicketWatch {
 
   close(): void {
     this.#timer?.cancel();
+  }
+
+  #isFormer({ life, takeoverMs }: Ticket): boolean {
+    return life.epoch < this.#forced.epoch && this.#shared.env.now() - this.#forced.sinceMs >= takeoverMs;
   }
 
   #begin(key: Key, ticket: Ticket): Watched {

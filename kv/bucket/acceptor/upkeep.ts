@@ -40,6 +40,8 @@ type Chore =
   /** Unless somebody else collected it meanwhile, or put it again: then the acceptance here is another one. */
   | { readonly kind: 'collect'; readonly key: Key; readonly acceptedAt: Ballot }
   | { readonly kind: 'settle'; readonly key: Key; readonly acceptedAt: Ballot }
+  /** It is chosen, and others may not have heard of it. */
+  | { readonly kind: 'spread'; readonly key: Key }
   /** Others accepted it at that ballot while this member could not. */
   | { readonly kind: 'fetch'; readonly key: Key; readonly acceptedAt: Ballot };
 
@@ -122,6 +124,10 @@ export class Upkeep implements LocalUpkeep {
   /** What others accepted while this member merged is at all of them only when somebody sees to it. */
   fetchLater(key: Key, acceptedAt: Ballot): void {
     this.#want({ kind: 'fetch', key, acceptedAt }, this.#shared.env.random() * LITTER_MS);
+  }
+
+  spread(key: Key): void {
+    if (!this.#wanted.has(key)) this.#want({ kind: 'spread', key }, this.#rankDelayMs(key));
   }
 
   sweep(): void {
@@ -236,6 +242,8 @@ export class Upkeep implements LocalUpkeep {
         return sameBallot(entry.acceptedAt, chore.acceptedAt);
       case 'settle':
         return !entry.chosen && sameBallot(entry.acceptedAt, chore.acceptedAt);
+      case 'spread':
+        return true;
     }
   }
 }
@@ -257,6 +265,7 @@ function operationOf(chore: Chore, env: Env, tag: Settle): Operation {
     case 'collect':
       return createCollect(chore.key, settings);
     case 'settle':
+    case 'spread':
     case 'fetch':
       return createSettle(chore.key, settings);
   }

@@ -47,11 +47,11 @@ export class RedisServer {
   standing: Standing | null = null;
   trouble: string | null = null;
   /** It would lose votes. */
-  refusal: RedisSettingsError | null = null;
+  refusal: Error | null = null;
   /** As `Seen` has it. */
   lastId = '';
   readonly #client: RedisClient;
-  readonly #hash: string;
+  readonly #bucket: string;
   readonly #env: Env;
   /** The run whose settings were looked at. */
   #checkedRun = '';
@@ -59,7 +59,7 @@ export class RedisServer {
 
   constructor(client: RedisClient, bucket: string, env: Env) {
     this.#client = client;
-    this.#hash = hashOf(bucket);
+    this.#bucket = bucket;
     this.#env = env;
   }
 
@@ -71,7 +71,7 @@ export class RedisServer {
   /** As `ask`, and waits for as long as the client does. */
   async run(name: ScriptName, args: readonly string[]): Promise<Reply> {
     const { sha, text } = SCRIPTS[name];
-    const rest = ['1', this.#hash, ...args];
+    const rest = ['1', hashOf(this.#bucket), ...args];
     try {
       return toReply(await this.#send('EVALSHA', sha, ...rest));
     } catch (error) {
@@ -113,8 +113,8 @@ export class RedisServer {
       );
       this.#looking = this.#lookAt()
         .catch((error: unknown) => {
-          if (error instanceof RedisSettingsError) this.refusal = error;
-          this.lose((error as Error).message);
+          if (error instanceof RedisSettingsError) this.refuse(error);
+          else this.lose((error as Error).message);
         })
         .then(() => {
           this.#looking = null;
@@ -129,11 +129,17 @@ export class RedisServer {
     this.trouble = why;
   }
 
+  /** Until it is looked at again. */
+  refuse(error: Error): void {
+    this.refusal = error;
+    this.lose(error.message);
+  }
+
   async #lookAt(): Promise<void> {
     // the first question already writes, which a replica or a cluster refuses in words of its own
     if (this.#checkedRun === '') await this.#checkSettings();
     // one that is full, read-only or cannot save answers all that only reads
-    if (this.trouble !== null) await this.#send('SET', `${this.#hash}:probe`, '', 'PX', String(SILENCE_MS));
+    if (this.trouble !== null) await this.#send('SET', besideOf(this.#bucket, 'probe'), '', 'PX', String(SILENCE_MS));
     const digits = Buffer.from(this.#env.randomBytes(8)).toString('hex');
     const [run, id, isAwake, epoch, isActive, config, claim, next] = (await this.run('status', [digits])) as string[];
     if (run !== this.#checkedRun) {
@@ -163,6 +169,11 @@ export class RedisServer {
 /** Of the hash that has a bucket, in each server. */
 export function hashOf(bucket: string): string {
   return `quorate:${bucket}`;
+}
+
+/** Of a short-lived key beside it. No bucket has a name that begins with `$`. */
+export function besideOf(bucket: string, use: 'probe' | 'merger' | 'sweeper'): string {
+  return hashOf(`$${use}:${bucket}`);
 }
 
 function toReply(reply: unknown): Reply {

@@ -12,7 +12,7 @@ import { commonPart, selectsOf, type Selector } from '../selector.ts';
 import type { Names } from '../partition.ts';
 import type { RedisServer, Reply } from './client.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
-import { epochText, readHeadText } from './texts.ts';
+import { epochText, readHeadText, readUntilText } from './texts.ts';
 
 const PAGE_KEYS = '1000';
 
@@ -27,12 +27,12 @@ export async function namesAfter(
   after: string,
 ): Promise<Names | null> {
   const selects = selector === null ? () => true : selectsOf(selector);
-  const pattern = selector === null ? 'k*' : `k*${commonPart(selector).replace(/[*?[\]\\]/g, '\\$&')}*`;
+  const part = selector === null ? '' : commonPart(selector);
   const [from = '', done = '', at = '0'] = after.split(' ');
   let cursor = at;
   for (let place = Number(from); place < members.length; place++, cursor = '0') {
     const id = members[place]?.id ?? '';
-    const page = await orNull(holders[place]?.ask('names', id, epochText(epoch), cursor, PAGE_KEYS, pattern));
+    const page = await orNull(holders[place]?.ask('names', id, epochText(epoch), cursor, PAGE_KEYS, part));
     if (page === null) continue; // the next one tells in its place
     const keys = (page[1] as readonly string[]).map((field) => field.slice(1)).filter(selects);
     const next = page[2] as string;
@@ -43,8 +43,16 @@ export async function namesAfter(
   return null;
 }
 
-/** What a quorum agrees on, as `writePart` has it, without what is not settled yet. Null: too few servers answer. */
-export async function agreedOn(config: Config, holders: Holders, keys: readonly Key[]): Promise<Uint8Array | null> {
+/**
+ * What a quorum agrees on, as `writePart` has it, without what is not settled yet. Null: too few servers answer.
+ * `hasEnded` is asked of keys that are bound to a time: nobody may have met them since that came.
+ */
+export async function agreedOn(
+  config: Config,
+  holders: Holders,
+  keys: readonly Key[],
+  hasEnded: (key: Key, until: number) => Promise<boolean>,
+): Promise<Uint8Array | null> {
   const fields = JSON.stringify(keys.map((key) => `k${key}`));
   const quorum = quorumSize(config.seats);
   const here = config.members.flatMap(({ id }, place) => (holders[place] ? [{ id, server: holders[place] }] : []));
@@ -56,11 +64,14 @@ export async function agreedOn(config: Config, holders: Holders, keys: readonly 
     answers.push(...(await Promise.all(asked)).filter((answer) => answer !== null));
   }
   if (answers.length < quorum) return null;
-  const entries = keys.flatMap((key, i): KeyedEntry[] => {
-    const chosen = choice(answers.map((answer) => readHeadText((answer[1] as readonly string[])[i] as string)));
-    return chosen === null ? [] : [[key, { ...NOTHING_HELD, ...chosen, promised: ZERO, seen: [] }]];
+  const entries = keys.map(async (key, i): Promise<KeyedEntry[]> => {
+    const heads = answers.map((answer) => (answer[1] as readonly string[])[i] as string);
+    const chosen = choice(heads.map(readHeadText));
+    const until = Math.min(...heads.map(readUntilText));
+    if (chosen === null || (chosen.cell.live && until < Infinity && (await hasEnded(key, until)))) return [];
+    return [[key, { ...NOTHING_HELD, ...chosen, promised: ZERO, seen: [] }]];
   });
-  return writePart({ next: SHARDS, entries }, null);
+  return writePart({ next: SHARDS, entries: (await Promise.all(entries)).flat() }, null);
 }
 
 async function orNull(asked: Promise<Reply> | undefined): Promise<Reply | null> {

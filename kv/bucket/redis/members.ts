@@ -9,20 +9,19 @@ import { SHARDS } from '../memory/sealed-table.ts';
 import { SWEEP_TIMES, type SweepTimes } from '../table.ts';
 import type { BucketView } from '../../cluster/messages/view.ts';
 import { ZERO } from '../../paxos/ballot.ts';
-import type { Cell, Config, Key, RecordId, RegisterRequest } from '../../paxos/messages.ts';
-import { createPut, type Operation } from '../../paxos/operation.ts';
+import type { Config, Key, RecordId, RegisterRequest } from '../../paxos/messages.ts';
+import { createPut, createRead, type Operation } from '../../paxos/operation.ts';
 import type { ForeignMembers, LocalProposer, Names } from '../partition.ts';
 import { writePart } from '../listing.ts';
-import type { Settled } from '../requests.ts';
 import type { Selector } from '../selector.ts';
-import { hashOf, RedisServer, type RedisClient, type Reply } from './client.ts';
+import { besideOf, RedisServer, type RedisClient, type Reply } from './client.ts';
 import { Lives } from './lives.ts';
 import { agreedOn, namesAfter, type Holders } from './listing.ts';
 import { mergeInto, readHeld, type Source } from './merging.ts';
 import { StepQueue, type Listener } from './step-queue.ts';
 import { isOfOthers, isOutdated, isReplaced, newestSeen, planStep, type Step } from './plan.ts';
 import { OWN } from './scripts.ts';
-import { RedisUpkeep, type Swept } from './upkeep.ts';
+import { outcomeOf, RedisUpkeep, type Swept } from './upkeep.ts';
 import { ballotText, configText, countText, epochText, idsOf, nextConfig, readConfigText } from './texts.ts';
 
 /** How often the servers are looked at while all is well, and after something was not. */
@@ -49,6 +48,8 @@ export class RedisMembers implements ForeignMembers {
   readonly #name: string;
   readonly #sweepMs: number;
   #proposer: LocalProposer | null = null;
+  /** The proposer as callers have it. */
+  #lives: Lives | null = null;
   #onView: OnView = () => undefined;
   #tell: (text: string) => void = () => undefined;
   #config: Config | null = null;
@@ -77,21 +78,27 @@ export class RedisMembers implements ForeignMembers {
     this.#tell = tell;
     this.#proposer = proposer;
     this.#onView = onView;
-    await Promise.all(this.#servers.map((server) => server.look()));
+    await this.#lookAtAll();
     const refusals = this.#servers.flatMap(({ refusal }, i) =>
       refusal === null ? [] : [`server ${i + 1}: ${refusal.message}`],
     );
-    if (refusals.length > 0) throw this.#refusal(refusals.join('; '));
-    const runs = this.#servers.flatMap(({ standing }) => standing?.run ?? []);
-    if (new Set(runs).size < runs.length) throw this.#refusal('two of its clients are of the same server');
+    if (refusals.length > 0)
+      throw new QuorateError('redis_settings', `bucket ${this.#bucket} cannot start: ${refusals.join('; ')}`);
     await this.#look();
     const upkeep = new RedisUpkeep(proposer, this.#env, this.#sweepMs, (forMs) => this.#takeSweep(forMs));
     this.#upkeep = upkeep;
-    return new Lives(proposer, this.#env, (key) => upkeep.collectLater(key));
+    return (this.#lives = new Lives(proposer, this.#env, (key) => upkeep.collectLater(key)));
   }
 
-  #refusal(why: string): QuorateError {
-    return new QuorateError('redis_settings', `bucket ${this.#bucket} cannot start: ${why}`);
+  async #lookAtAll(): Promise<void> {
+    await Promise.all(this.#servers.map((server) => server.look()));
+    for (const [i, server] of this.#servers.entries()) {
+      const first = this.#servers.findIndex(
+        ({ standing }) => standing !== null && standing.run === server.standing?.run,
+      );
+      if (first >= 0 && first < i)
+        server.refuse(new QuorateError('redis_settings', `it is the same server as ${first + 1}, and has one vote`));
+    }
   }
 
   close(): void {
@@ -116,8 +123,15 @@ export class RedisMembers implements ForeignMembers {
   }
 
   async agreedOn(keys: readonly Key[]): Promise<Uint8Array | null> {
-    return this.#config === null ? null : agreedOn(this.#config, this.#holders(this.#config), keys);
+    return this.#config === null ? null : agreedOn(this.#config, this.#holders(this.#config), keys, this.#hasEnded);
   }
+
+  /** Who reads a key ends it, if its time has come. */
+  readonly #hasEnded = async (key: Key, until: number): Promise<boolean> => {
+    if (this.#lives === null || until > this.#env.systemTime()) return false;
+    const read = await outcomeOf(this.#lives, createRead(key, { deadlineMs: this.#env.now() + DECIDE_MS }));
+    return read.kind === 'ok' && read.cell?.live !== true;
+  };
 
   #holders({ members }: Config): Holders {
     return members.map(({ id }) => this.#holderOf(id));
@@ -127,7 +141,7 @@ export class RedisMembers implements ForeignMembers {
   async #takeSweep(forMs: number): Promise<Swept | null> {
     const config = this.#config as Config;
     const sources = this.#sources(config);
-    const turn = [`${hashOf(this.#bucket)}:sweeper`, this.#name, 'NX', 'PX', String(forMs)];
+    const turn = [besideOf(this.#bucket, 'sweeper'), this.#name, 'NX', 'PX', String(forMs)];
     return (await sources[0]?.server.command('SET', ...turn)) ? { sources, epoch: config.epoch } : null;
   }
 
@@ -183,7 +197,7 @@ export class RedisMembers implements ForeignMembers {
     this.#isLate = false;
     let isBusy = false;
     try {
-      await Promise.all(this.#servers.map((server) => server.look()));
+      await this.#lookAtAll();
       const config = newestSeen(this.#servers, this.#config);
       if (config !== null) this.#moveTo(config);
       const step = planStep(this.#servers, config);
@@ -288,7 +302,7 @@ export class RedisMembers implements ForeignMembers {
 
   /** Of many clients one does it. */
   async #merge(to: RedisServer, config: Config): Promise<boolean> {
-    const merger = `${hashOf(this.#bucket)}:merger`;
+    const merger = besideOf(this.#bucket, 'merger');
     if (!(await to.command('SET', merger, this.#name, 'NX', 'PX', String(MERGER_MS)))) return false;
     const keep = (): Promise<unknown> => to.command('SET', merger, this.#name, 'PX', String(MERGER_MS));
     try {
@@ -309,17 +323,12 @@ export class RedisMembers implements ForeignMembers {
    */
   async #decide(config: Config, ids: readonly string[]): Promise<boolean> {
     const present = configText(config);
-    const cell = await new Promise<Cell | null>((resolve) => {
-      const tag = (settled: Settled): void => {
-        const isThere = this.#config !== null && configText(this.#config) === present;
-        resolve(isThere && settled.kind === 'ok' ? settled.cell : null);
-      };
-      const settings = { deadlineMs: this.#env.now() + DECIDE_MS, tag };
-      const key = `${OWN}${present}`.slice(1);
-      this.#deciding = { put: createPut(key, configText(nextConfig(config, ids)), null, settings), ids };
-      this.#proposer?.run(this.#deciding.put);
-    });
+    const settings = { deadlineMs: this.#env.now() + DECIDE_MS };
+    const put = createPut(`${OWN}${present}`.slice(1), configText(nextConfig(config, ids)), null, settings);
+    this.#deciding = { put, ids };
+    const settled = await outcomeOf(this.#proposer as LocalProposer, put);
     this.#deciding = null;
+    const cell = settled.kind === 'ok' && configText(this.#config as Config) === present ? settled.cell : null;
     if (cell?.created.epoch !== config.epoch) return false;
     const next = readConfigText(cell.value as string);
     const there = this.#servers.filter(({ standing }) => standing !== null);

@@ -6,11 +6,12 @@
 import { createAcceptor, setConfig, type SealedState } from '../../paxos/acceptor.ts';
 import type { Config, KeyedEntry } from '../../paxos/messages.ts';
 import { merge } from '../../paxos/transfer.ts';
-import { OWN } from './scripts.ts';
 import type { RedisServer, Reply } from './client.ts';
-import { ballotText, countText, entryText, epochText, readBallotText, readEntryText } from './texts.ts';
+import { entryText, epochText, readBallotText, readEntryText } from './texts.ts';
 
 const PAGE_KEYS = '1000';
+const SOURCE_LOST = 'a server that others merge from was lost';
+
 export interface Source {
   readonly server: RedisServer;
   readonly id: string;
@@ -30,49 +31,52 @@ export async function mergeInto(
   const first = await Promise.all(sources.map(({ server, id }) => server.ask('some', id, epoch)));
   const able = sources.filter((_, i) => isSource(first[i] as Reply, epoch)).slice(0, config.mergeSize);
   if (able.length < config.mergeSize) return false;
-  let [clock, floor] = [countText(0), ballotText({ epoch: 0, round: 0, proposer: 0 })];
-  for (const source of able) {
+  // nothing is forgotten meanwhile, and whoever is told of a lower clock is refused once
+  const heads = first.filter((reply) => isSource(reply, epoch));
+  const [clock = '', floor = ''] = [1, 2].map((at) =>
+    heads
+      .map((reply) => reply[at] as string)
+      .toSorted()
+      .at(-1),
+  );
+  for (const { server, id } of able) {
     let cursor = '0';
     do {
-      const page = await source.server.ask('page', source.id, epoch, cursor, PAGE_KEYS);
-      const states = await statesOf(able, source, page, epoch);
-      for (const state of states) {
-        if (countText(state.clock) > clock) clock = countText(state.clock);
-        if (ballotText(state.floor) > floor) floor = ballotText(state.floor);
-      }
-      const taken = mergePage(states, config);
-      if (taken.length > 0) assertHeard(await to.server.ask('take', to.id, epoch, ...taken));
-      await onPage();
-      cursor = page[5] as string;
+      const [kind, names, next] = await server.ask('names', id, epoch, cursor, PAGE_KEYS, '');
+      if (kind !== 'page') throw new Error(SOURCE_LOST);
+      for (let fields = names as readonly string[]; fields.length > 0; await onPage())
+        fields = await mergeSome(to, able, config, fields);
+      cursor = next as string;
     } while (cursor !== '0');
   }
   assertHeard(await to.server.ask('activate', to.id, epoch, clock, floor));
   return true;
 }
 
-function isSource([kind, , , joined]: Reply, epoch: string): boolean {
-  return kind === 'page' && (joined as string) < epoch;
-}
-
-/** What all sources hold for the keys of one's page. */
-function statesOf(able: readonly Source[], source: Source, page: Reply, epoch: string): Promise<SealedState[]> {
-  const fields = (page[4] as readonly string[]).filter((field, i) => i % 2 === 0 && !field.startsWith(OWN));
-  return Promise.all(
-    able.map(async (one) =>
-      stateOf(one === source ? page : await one.server.ask('some', one.id, epoch, ...fields), epoch),
-    ),
-  );
-}
-
-function stateOf(page: Reply, epoch: string): SealedState {
-  if (!isSource(page, epoch)) throw new Error('a server that others merge from was lost');
-  const [, clock, floor, , held] = page;
-  return {
-    epoch: Number(epoch),
+/** As many of these as all sources have room for in one answer. Resolves to the others. */
+async function mergeSome(
+  to: Source,
+  able: readonly Source[],
+  config: Config,
+  fields: readonly string[],
+): Promise<string[]> {
+  const epoch = epochText(config.epoch);
+  const pages = await Promise.all(able.map(({ server, id }) => server.ask('some', id, epoch, ...fields)));
+  if (!pages.every((page) => isSource(page, epoch))) throw new Error(SOURCE_LOST);
+  const count = Math.min(...pages.map((page) => (page[4] as readonly string[]).length / 2));
+  const states = pages.map(([, clock, floor, , held]): SealedState => ({
+    epoch: config.epoch,
     clock: Number(clock),
     floor: readBallotText(floor as string),
-    entries: readHeld(held as readonly string[]),
-  };
+    entries: readHeld((held as readonly string[]).slice(0, 2 * count)),
+  }));
+  const taken = mergePage(states, config);
+  if (taken.length > 0) assertHeard(await to.server.ask('take', to.id, epoch, ...taken));
+  return fields.slice(count);
+}
+
+function isSource([kind, , , joined]: Reply, epoch: string): boolean {
+  return kind === 'page' && (joined as string) < epoch;
 }
 
 /** Field and entry in turn; an empty entry is none. */
@@ -80,7 +84,7 @@ export function readHeld(held: readonly string[]): KeyedEntry[] {
   const entries: KeyedEntry[] = [];
   for (let i = 0; i < held.length; i += 2) {
     const [field, text] = [held[i] as string, held[i + 1] as string];
-    if (text !== '' && !field.startsWith(OWN)) entries.push([field.slice(1), readEntryText(text)]);
+    if (text !== '') entries.push([field.slice(1), readEntryText(text)]);
   }
   return entries;
 }

@@ -15,6 +15,11 @@ export const OWN = 'k$next ';
 /** More than there is of an entry before the lifetime and the value of its cell. */
 const HEAD_BYTES = 1000;
 
+/** A page ends with the entry that fills it: the server does nothing else meanwhile, and votes wait behind the answer. */
+const PAGE_BYTES = 1 << 20;
+/** Entries that a walk takes at once, before it knows their size. */
+const STRIDE_MAX = 16;
+
 export interface Script {
   readonly text: string;
   readonly sha: string;
@@ -43,16 +48,26 @@ local active, clock, floor = m[4] == '1', m[5], m[6]
 `;
 
 /**
- * The next page of a walk through the hash, and the cursor after it; `0` is the first and the last. Another run, or
- * another member, has another order: there the walk begins again. ARGV: ..., cursor, how many.
+ * Hands the registers of the next page of a walk through the hash to `take`, and answers the cursor after it; `0` is
+ * the first and the last. Another run, or another member, has another order: there the walk begins again. ARGV: ...,
+ * cursor, how many.
  */
 const SCAN = `${MEMBER}
 if not active then return {'inactive'} end
-local function scan(pattern)
+local function scan(take)
   local own = m[1] .. run .. ':'
   local cursor = string.sub(ARGV[3], 1, #own) == own and string.sub(ARGV[3], #own + 1) or '0'
-  local page = redis.call('HSCAN', H, cursor, 'MATCH', pattern, 'COUNT', ARGV[4])
-  return page[2], page[1] == '0' and '0' or own .. page[1]
+  local left, bytes, stride = tonumber(ARGV[4]), 0, 1
+  repeat
+    local page = redis.call('HSCAN', H, cursor, 'COUNT', tostring(stride))
+    local held = page[2]
+    for i = 1, #held, 2 do
+      bytes = bytes + #held[i] + #held[i + 1]
+      if string.sub(held[i], 1, 1) == 'k' and string.sub(held[i], 1, ${OWN.length}) ~= '${OWN}' then take(held[i], held[i + 1]) end
+    end
+    cursor, left, stride = page[1], left - stride, math.min(2 * stride, ${STRIDE_MAX})
+  until cursor == '0' or left <= 0 or bytes >= ${PAGE_BYTES}
+  return cursor == '0' and '0' or own .. cursor
 end
 `;
 
@@ -218,29 +233,26 @@ end
 return {'heard'}
 `);
 
-/** Some registers after the other, and the epoch since which it votes. ARGV: ..., cursor, how many. */
-const PAGE: Script = script(`${SCAN}
-local held, cursor = scan('k*')
-return {'page', clock, floor, m[7], held, cursor}
-`);
-
-/** These registers. ARGV: ..., fields. */
+/** These registers, as many as fill a page, and the epoch since which it votes. ARGV: ..., fields. */
 const SOME: Script = script(`${MEMBER}
 if not active then return {'inactive'} end
-local found = {}
+local found, bytes = {}, 0
 for i = 3, #ARGV do
+  local entry = redis.call('HGET', H, ARGV[i]) or ''
   found[#found + 1] = ARGV[i]
-  found[#found + 1] = redis.call('HGET', H, ARGV[i]) or ''
+  found[#found + 1] = entry
+  bytes = bytes + #entry
+  if bytes >= ${PAGE_BYTES} then break end
 end
-return {'page', clock, floor, m[7], found, '0'}
+return {'page', clock, floor, m[7], found}
 `);
 
-/** The fields of some registers after the other, of those that match. ARGV: ..., cursor, how many, pattern. */
+/** The fields of some registers after the other. ARGV: ..., cursor, how many, a text that they have in them. */
 const NAMES: Script = script(`${SCAN}
-local found, held, cursor = {}, scan(ARGV[5])
-for i = 1, #held, 2 do
-  if string.sub(held[i], 1, ${OWN.length}) ~= '${OWN}' then found[#found + 1] = held[i] end
-end
+local found = {}
+local cursor = scan(function(field)
+  if string.find(field, ARGV[5], 1, true) then found[#found + 1] = field end
+end)
 return {'page', found, cursor}
 `);
 
@@ -257,17 +269,16 @@ end
 return {'page', found}
 `);
 
-/** As PAGE, of what nobody needs any more: what ended, whose time has come, and what was only promised. */
+/** Fields and entries, of what nobody needs any more: what ended, whose time has come, and what was only promised. */
 const WASTE: Script = script(`${SCAN}${OVER}
-local found, held, cursor = {}, scan('k*')
-for i = 1, #held, 2 do
-  local entry = held[i + 1]
+local found = {}
+local cursor = scan(function(field, entry)
   if over(entry) == '1' or (string.sub(entry, 131, 131) ~= '1' and string.sub(entry, 132, 147) == string.rep('0', 16)) then
-    found[#found + 1] = held[i]
+    found[#found + 1] = field
     found[#found + 1] = entry
   end
-end
-return {'page', clock, floor, m[7], found, cursor}
+end)
+return {'page', found, cursor}
 `);
 
 /** What a member that merges takes over. ARGV: ..., field, entry, field, entry, ... */
@@ -299,7 +310,6 @@ export type ScriptName =
   | 'found'
   | 'adopt'
   | 'trust'
-  | 'page'
   | 'some'
   | 'names'
   | 'heads'
@@ -314,7 +324,6 @@ export const SCRIPTS: Readonly<Record<ScriptName, Script>> = {
   found: FOUND,
   adopt: ADOPT,
   trust: TRUST,
-  page: PAGE,
   some: SOME,
   names: NAMES,
   heads: HEADS,

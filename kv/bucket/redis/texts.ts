@@ -86,6 +86,11 @@ export function readHeadText(text: string): Holding {
   return { ...NOTHING_HELD, acceptedAt: readBallotText(text, BALLOT), fast: text.charAt(FLAGS) === '1', cell };
 }
 
+/** The time that an entry is bound to; Infinity: none. */
+export function readUntilText(text: string): number {
+  return Number(text.slice(CELL - DIGITS, CELL)) || Infinity;
+}
+
 /** What a server tells of an entry; where it has none, its floor says how much it may have forgotten. */
 export function readHoldingText(text: string, floor: string): Holding {
   if (text === '') return { ...NOTHING_HELD, floorBefore: readBallotText(floor) };

@@ -5,7 +5,7 @@
  */
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { KeyMap } from '../../key-map.ts';
-import type { Ballot, Key } from '../../paxos/messages.ts';
+import type { Key } from '../../paxos/messages.ts';
 import { createCollect, createErase, type Operation } from '../../paxos/operation.ts';
 import type { Settled } from '../requests.ts';
 import type { LocalProposer } from '../partition.ts';
@@ -15,7 +15,7 @@ import { ballotText, epochText } from './texts.ts';
 const TICK_MS = 1000;
 const PAGE_KEYS = '500';
 const AT_ONCE = 100;
-const GONE_MAX = 10_000;
+const GONE_MAX = 100_000;
 const CHORE_MS = 5000;
 
 export interface Swept {
@@ -34,6 +34,7 @@ export class RedisUpkeep {
   #suspects: Map<string, true> = new KeyMap();
   #sweepAtMs: number;
   #isSweeping = false;
+  #isCollecting = false;
   #timer: TimerHandle | null = null;
 
   constructor(proposer: LocalProposer, env: Env, sweepMs: number, takeTurn: (forMs: number) => Promise<Swept | null>) {
@@ -52,6 +53,7 @@ export class RedisUpkeep {
 
   close(): void {
     this.#timer?.cancel();
+    this.#timer = null;
   }
 
   #arm(): void {
@@ -68,16 +70,22 @@ export class RedisUpkeep {
   /** Forgetting takes all members. */
   #tick(): void {
     if (!this.#proposer.isWhole()) return;
-    for (const key of [...this.#gone.keys()].slice(0, AT_ONCE)) {
-      this.#gone.delete(key);
-      this.#run(createCollect(key, this.#settings()));
-    }
+    if (!this.#isCollecting) void this.#collectGone();
     if (this.#isSweeping || this.#env.now() < this.#sweepAtMs) return;
     this.#isSweeping = true;
     this.#sweepAtMs = this.#env.now() + this.#sweepMs;
     void this.#sweep()
       .catch(() => undefined) // the server was lost: another time
       .then(() => (this.#isSweeping = false));
+  }
+
+  /** As fast as they come. */
+  async #collectGone(): Promise<void> {
+    this.#isCollecting = true;
+    const keys = [...this.#gone.keys()];
+    this.#gone.clear();
+    await this.#each(keys, (key) => this.#collect(key));
+    this.#isCollecting = false;
   }
 
   async #sweep(): Promise<void> {
@@ -93,32 +101,38 @@ export class RedisUpkeep {
     do {
       const page = await server.ask('waste', id, epochText(epoch), cursor, PAGE_KEYS);
       if (page[0] !== 'page') return;
-      for (const [key, { cell, promised }] of readHeld(page[4] as readonly string[])) {
+      await this.#each(readHeld(page[1] as readonly string[]), async ([key, { cell, promised }]) => {
         const seen = ballotText(promised) + key;
-        if (cell?.bind) await this.#erase(key, cell.bind.life);
-        else if (before.has(seen)) this.collectLater(key);
+        if (cell?.bind) {
+          const erased = await this.#run(createErase(key, cell.bind.life, this.#settings()));
+          if (erased.kind === 'ok') await this.#collect(key);
+        } else if (before.has(seen)) await this.#collect(key);
         else this.#suspects.set(seen, true);
-      }
-      cursor = page[5] as string;
+      });
+      cursor = page[2] as string;
     } while (cursor !== '0');
   }
 
-  /** The sweep waits for it: there may be many. */
-  #erase(key: Key, life: Ballot): Promise<void> {
-    return new Promise((resolve) => {
-      const tag = (settled: Settled): void => {
-        if (settled.kind === 'ok') this.collectLater(key);
-        resolve();
-      };
-      this.#run(createErase(key, life, { ...this.#settings(), tag }));
-    });
+  /** Some at a time, while all members are there. */
+  async #each<T>(items: readonly T[], work: (item: T) => Promise<unknown>): Promise<void> {
+    for (let at = 0; at < items.length && this.#timer !== null && this.#proposer.isWhole(); at += AT_ONCE)
+      await Promise.all(items.slice(at, at + AT_ONCE).map(work));
+  }
+
+  #collect(key: Key): Promise<Settled> {
+    return this.#run(createCollect(key, this.#settings()));
   }
 
   #settings(): { readonly deadlineMs: number; readonly systemMs: number } {
     return { deadlineMs: this.#env.now() + CHORE_MS, systemMs: this.#env.systemTime() };
   }
 
-  #run(operation: Operation): void {
-    this.#proposer.run(operation);
+  #run(operation: Operation): Promise<Settled> {
+    return outcomeOf(this.#proposer, operation);
   }
+}
+
+/** Runs it. */
+export function outcomeOf(proposer: LocalProposer, operation: Operation): Promise<Settled> {
+  return new Promise((tag) => proposer.run(Object.assign(operation, { tag })));
 }

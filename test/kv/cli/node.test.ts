@@ -88,7 +88,7 @@ test('a shell process that is ended by a link is replaced', async (context) => {
 
 test('values and errors are shown without the characters that a terminal obeys', async (context) => {
   const machine = await Machine.create(context);
-  const text = `decodeURI('${encodeURI('a\u001B[2J\u009B\u202E')}')`;
+  const text = `decodeURI('${encodeURI('a\u001B[2J\u001B[30m\u009B\u202E')}')`;
   for (const flags of [[], ['--json']]) {
     const { stdout, stderr } = await machine.run(
       ['node', '1', '--wait', '0', ...flags],

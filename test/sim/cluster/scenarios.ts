@@ -11,7 +11,7 @@ import { loadSystem, type System } from './system.ts';
 const loaded: Map<string, Promise<System>> = new Map();
 
 /** The compiled library, or a copy with a control's rule switched off, or with small limits. Loaded once. */
-export function loadFor(off: string | undefined, isSmall = false): Promise<System> {
+function loadFor(off: string | undefined, isSmall = false): Promise<System> {
   const name = `${off ?? ''} ${isSmall}`;
   let system = loaded.get(name);
   if (system === undefined)
@@ -19,7 +19,7 @@ export function loadFor(off: string | undefined, isSmall = false): Promise<Syste
   return system;
 }
 
-const loadSmall = (off: string | undefined): Promise<System> => loadFor(off, true);
+export const loadSmall = (off: string | undefined): Promise<System> => loadFor(off, true);
 
 /** `load` gives the program that is simulated. */
 export function createClusterScenario(

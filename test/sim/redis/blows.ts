@@ -64,7 +64,7 @@ const SCRIPTS = [
   'adopt',
   'trust',
   'some',
-  'page',
+  'names',
   'take',
   'activate',
   'clear',

@@ -107,17 +107,15 @@ export class SimulatedRedis {
       case 'HDEL':
         return args.filter((field) => hash.delete(field)).length;
       case 'HSCAN':
-        return this.#scan(hash, Number(args[0]), args[2] ?? '');
+        return this.#scan(hash, Number(args[0]));
       default:
         throw new Error(`ERR unknown command '${command}'`);
     }
   }
 
-  /** Each run has an order of its own. Of patterns it knows the beginning, up to the first star. */
-  #scan(hash: Hash, page: number, pattern: string): Value {
-    const [start = ''] = pattern.split('*');
-    const isIn = (field: string): boolean =>
-      field.startsWith(start) && streamOf(0, this.run + field).below(PAGES) === page;
+  /** Each run has an order of its own. */
+  #scan(hash: Hash, page: number): Value {
+    const isIn = (field: string): boolean => streamOf(0, this.run + field).below(PAGES) === page;
     return [String((page + 1) % PAGES), [...hash].filter(([field]) => isIn(field)).flat()];
   }
 }

@@ -1,0 +1,106 @@
+/** Buckets in Redis with large values, many ends and few rights. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { PaxosKV, redis, Register, waitForBucket, type RedisClient } from '../../kv/index.ts';
+import type { LocalNode } from '../../runtime/index.ts';
+import { skipWithoutRedis, startBucketNode, startServers, type Client } from '../kit/redis-servers.ts';
+import { until } from '../kit/wait.ts';
+import { repositoryRoot } from '../tooling/repository.ts';
+
+const bucket = 'Sizes';
+const hash = `quorate:${bucket}`;
+const skip = skipWithoutRedis();
+const PATIENT = { bucket, noQuorum: 'retry', timeoutMs: 30_000 } as const;
+
+async function connectThree(t: TestContext): Promise<[Client, Client, Client]> {
+  return (await Promise.all((await startServers(t)).map((server) => server.connect()))) as never;
+}
+
+async function startClient(t: TestContext, clients: readonly RedisClient[], timeoutMs = 15_000): Promise<LocalNode> {
+  const node = await startBucketNode(t, { bucket, storage: redis(clients) });
+  await node.run(() => waitForBucket(bucket, { timeoutMs }));
+  return node;
+}
+
+async function flushAndMerge(client: Client): Promise<void> {
+  await client.flushAll();
+  await until(async () => (await client.hGet(hash, 'active')) === '1', 'the merge', 60_000);
+}
+
+test('large values are merged and listed a few at a time', { skip }, async (t) => {
+  const clients = await connectThree(t);
+  let largest = 0;
+  const measured = clients.map((client): RedisClient => ({
+    async sendCommand(args) {
+      const answer = await client.sendCommand(args);
+      largest = Math.max(largest, args.join().length, String(answer).length);
+      return answer;
+    },
+  }));
+  const node = await startClient(t, measured);
+  const value = 'x'.repeat(500_000);
+  for (let i = 0; i < 30; i++) await node.run(() => PaxosKV.put(i, value, PATIENT));
+  await flushAndMerge(clients[0]);
+  await flushAndMerge(clients[1]);
+  assert.equal((await node.run(() => PaxosKV.keys({ bucket }))).length, 30);
+  assert.equal((await clients[1].hKeys(hash)).filter((field) => field.startsWith('k')).length, 30);
+  assert.ok(largest < 4 * value.length, `${largest} bytes at once`);
+});
+
+test('a key whose time has come is not listed', { skip }, async (t) => {
+  const node = await startClient(t, await connectThree(t));
+  await node.run(async () => {
+    await Register.set('alive', 1, { bucket, until: PaxosKV.now() + 600_000 });
+    await Register.set('dead', 1, { bucket, until: PaxosKV.now() + 50 });
+    await until(async () => (await PaxosKV.keys({ bucket })).length < 2, 'the end', 3000);
+    assert.deepEqual(await PaxosKV.keys({ bucket }), ['alive']);
+  });
+});
+
+test('deleted keys are forgotten as fast as they come', { skip }, async (t) => {
+  const clients = await connectThree(t);
+  const node = await startClient(t, clients);
+  const come = async (key: number): Promise<unknown> => (
+    await Register.set(key, 1, PATIENT),
+    Register.delete(key, PATIENT)
+  );
+  await node.run(() => Promise.all(Array.from({ length: 3000 }, (_, key) => come(key))));
+  await until(async () => (await clients[0].hLen(hash)) < 100, 'forgetting', 15_000);
+});
+
+test('two clients of one server that was away at the start have no two votes', { skip }, async (t) => {
+  const [twice, other] = await startServers(t, 2);
+  assert.ok(twice && other);
+  const clients = await Promise.all([twice, twice, other].map((server) => server.connect()));
+  let isAway = true;
+  const late: RedisClient = {
+    sendCommand: (args) => (isAway ? Promise.reject(new Error('away')) : (clients[1] as Client).sendCommand(args)),
+  };
+  const storage = redis(clients.map((client, i) => (i === 1 ? late : client)));
+  const node = await startBucketNode(t, { bucket, storage });
+  isAway = false;
+  await assert.rejects(
+    node.run(() => waitForBucket(bucket, { timeoutMs: 3000 })),
+    /server 2: it is the same server as 1/,
+  );
+});
+
+test('the rights that the guide lists are enough', { skip }, async (t) => {
+  const [, rules = ''] = /`(~quorate:.*?)`/.exec(readFileSync(join(repositoryRoot, 'docs/redis.md'), 'utf8')) ?? [];
+  const servers = await startServers(t);
+  const [all, limited] = (await Promise.all([0, 1].map(() => Promise.all(servers.map((one) => one.connect()))))) as [
+    Client[],
+    Client[],
+  ];
+  for (const client of limited) {
+    await client.aclSetUser('few', ['on', 'nopass', ...rules.split(' ')]);
+    await client.sendCommand(['AUTH', 'few', 'any']);
+  }
+  const node = await startClient(t, limited);
+  await node.run(() => Register.set('lease', 1, { bucket, until: PaxosKV.now() + 50 }));
+  await flushAndMerge(all[0] as Client);
+  await node.run(() => until(async () => (await PaxosKV.keys({ bucket })).length === 0));
+  for (const client of all) assert.deepEqual(await client.aclLog(), []);
+});
