@@ -4,7 +4,7 @@ import { test, type TestContext } from 'node:test';
 import { RedisServer } from '../../kv/bucket/redis/client.ts';
 import { SCRIPTS } from '../../kv/bucket/redis/scripts.ts';
 import { epochText } from '../../kv/bucket/redis/texts.ts';
-import { PaxosKV, redis, startQuorate, waitForBucket, type RedisClient } from '../../kv/index.ts';
+import { PaxosKV, redis, Register, startQuorate, waitForBucket, type RedisClient } from '../../kv/index.ts';
 import { realEnv } from '../../runtime/env.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
@@ -108,6 +108,26 @@ test('a first start during which a server is flushed is made again', { skip }, a
     return clients[0].sendCommand(args);
   };
   assert.deepEqual(await put(await startClient(t, [{ sendCommand }, ...clients.slice(1)]), 'kept'), KEPT);
+});
+
+test('a change that has taken effect does not again when all servers have lost everything', { skip }, async (t) => {
+  const { clients } = await startThree(t);
+  let isDeaf = true;
+  const deaf = clients.map((client): RedisClient => ({
+    async sendCommand(args) {
+      const answer = await client.sendCommand(args);
+      if (isDeaf && args.includes('accept')) await new Promise(() => undefined);
+      return answer;
+    },
+  }));
+  const [node, other] = [await startClient(t, deaf), await startClient(t, clients)];
+  const changed = node.run(() => Register.change('count', (count: number | null) => (count ?? 0) + 1, PATIENT));
+  const refused = assert.rejects(changed, { outcome: 'unknown' });
+  await until(async () => (await other.run(() => Register.get('count', PATIENT))) === 1);
+  await Promise.all(clients.map((client) => client.flushAll()));
+  isDeaf = false;
+  await refused;
+  assert.equal(await other.run(() => Register.get('count', PATIENT)), null);
 });
 
 test('a change of configuration that a restart of all has interrupted is finished', { skip }, async (t) => {

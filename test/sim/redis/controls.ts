@@ -43,16 +43,6 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'of swept.sources)',
     'of swept.sources.slice(0, 1))',
   ]),
-  control('applies-again', 'what may have taken effect does not when the bucket has begun anew', 'ruin', 1000, [
-    'proposer/proposer-engine',
-    'const exposed = isAnew ?',
-    'const exposed = false ?',
-  ]),
-  control('place-by-files', 'the files of a Redis server do not say whose place it takes', 'losses', 1000, [
-    'redis/client',
-    "if (isAwake === '1')",
-    "if (id !== '')",
-  ]),
   control('same-members', 'a proposer that restarts speaks with the Redis servers anew', 'restarts', 60, [
     'partition-tree',
     'env, createMembers())',

@@ -3,6 +3,7 @@
  * servers must vote again and stay so, every history must be that of a register, and what has ended must be gone.
  */
 import { readHeld } from '../../../kv/bucket/redis/merging.ts';
+import { OWN } from '../../../kv/bucket/redis/scripts.ts';
 import { streamOf } from '../../../kv/testing/random.ts';
 import { Checks } from '../cluster/checks.ts';
 import { Faults } from '../cluster/faults.ts';
@@ -122,7 +123,9 @@ class Run {
     const { servers, sites } = this.world;
     const pastMs = Math.min(...sites.map((site) => this.world.systemTimeOf(site)));
     const held = servers.flatMap((one) =>
-      readHeld([...this.members.hashOf(one)].filter(([field]) => field.startsWith('k')).flat()),
+      readHeld(
+        [...this.members.hashOf(one)].filter(([field]) => field.startsWith('k') && !field.startsWith(OWN)).flat(),
+      ),
     );
     const live = held.filter(([, { cell }]) => cell?.live === true && (cell.bind?.until ?? Infinity) > pastMs);
     return held.flatMap(([key]) => (live.some(([other]) => other === key) ? [] : [key.slice(-2)]));

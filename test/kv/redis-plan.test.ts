@@ -1,0 +1,52 @@
+/** What is to be done about five Redis servers, in moments that the simulation meets once in a thousand seeds. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Standing } from '../../kv/bucket/redis/client.ts';
+import { newestSeen, planStep, type Seen, type Step } from '../../kv/bucket/redis/plan.ts';
+import { configText, firstConfig, nextConfig } from '../../kv/bucket/redis/texts.ts';
+
+const FIRST = firstConfig(['a', 'b', 'c', 'd', 'e']);
+const AWAY: Seen = { standing: null, lastId: '' };
+
+/** As a client sees it that has just started. */
+function server(id: string, more: Partial<Standing> = {}): Seen {
+  const standing = {
+    run: '',
+    id,
+    isAwake: true,
+    epoch: 1,
+    isActive: true,
+    config: configText(FIRST),
+    claim: '',
+    next: '',
+  };
+  return { standing: { ...standing, ...more }, lastId: '' };
+}
+
+const restarted = (id: string, claim: string): Seen => server(id, { isAwake: false, claim });
+const empty = (claim: string): Seen => server('', { isAwake: false, isActive: false, epoch: 0, config: '', claim });
+const plan = (...seen: Seen[]): Step => planStep(seen, newestSeen(seen, null));
+const [c, d, e] = ['c', 'd', 'e'].map((id) => server(id)) as [Seen, Seen, Seen];
+
+test('a server with the files of one that is away does not get its place', () => {
+  assert.deepEqual(plan(AWAY, restarted('a', 'new'), c, d, e), { kind: 'rest', waits: null });
+  const known = { ...restarted('a', 'new'), lastId: 'b' };
+  assert.deepEqual(plan(AWAY, known, c, d, e), { kind: 'decide', ids: ['a', 'new', 'c', 'd', 'e'] });
+});
+
+test('an empty server does not get the place of one that was restarted', () => {
+  const step = plan(restarted('a', 'again'), empty('new'), c, d, e);
+  assert.deepEqual(step, { kind: 'decide', ids: ['a', 'new', 'c', 'd', 'e'] });
+});
+
+test('a server that was trusted while others had it replaced is told of that', () => {
+  const config = configText(nextConfig(FIRST, ['new', 'b', 'c', 'd', 'e']));
+  const others = ['b', 'c', 'd', 'e'].map((id) => server(id, { epoch: 2, config }));
+  assert.deepEqual(plan(server('a', { claim: 'new' }), ...others), { kind: 'adopt', servers: [0] });
+});
+
+test('a bucket whose configurations do not name their founding goes on', () => {
+  const all = ['a', 'b', 'c'].map((id) => server(id, { config: '1 a b c' }));
+  assert.deepEqual(plan(...all), { kind: 'rest', waits: null });
+  assert.equal(configText(newestSeen(all, null) ?? FIRST), '1 a b c');
+});
