@@ -78,7 +78,9 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
       : null;
   }
   if (resetsOf(newest) < resetsOf(own)) {
-    return members.length > 0 ? { chain: bucket, step: { kind: 'force', members }, delayMs } : null;
+    return members.length > 0
+      ? { chain: bucket, step: { kind: 'force', members }, delayMs: delayMs + holdersGoneMs(state, bucket) }
+      : null;
   }
   if (everyStateIsGone(state, own, bucket)) {
     const fresh = runners.slice(0, newest.seats);

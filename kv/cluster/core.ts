@@ -265,7 +265,7 @@ function forcedText(config: Config): string {
   if (config.prev !== null && isSalvaged(config.prev, config))
     return (
       `bucket ${config.bucket ?? ''} goes on with what is left: ` +
-      'too many members ended before others had taken over their values, and what only they had is lost'
+      'too many members ended before others had taken over their values, and what only they had is lost: keys may be as they were before'
     );
   const what = config.bucket === undefined ? 'the cluster' : `bucket ${config.bucket}`;
   return `${what} was reset by force: it goes on with what ${names} hold, in epoch ${config.epoch}; values may be lost or be back`;

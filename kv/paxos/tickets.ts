@@ -31,11 +31,11 @@ export function isTicketOf(ticket: Ticket, pid: Pid, id: number): boolean {
 }
 
 /**
- * Queues a ticket, so that it can be tried again: one that is there already keeps its place, and its token. With
+ * Queues a ticket, so that it can be tried again: one that is there already keeps its place. With
  * `isRenewing` its life begins anew.
  */
 export function acquireChange(wish: Wish, manner: Manner, isRenewing = false): Change {
-  const renew = renewChange(wish.pid, wish.id);
+  const renew = renewChange(wish.pid, wish.id, false);
   return (cell, b) => {
     const tickets = ticketsOf(cell);
     const known = tickets.find((ticket) => isTicketOf(ticket, wish.pid, wish.id));
@@ -69,15 +69,17 @@ export function releaseChange(gone: readonly Pick<Ticket, 'pid' | 'id'>[], syste
 }
 
 /**
- * Begins the life of a ticket anew, since members may have given the old one up. Place and token stay. The result is
- * the ticket; null: it is not there any more.
+ * Begins the life of a ticket anew, since members may have given the old one up. Its place stays, and so does its token,
+ * unless nobody has had that and it is of another epoch: higher ones may have been given and lost since (10.11). The
+ * result is the ticket; null: it is not there any more.
  */
-export function renewChange(pid: Pid, id: number): Change {
+export function renewChange(pid: Pid, id: number, isHeld = true): Change {
   return (cell, b) => {
     const tickets = ticketsOf(cell);
     const old = tickets.find((ticket) => isTicketOf(ticket, pid, id));
     if (old === undefined) return { draft: null, result: null };
-    const ticket: Ticket = { ...old, life: b };
+    const isStale = !isHeld && old.token !== null && old.token.epoch < b.epoch;
+    const ticket: Ticket = { ...old, life: b, token: isStale ? b : old.token };
     return { draft: draftOf(tickets.map((one) => (one === old ? ticket : one))), result: ticket };
   };
 }

@@ -242,6 +242,11 @@ export class Instance {
     } catch (error) {
       // the store ended, and with it the watch, which begins again with what is there then
       unlessOfStore(error);
+      if (hasCode(error, 'invalid_value'))
+        tellTrouble(
+          this.#at,
+          `schedule ${name} has stopped, as its record is too large: remove it, and start it again`,
+        );
     } finally {
       this.#isAsking = false;
       this.#lookWhetherOver();

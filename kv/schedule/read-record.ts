@@ -12,7 +12,7 @@ import {
   type Shape,
 } from '../server/shape.ts';
 import { CHOICES, INTERVAL_MS_MIN } from './options.ts';
-import { OUTCOMES, type Plan, type ScheduleRecord } from './record.ts';
+import { OUTCOMES, RUNNING_MAX, type Plan, type ScheduleRecord } from './record.ts';
 import { isReadable } from './ticks.ts';
 
 /** The parser of cron knows no later years. */
@@ -42,6 +42,8 @@ const TICK = { id: isText, plannedMs: isInstant, attempt: isCount };
 const RUN = { runner: isPid, claim: isCount, lock: isText, isReplaced: isFlag, isPending: optional(isFlag) };
 const PAST = { outcome: oneOf(OUTCOMES), node: orNull(isText), endedMs: isInstant, error: orNull(isText) };
 
+const isRuns = listOf(object({ ...TICK, ...RUN, startedMs: isInstant }));
+
 const isRecord = object({
   name: isText,
   plan: (plan) => hasPlanFields(plan) && isReadable(plan as Plan),
@@ -51,7 +53,7 @@ const isRecord = object({
   isPaused: isFlag,
   version: isSpan,
   due: listOf(object(TICK)),
-  running: listOf(object({ ...TICK, ...RUN, startedMs: isInstant })),
+  running: (runs) => isRuns(runs) && (runs as unknown[]).length <= RUNNING_MAX,
   past: listOf(object({ ...TICK, ...PAST, startedMs: orNull(isInstant) })),
 });
 

@@ -94,7 +94,10 @@ export interface ScheduleRecord extends Timing {
 export const LATE_MS: number = 60_000;
 /** More are not made up for, and not queued. */
 export const DUE_MAX = 100;
+/** Where runs may overlap: each change of the record goes through all of them. */
+export const RUNNING_MAX = 256;
 const PAST_MAX = 20;
+const BY_HAND = ' by hand';
 /** A tick is decided on within milliseconds. */
 const OUTAGE_MS = 1000;
 
@@ -146,7 +149,7 @@ export function decide(record: ScheduleRecord, nowMs: number): ScheduleRecord {
 /** `isFree`: no job ran when it came. Several that come late together have not been in each other's way. */
 function admit(record: ScheduleRecord, tick: Tick, isFree: boolean, nowMs: number): ScheduleRecord {
   const { plan, due, running } = record;
-  if (isFree || plan.overlap === 'allow' || (plan.overlap === 'queue' && due.length < DUE_MAX))
+  if (isFree || ((plan.overlap === 'allow' || plan.overlap === 'queue') && due.length < DUE_MAX))
     return { ...record, due: [...due, tick] };
   if (plan.overlap !== 'replace') return withPast(record, [notRun('skipped', nowMs)(tick)]);
   const told = running.map((run) => ({ ...run, isReplaced: true }));
@@ -154,14 +157,20 @@ function admit(record: ScheduleRecord, tick: Tick, isFree: boolean, nowMs: numbe
 }
 
 /** Can somebody take a tick? */
-export function isOpen({ plan, due, running }: ScheduleRecord): boolean {
-  return due.length > 0 && (running.length === 0 || plan.overlap === 'allow');
+export function isOpen(record: ScheduleRecord): boolean {
+  return nextDue(record) !== undefined && record.running.length < (record.plan.overlap === 'allow' ? RUNNING_MAX : 1);
+}
+
+/** In a pause only what was asked for by hand; the others wait for its end. */
+function nextDue({ due, isPaused }: ScheduleRecord): Tick | undefined {
+  return due.find(({ id }) => !isPaused || id.endsWith(BY_HAND));
 }
 
 /** That instance runs what is due next; the same record when there is nothing to run, or it was done before. */
 export function take(record: ScheduleRecord, who: Claim, nowMs: number): ScheduleRecord {
-  const [next, ...due] = record.due;
+  const next = nextDue(record);
   if (next === undefined || !isOpen(record) || runOf(record, who) !== undefined) return record;
+  const due = record.due.filter((tick) => tick !== next);
   const { runner, claim } = who;
   const lock = record.plan.overlap === 'allow' ? next.id : record.name;
   const run: Run = { ...next, attempt: next.attempt + 1, runner, claim, lock, startedMs: nowMs, isReplaced: false };
@@ -223,7 +232,7 @@ function admitSkipped(record: ScheduleRecord, nowMs: number): ScheduleRecord {
 
 /** The run that was asked for at that moment. */
 export function idByHand(name: string, nowMs: number): string {
-  return `${tickOf(name, nowMs).id} by hand`;
+  return tickOf(name, nowMs).id + BY_HAND;
 }
 
 /** One run more, now, whatever the plan says; the same record when it was done before. */

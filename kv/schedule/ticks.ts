@@ -97,6 +97,7 @@ export function isReadable({ when, timeZone }: Timing['plan']): boolean {
 
 const parsed: Map<string, Cron> = new Map();
 const PARSED_MAX = 1000;
+const CHARACTERS_MAX = 1000;
 /** As node-cron takes them; the parser knows their first three letters. */
 const LONG_NAME =
   /\b(?:(?:sun|mon|tues|wednes|thurs|fri|satur)day|january|february|march|april|june|july|august|september|october|november|december)\b/gi;
@@ -105,6 +106,8 @@ function cronOf(when: string, timezone: string): Cron {
   const key = `${timezone} ${when}`;
   let cron = parsed.get(key);
   if (cron === undefined) {
+    // the parser counts through every range in it
+    if (when.length > CHARACTERS_MAX) throw new RangeError(`it has more than ${CHARACTERS_MAX} characters`);
     cron = new Cron(
       when.replace(LONG_NAME, (name) => name.slice(0, 3)),
       { timezone },
@@ -153,10 +156,10 @@ const formats: Map<string, Intl.DateTimeFormat> = new Map();
 /** How far the clocks of a zone are ahead of UTC. */
 function offsetOf(timeZone: string, atMs: number): number {
   if (timeZone === 'UTC') return 0;
-  let format = formats.get(timeZone);
+  let format = formats.get(timeZone.toLowerCase());
   if (format === undefined) {
     format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
-    formats.set(timeZone, format);
+    formats.set(timeZone.toLowerCase(), format);
   }
   const name = format.formatToParts(atMs).find(({ type }) => type === 'timeZoneName')?.value ?? '';
   const [, sign, hours, minutes = 0, seconds = 0] = /([+-])(\d+):?(\d+)?:?(\d+)?/.exec(name) ?? [];

@@ -237,7 +237,10 @@ function dialFailure(
     };
   }
   if (code.includes('ALERT') || (secured && !answered)) {
-    const alert = failure === null ? 'it closed the connection right after the TLS handshake' : lastLine(failure);
+    const alert =
+      failure === null
+        ? 'it closed the connection right after the TLS handshake, as it also does when too many connect at once'
+        : lastLine(failure);
     return { reason: 'tls_refused', message: `the other side does not take our certificate (${alert})` };
   }
   if (code.startsWith('ERR_SSL') || (code === 'ECONNRESET' && !secured)) {

@@ -1,7 +1,7 @@
 /** A node without a seat outlives all members, and with them all that was known of its locks (PROTOCOL.md, 10.11). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Leader, Paxtor, Register, type Hold, type Quorate } from '../../kv/index.ts';
+import { Cluster, Leader, Paxtor, Register, type Hold, type Quorate } from '../../kv/index.ts';
 import { simulate, type TestNode } from '../../kv/testing/index.ts';
 import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
@@ -105,4 +105,38 @@ test('a lock that was given back is not held again when the bucket goes on with 
     const again = client.run(() => Paxtor.withLock('job', () => 'again'), { withinMs: 60_000 });
     await Promise.all(['n1', 'n2'].map((name) => cluster.restart(name)));
     assert.equal(await again, 'again');
+  }));
+
+test('who is let in after a salvage has a higher token, also when it had been given the lock before', async () => {
+  for (const askedMs of [2, 4, 6])
+    await simulate({ latencyMs: [2, 2] }, async (cluster) => {
+      const tokenOn = (name: string): Promise<string> =>
+        cluster.node(name).run(() => Paxtor.withLock('job', ({ token }) => token), { withinMs: 60_000 });
+      await tokenOn('n2');
+      await cluster.advance(50);
+      const late = tokenOn('n1');
+      await cluster.advance(askedMs);
+      cluster.cut('n1');
+      await cluster.advance(3000);
+      const before = await tokenOn('n2');
+      for (const name of ['n2', 'n3']) cluster.crash(name);
+      cluster.heal();
+      await Promise.all(['n2', 'n3'].map((name) => cluster.restart(name)));
+      assert.ok((await late) > before, `cut off after ${askedMs} ms`);
+    });
+});
+
+test('a reset by force lets nobody in while a node without a seat may still hold the lock', () =>
+  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
+    const n1 = cluster.node('n1');
+    cluster.cut('n1', 'n4');
+    await cluster.advance(20_000);
+    const first = await lock(cluster.node('n4'));
+    for (const name of ['n2', 'n3']) cluster.crash(name);
+    await cluster.advance(50);
+    await n1.run(async () =>
+      Cluster.forceReset({ cluster: (await Cluster.status()).cluster ?? '', members: ['n1@127.0.0.1'] }),
+    );
+    await lock(n1);
+    assert.equal(first.state, 'lost');
   }));

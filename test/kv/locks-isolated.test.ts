@@ -14,12 +14,14 @@ import { standStill, waitsForEver } from './kit/busy-holder.ts';
 
 const module = new URL('./kit/busy-holder.js', import.meta.url).href;
 
-async function withNode(fn: (quorate: Quorate) => Promise<void>): Promise<void> {
-  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false } as const;
+async function withNode(fn: (quorate: Quorate, log: readonly string[]) => Promise<void>): Promise<void> {
+  const log: string[] = [];
+  const logger = (_level: string, line: string): void => void log.push(line);
+  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger } as const;
   const epmd = { port: await freePort() };
   const quorate = await startQuorate({ name: 'busy@127.0.0.1', cookie: 'secret', epmd, ...alone });
   try {
-    await fn(quorate);
+    await fn(quorate, log);
   } finally {
     await quorate.stop();
   }
@@ -50,10 +52,11 @@ async function startWork(t: TestContext, self: Self, how: string): Promise<{ pid
 }
 
 test('so is one in withLock', (t) =>
-  withNode(({ node }) =>
+  withNode(({ node }, log) =>
     node.run(async (self) => {
       const isGone = isDown(self.monitor((await startWork(t, self, 'withLock')).pid));
       await Paxtor.withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
+      await until(() => log.some((line) => line.includes('an isolated process is killed: its lock is lost')));
     }),
   ));
 

@@ -1,8 +1,10 @@
-/** Buckets in Redis with large values, many ends and few rights. */
+/** Buckets in Redis with large values, many ends, few rights and clients of all kinds. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { createClient } from 'redis';
+import { epochText } from '../../kv/bucket/redis/texts.ts';
 import { PaxosKV, redis, Register, waitForBucket, type RedisClient } from '../../kv/index.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { skipWithoutRedis, startBucketNode, startServers, type Client } from '../kit/redis-servers.ts';
@@ -29,7 +31,7 @@ async function flushAndMerge(client: Client): Promise<void> {
   await until(async () => (await client.hGet(hash, 'active')) === '1', 'the merge', 60_000);
 }
 
-test('large values are merged and listed a few at a time', { skip }, async (t) => {
+test('large values are written, read, merged and listed a few at a time', { skip }, async (t) => {
   const clients = await connectThree(t);
   let largest = 0;
   const measured = clients.map((client): RedisClient => ({
@@ -41,7 +43,9 @@ test('large values are merged and listed a few at a time', { skip }, async (t) =
   }));
   const node = await startClient(t, measured);
   const value = 'x'.repeat(500_000);
-  for (let i = 0; i < 30; i++) await node.run(() => PaxosKV.put(i, value, PATIENT));
+  const keys = Array.from({ length: 30 }, (_, i) => i);
+  await node.run(() => Promise.all(keys.map((key) => PaxosKV.put(key, value, PATIENT))));
+  assert.ok((await node.run(() => Promise.all(keys.map((key) => PaxosKV.get(key, PATIENT))))).every(({ ok }) => ok));
   await flushAndMerge(clients[0]);
   await flushAndMerge(clients[1]);
   assert.equal((await node.run(() => PaxosKV.keys({ bucket }))).length, 30);
@@ -103,4 +107,32 @@ test('the rights that the guide lists are enough', { skip }, async (t) => {
   await flushAndMerge(all[0] as Client);
   await node.run(() => until(async () => (await PaxosKV.keys({ bucket })).length === 0));
   for (const client of all) assert.deepEqual(await client.aclLog(), []);
+});
+
+test('a listing goes on while a server is replaced', { skip }, async (t) => {
+  const clients = await connectThree(t);
+  const node = await startClient(t, clients);
+  await node.run(() => PaxosKV.put('kept', 1, PATIENT));
+  // another client gets there first, and this one is an epoch behind
+  await clients[0].flushAll();
+  await startClient(t, clients);
+  await until(async () => (await clients[1].hGet(hash, 'epoch')) === epochText(2));
+  assert.deepEqual(await node.run(() => PaxosKV.keys({ bucket })), ['kept']);
+});
+
+test('a server is looked at again when its client never answers what was under way', { skip }, async (t) => {
+  const clients = await connectThree(t);
+  let [isDropping, dropped] = [false, 0];
+  const sendCommand = (args: string[]): Promise<unknown> =>
+    isDropping ? new Promise(() => dropped++) : clients[0].sendCommand(args);
+  await startClient(t, [{ sendCommand }, ...clients.slice(1)]);
+  isDropping = true;
+  await until(() => dropped > 0);
+  isDropping = false;
+  await flushAndMerge(clients[0]);
+});
+
+test('a client whose keyPrefix would not apply is refused', () => {
+  const clients = [1, 2, 3].map(() => createClient({ keyPrefix: 'staging:' }));
+  assert.throws(() => redis(clients), /client 1 has a keyPrefix/);
 });

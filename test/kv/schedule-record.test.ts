@@ -5,12 +5,14 @@ import {
   agreeOn,
   begin,
   decide,
+  DUE_MAX,
   end,
   giveBack,
   idByHand,
   isOpen,
   nextLookMs,
   pauseOrResume,
+  RUNNING_MAX,
   runNow,
   runOf,
   take,
@@ -202,4 +204,20 @@ test('a record whose next tick no date can show counts as none', () => {
   assert.notEqual(readRecord(createRecord()), null);
   assert.equal(readRecord({ ...createRecord(), delayMs: 1e300 }), null);
   assert.equal(readRecord(createRecord({ when: Number.MAX_SAFE_INTEGER })), null);
+});
+
+test('in a pause ticks that wait are not begun, and one by hand is', () => {
+  const paused = pauseOrResume(decide(createRecord({ overlap: 'queue' }), 1000), true, 1500);
+  assert.deepEqual([paused.due.length, isOpen(paused)], [1, false]);
+  assert.equal(take(runNow(paused, 1600), claimOf(1), 1600).running[0]?.id, idByHand('job', 1600));
+  assert.ok(isOpen(pauseOrResume(paused, false, 1700)));
+});
+
+test('runs that never end do not make the record grow for ever, nor is a larger one taken', () => {
+  let record = createRecord({ overlap: 'allow' });
+  for (let i = 1; i <= 500; i++) record = take(decide(record, i * 1000), claimOf(1, i), i * 1000);
+  assert.deepEqual([record.running.length, record.due.length], [RUNNING_MAX, DUE_MAX]);
+  assert.equal(readRecord(record), record);
+  assert.equal(readRecord({ ...record, running: [...record.running, ...record.running] }), null);
+  assert.equal(readRecord(createRecord({ when: `* * * * * * ${'1-9999,'.repeat(200)}1` })), null);
 });

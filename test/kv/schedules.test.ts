@@ -331,6 +331,10 @@ test('what is due is run within seconds when the clock was set, or the machine a
     await eventually(() =>
       lines.some((line) => /next 1?\d\d minutes were given out: a clock is or was wrong/.test(line)),
     );
+    // what that line advises
+    await on(quorate, () => Schedule.remove('job'));
+    const anew = await startOn([quorate], {}, undefined, 500);
+    await eventually(() => anew.length > 0);
   });
 });
 

@@ -1,10 +1,9 @@
 /**
  * An acceptor at work inside its process: feeds requests to the pure steps and carries their effects out. Requests of
- * the proposer on the same thread are plain calls; those of other nodes come in batches and are answered in one batch
- * each. It has the table only while it is the present owner, and holds nothing itself that a restarted acceptor process
+ * the proposer on the same thread are plain calls; those of other nodes come in batches and are answered in batches.
+ * It has the table only while it is the present owner, and holds nothing itself that a restarted acceptor process
  * would miss.
  */
-import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
 import { reasonOf } from '../../../runtime/process/exit.ts';
 import type { Self } from '../../../runtime/process/self.ts';
@@ -23,13 +22,14 @@ import { Joining } from './joining.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { Missed } from './missed.ts';
+import { Replies } from './replies.ts';
 import { Snapshots, type SnapshotAsk, type SnapshotPage } from './snapshots.ts';
 import { assertStorable } from './storable.ts';
 import type { LocalAcceptor, Needs } from '../partition.ts';
 import { TicketWatch } from './ticket-watch.ts';
 import { Upkeep } from './upkeep.ts';
 import type { BucketView, ClusterCast } from '../../cluster/messages/view.ts';
-import { pushReply, readRequests, replyTerm, sealOf, type RequestBatch } from '../wire.ts';
+import { replyTerm, sealOf, type RequestBatch } from '../wire.ts';
 
 const EFFECTS_KEPT = 64;
 
@@ -59,8 +59,7 @@ export class AcceptorEngine implements LocalAcceptor {
   /** Of the requests that are meant for this incarnation; none before it knows its cluster. */
   #seal = -1;
   #localReply: RegisterReply | null = null;
-  readonly #replies: TermWriter = new TermWriter();
-  readonly #pushReply = (reply: RegisterReply): void => pushReply(this.#replies, reply);
+  readonly #replies: Replies = new Replies();
   readonly #keepReply = (reply: RegisterReply): void => void (this.#localReply = reply);
 
   constructor(shared: Shared, self: Self, core: Acceptor) {
@@ -115,28 +114,23 @@ export class AcceptorEngine implements LocalAcceptor {
     else disk.whenSynced(() => void (this.#self.signal.aborted || then()));
   }
 
-  /** A batch of another node's proposer: answered in one message. */
+  /** A batch of another node's proposer. */
   onRequests(batch: RequestBatch): void {
-    const replies = this.#replies;
-    replies.position = 0; // a batch that could not be read to its end is not answered
-    if (batch.seal !== this.#seal) return this.#refuse(batch, replies);
+    if (batch.seal !== this.#seal) return this.#refuse(batch);
     const hasTrouble = troubleOf(this.#shared.table) !== null;
-    readRequests(batch, this.core.clock, (message) => {
-      if (hasTrouble) {
-        const absent = this.#absent(message);
-        if (absent !== null) pushReply(replies, absent);
-        return;
-      }
+    const take = (message: RegisterRequest): void => {
+      if (hasTrouble) return this.#replies.push(this.#absent(message));
       assertStorable(message, this.core.keys);
       this.#step(message);
-      this.#carryOut(this.#pushReply);
+      this.#carryOut(this.#replies.push);
       this.#shared.proposer?.overheard(message);
+    };
+    this.#replies.answer(batch, this.core.clock, take, (bytes) => {
+      const { place, epoch: e, clock } = this.core;
+      const term = replyTerm(batch.ticket, place, e, clock, bytes);
+      if (hasTrouble) this.#self.send(batch.from, term);
+      else this.#whenSafe(() => this.#self.send(batch.from, term));
     });
-    if (replies.position === 0) return;
-    const { place, epoch: e, clock } = this.core;
-    const term = replyTerm(batch.ticket, place, e, clock, replies.take());
-    if (hasTrouble) this.#self.send(batch.from, term);
-    else this.#whenSafe(() => this.#self.send(batch.from, term));
   }
 
   /**
@@ -154,12 +148,14 @@ export class AcceptorEngine implements LocalAcceptor {
   }
 
   /** Sent to another incarnation, or to a member of another cluster, that had this name: nobody votes in its place. */
-  #refuse(batch: RequestBatch, replies: TermWriter): void {
-    readRequests(batch, this.core.clock, ({ kind, epoch: e, ballot: b }) => {
+  #refuse(batch: RequestBatch): void {
+    const take = ({ kind, epoch, ballot }: RegisterRequest): void => {
       if (kind !== 'chosen' && kind !== 'forget')
-        pushReply(replies, { kind: 'inactive', from: -1, epoch: e, ballot: b, clock: 0 });
-    });
-    if (replies.position > 0) this.#self.send(batch.from, replyTerm(batch.ticket, -1, batch.epoch, 0, replies.take()));
+        this.#replies.push({ kind: 'inactive', from: -1, epoch, ballot, clock: 0 });
+    };
+    const send = (bytes: Uint8Array): void =>
+      this.#self.send(batch.from, replyTerm(batch.ticket, -1, batch.epoch, 0, bytes));
+    this.#replies.answer(batch, this.core.clock, take, send);
   }
 
   /** False: this boot has to be given up, and its table with it. */

@@ -11,7 +11,7 @@ import { createTicket, pushRequest, requestTerm, sealOf, type Addressee, type Re
 
 /**
  * With so many a batch leaves at once, and the others work on it while this node makes the next. If all of a turn went
- * together, each side would wait while the other one works.
+ * together, each side would wait while the other one works. Acceptors take no more (acceptor/replies.ts).
  */
 const REQUESTS_MAX = 64;
 

@@ -97,7 +97,10 @@ export class RedisServer {
     });
   }
 
-  /** Looks how it stands, for as long as it may be silent. One question at a time: a client may keep them all. */
+  /**
+   * Looks how it stands, for as long as it may be silent. One question at a time, as a client may keep them all;
+   * each has an end, as a client may never answer one that was under way when its connection broke.
+   */
   look(): Promise<void> {
     if (this.#looking !== null) return Promise.resolve();
     return new Promise((resolve) => {
@@ -139,9 +142,9 @@ export class RedisServer {
     // the first question already writes, which a replica or a cluster refuses in words of its own
     if (this.#checkedRun === '') await this.#checkSettings();
     // one that is full, read-only or cannot save answers all that only reads
-    if (this.trouble !== null) await this.#send('SET', besideOf(this.#bucket, 'probe'), '', 'PX', String(SILENCE_MS));
+    if (this.trouble !== null) await this.command('SET', besideOf(this.#bucket, 'probe'), '', 'PX', String(SILENCE_MS));
     const digits = Buffer.from(this.#env.randomBytes(8)).toString('hex');
-    const [run, id, isAwake, epoch, isActive, config, claim, next] = (await this.run('status', [digits])) as string[];
+    const [run, id, isAwake, epoch, isActive, config, claim, next] = (await this.ask('status', digits)) as string[];
     if (run !== this.#checkedRun) {
       if (this.#checkedRun !== '') await this.#checkSettings();
       this.#checkedRun = run as string;

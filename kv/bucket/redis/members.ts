@@ -118,12 +118,27 @@ export class RedisMembers implements ForeignMembers {
     }
   }
 
-  async names(selector: Selector | null, after: string): Promise<Names | null> {
-    return this.#config === null ? null : namesAfter(this.#config, this.#holders(this.#config), selector, after);
+  names(selector: Selector | null, after: string): Promise<Names | null> {
+    return this.#list((config, holders) => namesAfter(config, holders, selector, after));
   }
 
-  async agreedOn(keys: readonly Key[]): Promise<Uint8Array | null> {
-    return this.#config === null ? null : agreedOn(this.#config, this.#holders(this.#config), keys, this.#hasEnded);
+  agreedOn(keys: readonly Key[]): Promise<Uint8Array | null> {
+    return this.#list((config, holders) => agreedOn(config, holders, keys, this.#hasEnded));
+  }
+
+  /** Servers that have gone on to another configuration answer when this client has followed them. */
+  async #list<T>(ask: (config: Config, holders: Holders) => Promise<T | null>): Promise<T | null> {
+    for (const untilMs = this.#env.now() + DECIDE_MS; this.#config !== null;) {
+      const found = await ask(
+        this.#config,
+        idsOf(this.#config).map((id) => this.#holderOf(id)),
+      );
+      if (found !== null || this.#isClosed || this.#env.now() > untilMs || this.#proposer?.hasQuorum() !== true)
+        return found;
+      this.#lookSoon();
+      await new Promise<void>((resolve) => this.#env.setTimer(2 * SOON_MS, resolve));
+    }
+    return null;
   }
 
   /** Who reads a key ends it, if its time has come. */
@@ -132,10 +147,6 @@ export class RedisMembers implements ForeignMembers {
     const read = await outcomeOf(this.#lives, createRead(key, { deadlineMs: this.#env.now() + DECIDE_MS }));
     return read.kind === 'ok' && read.cell?.live !== true;
   };
-
-  #holders({ members }: Config): Holders {
-    return members.map(({ id }) => this.#holderOf(id));
-  }
 
   /** Whoever sweeps has the turn for all clients. */
   async #takeSweep(forMs: number): Promise<Swept | null> {
@@ -304,7 +315,10 @@ export class RedisMembers implements ForeignMembers {
   async #merge(to: RedisServer, config: Config): Promise<boolean> {
     const merger = besideOf(this.#bucket, 'merger');
     if (!(await to.command('SET', merger, this.#name, 'NX', 'PX', String(MERGER_MS)))) return false;
-    const keep = (): Promise<unknown> => to.command('SET', merger, this.#name, 'PX', String(MERGER_MS));
+    const keep = (): Promise<unknown> =>
+      this.#isClosed
+        ? Promise.reject(new Error('the bucket has stopped'))
+        : to.command('SET', merger, this.#name, 'PX', String(MERGER_MS));
     try {
       const sources = this.#sources(config).filter(({ server }) => server !== to);
       // where too many vote only since this epoch, others can merge from them in the next one

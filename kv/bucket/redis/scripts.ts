@@ -91,7 +91,8 @@ end
  * - `chosen`: 1 when it was a fast one
  * - `forget`: the floor
  *
- * The parts of an entry stand where texts.ts has them. Without an answer a step leaves an empty one.
+ * The parts of an entry stand where texts.ts has them. Without an answer a step leaves an empty one. When the
+ * answers fill a page the other steps are not taken.
  */
 const STEPS: Script = script(`${MEMBER}${OVER}
 if not active then return {'inactive'} end
@@ -166,10 +167,12 @@ function step.forget(ballot, above)
   return {}
 end
 
-local before, replies = clock, {'done'}
+local before, replies, bytes = clock, {'done'}, 0
 for i = 3, #ARGV, 5 do
   look(ARGV[i + 1])
   replies[#replies + 1] = step[ARGV[i]](ARGV[i + 2], ARGV[i + 3], ARGV[i + 4])
+  bytes = bytes + #(held or '')
+  if bytes >= ${PAGE_BYTES} then break end
 end
 if clock ~= before then redis.call('HSET', H, 'clock', clock) end
 return replies

@@ -10,6 +10,7 @@ import { epochText } from './texts.ts';
 
 /** A server does nothing else meanwhile. */
 const STEPS_MAX = 200;
+const BYTES_MAX = 1 << 20;
 const HINT_MS = 10;
 
 /** Where the server stands in the configuration under which it is asked. */
@@ -33,6 +34,7 @@ export class StepQueue {
   #seat: Seat | null = null;
   #args: string[] = [];
   #asked: Ballot[] = [];
+  #bytes = 0;
   #isArmed = false;
   #timer: TimerHandle | null = null;
 
@@ -43,9 +45,13 @@ export class StepQueue {
   }
 
   push(seat: Seat, message: RegisterRequest): void {
-    if (seat.id !== this.#seat?.id || seat.epoch !== this.#seat.epoch || this.#asked.length >= STEPS_MAX) this.flush();
+    const isFull = this.#asked.length >= STEPS_MAX || this.#bytes >= BYTES_MAX;
+    if (isFull || seat.id !== this.#seat?.id || seat.epoch !== this.#seat.epoch) this.flush();
     this.#seat = seat;
-    this.#args.push(...stepOf(message));
+    for (const part of stepOf(message)) {
+      this.#args.push(part);
+      this.#bytes += part.length;
+    }
     this.#asked.push(message.ballot);
     const isHint = message.kind === 'chosen' || message.kind === 'forget';
     if (isHint) this.#timer ??= this.#env.setTimer(HINT_MS, this.flush, true);
@@ -63,10 +69,12 @@ export class StepQueue {
     if (seat === null || asked.length === 0) return;
     this.#args = [];
     this.#asked = [];
+    this.#bytes = 0;
     void this.#ask(seat, args, asked);
   };
 
-  async #ask({ id, place: from, epoch }: Seat, args: readonly string[], asked: readonly Ballot[]): Promise<void> {
+  async #ask(seat: Seat, args: readonly string[], asked: readonly Ballot[]): Promise<void> {
+    const { id, place: from, epoch } = seat;
     try {
       const [kind, ...answers] = await this.#server.run('steps', [id, epochText(epoch), ...args]);
       if (kind !== 'done') {
@@ -78,6 +86,9 @@ export class StepQueue {
         const reply = readReply(answer as readonly string[], { from, epoch, ballot: asked[i] as Ballot });
         if (reply !== null) this.#listener.hear(reply);
       }
+      const { length } = answers;
+      if (length < asked.length)
+        void this.#ask(seat, args.slice((length * args.length) / asked.length), asked.slice(length));
     } catch (error) {
       this.#listener.lose((error as Error).message);
     }

@@ -40,7 +40,7 @@ export function redis(clients: readonly RedisClient[]): RedisStorage {
   return new RedisStorage([...clients]);
 }
 
-type Options = { readonly autoResendUnfulfilledCommands?: boolean };
+type Options = { readonly autoResendUnfulfilledCommands?: boolean; readonly keyPrefix?: unknown };
 
 function checkClient(client: unknown, which: string): void {
   const { call, sendCommand, options } = (client ?? {}) as Partial<CallingClient> & {
@@ -49,6 +49,12 @@ function checkClient(client: unknown, which: string): void {
   };
   if (typeof call !== 'function' && typeof sendCommand !== 'function') {
     throw new BadArgumentError(`redis: ${which} is no client of redis or ioredis: it has neither sendCommand nor call`);
+  }
+  // installations that are to be apart would share their buckets
+  if (typeof call !== 'function' && options?.keyPrefix) {
+    throw new BadArgumentError(
+      `redis: ${which} has a keyPrefix, which does not apply to what is sent here: take a client without, and put the prefix into the name of the bucket`,
+    );
   }
   // a vote that is cast again after it was forgotten would count for something else
   if (typeof call === 'function' && options?.autoResendUnfulfilledCommands !== false) {

@@ -10,7 +10,7 @@ import { createCollect, createErase, type Operation } from '../../paxos/operatio
 import type { Settled } from '../requests.ts';
 import type { LocalProposer } from '../partition.ts';
 import { readHeld, type Source } from './merging.ts';
-import { ballotText, epochText } from './texts.ts';
+import { epochText } from './texts.ts';
 
 const TICK_MS = 1000;
 const PAGE_KEYS = '500';
@@ -30,8 +30,6 @@ export class RedisUpkeep {
   /** The servers to sweep, if it is this client's turn. */
   readonly #takeTurn: (forMs: number) => Promise<Swept | null>;
   readonly #gone: Map<Key, true> = new KeyMap();
-  /** What the sweep before found only promised: somebody may just have been at work there. */
-  #suspects: Map<string, true> = new KeyMap();
   #sweepAtMs: number;
   #isSweeping = false;
   #isCollecting = false;
@@ -91,23 +89,17 @@ export class RedisUpkeep {
   async #sweep(): Promise<void> {
     const swept = await this.#takeTurn(this.#sweepMs);
     if (swept === null) return;
-    const before = this.#suspects;
-    this.#suspects = new KeyMap();
-    for (const source of swept.sources) await this.#sweepOne(source, swept.epoch, before);
+    for (const source of swept.sources) await this.#sweepOne(source, swept.epoch);
   }
 
-  async #sweepOne({ server, id }: Source, epoch: number, before: ReadonlyMap<string, true>): Promise<void> {
+  async #sweepOne({ server, id }: Source, epoch: number): Promise<void> {
     let cursor = '0';
     do {
       const page = await server.ask('waste', id, epochText(epoch), cursor, PAGE_KEYS);
       if (page[0] !== 'page') return;
-      await this.#each(readHeld(page[1] as readonly string[]), async ([key, { cell, promised }]) => {
-        const seen = ballotText(promised) + key;
-        if (cell?.bind) {
-          const erased = await this.#run(createErase(key, cell.bind.life, this.#settings()));
-          if (erased.kind === 'ok') await this.#collect(key);
-        } else if (before.has(seen)) await this.#collect(key);
-        else this.#suspects.set(seen, true);
+      await this.#each(readHeld(page[1] as readonly string[]), async ([key, { cell }]) => {
+        const erased = cell?.bind ? await this.#run(createErase(key, cell.bind.life, this.#settings())) : null;
+        if (erased === null || erased.kind === 'ok') await this.#collect(key);
       });
       cursor = page[2] as string;
     } while (cursor !== '0');

@@ -1,0 +1,36 @@
+/** An acceptor's replies to one batch of requests: they go together, unless they are large. */
+import { TermWriter } from '../../../runtime/codec/term-writer.ts';
+import type { RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
+import { malformed } from '../fields.ts';
+import { pushReply, readRequests, type RequestBatch } from '../wire.ts';
+
+/** A message ends with the reply that fills it. */
+const BYTES_MAX = 1 << 20;
+/** As many as a proposer sends at once: a few bytes may ask for a megabyte. */
+const REQUESTS_MAX = 64;
+
+export class Replies {
+  readonly #writer: TermWriter = new TermWriter();
+
+  readonly push = (reply: RegisterReply | null): void => {
+    if (reply !== null) pushReply(this.#writer, reply);
+  };
+
+  /** `take` pushes the reply to a request, if it has one. Throws `bad_frame`; then the rest is not answered. */
+  answer(
+    batch: RequestBatch,
+    clock: number,
+    take: (request: RegisterRequest) => void,
+    send: (bytes: Uint8Array) => void,
+  ): void {
+    const writer = this.#writer;
+    writer.position = 0;
+    let count = 0;
+    readRequests(batch, clock, (request) => {
+      if (request.kind !== 'chosen' && ++count > REQUESTS_MAX) throw malformed('a batch of too many requests');
+      take(request);
+      if (writer.position >= BYTES_MAX) send(writer.take());
+    });
+    if (writer.position > 0) send(writer.take());
+  }
+}

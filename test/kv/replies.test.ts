@@ -1,0 +1,36 @@
+/** What one batch of requests may cost an acceptor. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Replies } from '../../kv/bucket/acceptor/replies.ts';
+import { pushRequest, type RequestBatch } from '../../kv/bucket/wire.ts';
+import { makeCell, NOTHING_HELD } from '../../kv/paxos/change.ts';
+import type { RegisterRequest } from '../../kv/paxos/messages.ts';
+import { TermWriter } from '../../runtime/codec/term-writer.ts';
+
+const ballot = { epoch: 1, round: 1, proposer: 1 };
+const VALUE_BYTES = 600_000;
+
+/** The sizes of the messages that answer so many reads of a large value. */
+function read(count: number): number[] {
+  const writer = new TermWriter();
+  for (let i = 0; i < count; i++) pushRequest(writer, { kind: 'read', epoch: 1, key: 'key', ballot });
+  const batch = { epoch: 1, proposer: 1, bytes: writer.take() } as RequestBatch;
+  const cell = makeCell({ live: true, value: 'x'.repeat(VALUE_BYTES), bind: null }, null, ballot);
+  const replies = new Replies();
+  const take = ({ epoch }: RegisterRequest): void =>
+    replies.push({ ...NOTHING_HELD, kind: 'state', from: 0, epoch, ballot, clock: 1, acceptedAt: ballot, cell });
+  const sizes: number[] = [];
+  replies.answer(batch, 1, take, ({ length }) => sizes.push(length));
+  return sizes;
+}
+
+test('large replies go a few at a time', () => {
+  assert.deepEqual(
+    read(64).map((bytes) => Math.round(bytes / VALUE_BYTES)),
+    Array(32).fill(2),
+  );
+});
+
+test('a batch of more requests than a proposer sends is malformed', () => {
+  assert.throws(() => read(65), { code: 'bad_frame' });
+});
