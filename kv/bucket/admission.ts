@@ -1,20 +1,26 @@
 /**
  * How much a proposer has under way. A burst of thousands of operations, or of large values, would else wait for its
  * own answers so long that all of it is sent again and again; so the others wait here, in their order, and their time
- * runs.
+ * runs. Answers are taken to be about as large as the last ones. What a read brings a member sees in its own table; a
+ * node without one begins a burst of reads with a few.
  */
+import type { Acceptor } from '../paxos/acceptor.ts';
+import type { Outcome } from '../paxos/decide.ts';
 import type { Operation } from '../paxos/operation.ts';
 
 /** So many operations at a time. Whoever has masses of them leaves room for others. */
 export const AT_ONCE = 256;
 const BYTES_AT_ONCE = 4 * 1024 * 1024;
+const FIRST_READS = 32;
+/** For so long a burst of reads is taken for one that goes on. */
+const BURST_MS = 1000;
 const NOTED_BYTES = 1024;
 /** How often those that wait are looked through for what is late. */
 const LOOK_MS = 50;
 
 const sizes: WeakMap<Operation, number> = new WeakMap();
 
-/** Notes how large the value is that it writes: many small ones cost little. */
+/** Notes how large the value is that it writes or reads: many small ones cost little. */
 export function sized(operation: Operation, value: string | null): Operation {
   if (value !== null && value.length >= NOTED_BYTES) sizes.set(operation, value.length);
   return operation;
@@ -27,13 +33,19 @@ function weightOf(operation: Operation): number {
 
 export class Admission {
   readonly #hasQuorum: () => boolean;
+  readonly #own: () => Acceptor | null;
   readonly #waiting: Set<Operation> = new Set();
   #running = 0;
   #bytes = 0;
+  #reads = 0;
+  /** A moving average. */
+  #answerBytes = 0;
+  #burstUntilMs = -Infinity;
   #lookedMs = 0;
 
   /** Without a quorum nothing is sent, and all are answered at once. */
-  constructor(hasQuorum: () => boolean) {
+  constructor(hasQuorum: () => boolean, own: () => Acceptor | null = () => null) {
+    this.#own = own;
     this.#hasQuorum = hasQuorum;
   }
 
@@ -42,22 +54,27 @@ export class Admission {
   }
 
   /** True: it may begin. False: `next` gives it when it may. */
-  enter(operation: Operation): boolean {
-    const isAdmitted = this.#waiting.size === 0 && this.#hasRoom();
+  enter(operation: Operation, nowMs: number): boolean {
+    const isAdmitted = this.#waiting.size === 0 && this.#hasRoom(operation, nowMs);
     if (isAdmitted) this.#admit(operation);
     else this.#waiting.add(operation);
     return isAdmitted;
   }
 
   /** One that had begun has its answer. */
-  leave(operation: Operation): void {
+  leave(operation: Operation, outcome: Outcome, nowMs: number): void {
     this.#running -= 1;
     this.#bytes -= weightOf(operation);
+    if (operation.kind === 'read' && this.#reads-- >= FIRST_READS) this.#burstUntilMs = nowMs + BURST_MS;
+    if (outcome.kind !== 'ok') return;
+    const value = outcome.cell?.value;
+    this.#answerBytes += ((typeof value === 'string' ? value.length : 0) - this.#answerBytes) / 8;
   }
 
-  next(): Operation | null {
-    if (this.#waiting.size === 0 || !this.#hasRoom()) return null;
+  next(nowMs: number): Operation | null {
+    if (this.#waiting.size === 0) return null;
     const first = this.#waiting.values().next().value as Operation;
+    if (!this.#hasRoom(first, nowMs)) return null;
     this.#waiting.delete(first);
     this.#admit(first);
     return first;
@@ -75,12 +92,20 @@ export class Admission {
     return [...this.#waiting].filter(({ deadlineMs }) => nowMs >= deadlineMs);
   }
 
-  #hasRoom(): boolean {
-    return (this.#running < AT_ONCE && this.#bytes < BYTES_AT_ONCE) || !this.#hasQuorum();
+  #hasRoom({ kind }: Operation, nowMs: number): boolean {
+    const isEarly =
+      kind === 'read' && this.#reads >= FIRST_READS && nowMs >= this.#burstUntilMs && this.#own() === null;
+    const bytes = Math.max(this.#bytes, this.#running * this.#answerBytes);
+    return (this.#running < AT_ONCE && bytes < BYTES_AT_ONCE && !isEarly) || !this.#hasQuorum();
   }
 
   #admit(operation: Operation): void {
     this.#running += 1;
+    if (operation.kind === 'read') {
+      this.#reads += 1;
+      const value = this.#own()?.keys.get(operation.key)?.cell?.value;
+      if (typeof value === 'string') sized(operation, value);
+    }
     this.#bytes += weightOf(operation);
   }
 }

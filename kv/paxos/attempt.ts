@@ -255,9 +255,13 @@ export function onFewer(proposer: Proposer, operation: Operation, nowMs: number,
   if (phase !== 'reading' && phase !== 'preparing' && phase !== 'accepting') return;
   const voted = phase === 'accepting' ? operation.accepted : operation.answered;
   const reachable = countBits(voted | (proposer.connected & ~operation.refused)) - operation.elsewhereCount;
-  if (reachable < quorumSize((operation.config as Config).seats)) return backOff(proposer, operation, nowMs, out);
-  if (phase === 'preparing') decideWhenDue(proposer, operation, nowMs, out);
-  if (phase === 'reading') onState(proposer, operation, nowMs, out);
+  if (reachable < quorumSize((operation.config as Config).seats)) {
+    // when the others refuse a fast cell too, it can be forgotten (`keepOffer`)
+    const mayBeDead = operation.fastCell !== null && operation.answered === 0 && expectedCount(proposer, operation) > 0;
+    if (mayBeDead) operation.wakeAtMs = Math.min(operation.wakeAtMs, nowMs + proposer.limits.slowMsMax);
+    else backOff(proposer, operation, nowMs, out);
+  } else if (phase === 'preparing') decideWhenDue(proposer, operation, nowMs, out);
+  else if (phase === 'reading') onState(proposer, operation, nowMs, out);
 }
 
 export function wake(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {

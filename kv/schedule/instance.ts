@@ -236,7 +236,8 @@ export class Instance {
         const [, ref] = this.#self.spawnMonitor(work);
         this.#begun.set(ref.key, { run, replace });
       }
-      if (record !== null) this.#onRecord(record);
+      // the watch may have been faster
+      if (record !== null) this.#onRecord(newerOf(record, this.#record) ?? record);
       // all members had lost it: what is agreed on now comes by the watch
       else await this.#agree(this.#self);
     } catch (error) {

@@ -209,7 +209,7 @@ export function end(
   const next = withPast({ ...record, running: record.running.filter((one) => one !== ended) }, [past]);
   if (outcome !== 'died') return next;
   if (record.plan.onDeath === 'again' && !ended.isReplaced) return { ...next, due: [tick, ...next.due] };
-  return admitSkipped(next, nowMs);
+  return admitSkipped(next, Math.max(plannedMs, nowMs - LATE_MS));
 }
 
 /** What was taken and not begun is due again, unless the next tick has replaced it. */
@@ -222,10 +222,10 @@ export function giveBack(record: ScheduleRecord, who: Claim, nowMs: number): Sch
   return { ...record, running, due: [{ id, plannedMs, attempt: attempt - 1 }, ...record.due] };
 }
 
-/** What was skipped a moment ago for a run that turns out to have been dead. */
-function admitSkipped(record: ScheduleRecord, nowMs: number): ScheduleRecord {
+/** What was skipped a moment ago for a run that turns out to have been dead; none that was planned before `sinceMs`. */
+function admitSkipped(record: ScheduleRecord, sinceMs: number): ScheduleRecord {
   const skipped = record.past.findLast(({ outcome }) => outcome === 'skipped');
-  if (skipped === undefined || skipped.plannedMs < nowMs - LATE_MS || record.due.length > 0) return record;
+  if (skipped === undefined || skipped.plannedMs < sinceMs || record.due.length > 0) return record;
   const { id, plannedMs, attempt } = skipped;
   return { ...record, past: record.past.filter((one) => one !== skipped), due: [{ id, plannedMs, attempt }] };
 }
@@ -242,10 +242,11 @@ export function runNow(record: ScheduleRecord, nowMs: number): ScheduleRecord {
   return isKnown ? record : { ...record, due: [...record.due, byHand] };
 }
 
-/** What is planned while it is paused never was. */
+/** What would have begun while it is paused never was. What was missed before is still made up for. */
 export function pauseOrResume(record: ScheduleRecord, isPaused: boolean, nowMs: number): ScheduleRecord {
   if (record.isPaused === isPaused) return record;
-  return { ...record, isPaused, ...(isPaused ? {} : { decidedMs: Math.max(record.decidedMs, nowMs) }) };
+  if (isPaused) return { ...(record.plan.missed === 'skip' ? record : decide(record, nowMs)), isPaused };
+  return { ...record, isPaused, decidedMs: Math.max(record.decidedMs, nowMs - record.delayMs) };
 }
 
 function tickOf(name: string, plannedMs: number): Tick {

@@ -179,9 +179,15 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
     const record = event.kind === 'value' ? readRecord(event.value) : null;
     if (record === null)
       throw new StoreError('unknown', 'unknown', `schedule ${name} was removed, and what became of its run with it`);
-    const { past, plan } = record;
+    const { due, running, past, plan } = record;
     const ended = past.findLast((one) => one.id === id);
     if (ended !== undefined && !(ended.outcome === 'died' && plan.onDeath === 'again')) return pastTickOf(ended);
+    if (![...due, ...running].some((one) => one.id === id))
+      throw new StoreError(
+        'unknown',
+        'unknown',
+        `${of}: ${name} has run so often since that its past no longer has this run`,
+      );
   }
   throw options.signal?.aborted ? aborted('unknown') : stopped(LOCK_BUCKET, 'unknown');
 }

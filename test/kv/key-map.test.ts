@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Admission } from '../../kv/bucket/admission.ts';
 import { Paxtor, PaxosKV, Register } from '../../kv/index.ts';
 import { KeyMap } from '../../kv/key-map.ts';
-import { createRead } from '../../kv/paxos/operation.ts';
+import { createPut } from '../../kv/paxos/operation.ts';
 import { Random } from '../../kv/testing/random.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { HASHED_CHARACTERS_MAX } from '../../runtime/term/map-keys.ts';
@@ -67,7 +67,7 @@ test('no Map or Set of the store has many of them, whatever is done with them', 
 test('few operations with long keys are under way at a time', () => {
   const admitted = (key: string): number => {
     const admission = new Admission(() => true);
-    return Array.from({ length: 200 }, () => admission.enter(createRead(key))).filter(Boolean).length;
+    return Array.from({ length: 200 }, () => admission.enter(createPut(key, '', null), 0)).filter(Boolean).length;
   };
   assert.deepEqual([admitted('short'), admitted('x'.repeat(500_000))], [200, 3]);
 });

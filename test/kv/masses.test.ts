@@ -123,3 +123,20 @@ test('it waits for as long as they go on ending, and says how many never did', (
     assert.equal(ended, 3);
     assert.match(cluster.story.join('\n'), /1 of the singletons here did not end/);
   }));
+
+for (const [who, name] of [
+  ['a member', 'n2'],
+  ['a node without a seat', 'n4'],
+] as const)
+  test(`many large values that ${who} reads at once all arrive`, () =>
+    simulate({ nodes: 4, clusterSize: 3, latencyMs: [20, 20] }, (cluster) =>
+      cluster.node(name).run(async () => {
+        const keys = Array.from({ length: 60 }, (_, i) => i);
+        for (const key of keys) await PaxosKV.put(key, 'x'.repeat(900_000));
+        const answers = await Promise.all(keys.map(async (key) => (await PaxosKV.get(key)).ok));
+        assert.deepEqual(
+          answers.filter((ok) => !ok),
+          [],
+        );
+      }),
+    ));

@@ -4,7 +4,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { createClient } from 'redis';
-import { epochText } from '../../kv/bucket/redis/texts.ts';
+import type { RedisServer, Reply } from '../../kv/bucket/redis/client.ts';
+import { namesAfter } from '../../kv/bucket/redis/listing.ts';
+import { epochText, firstConfig } from '../../kv/bucket/redis/texts.ts';
 import { PaxosKV, redis, Register, waitForBucket, type RedisClient } from '../../kv/index.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { skipWithoutRedis, startBucketNode, startServers, type Client } from '../kit/redis-servers.ts';
@@ -136,3 +138,52 @@ test('a client whose keyPrefix would not apply is refused', () => {
   const clients = [1, 2, 3].map(() => createClient({ keyPrefix: 'staging:' }));
   assert.throws(() => redis(clients), /client 1 has a keyPrefix/);
 });
+
+/** Clients of which any can be cut off. */
+function cuttable(clients: readonly Client[]): { all: RedisClient[]; away: Set<number> } {
+  const away = new Set<number>();
+  const all = clients.map((client, i): RedisClient => ({
+    sendCommand: (args) => (away.has(i) ? Promise.reject(new Error('cut off')) : client.sendCommand(args)),
+  }));
+  return { all, away };
+}
+
+test('a key ends at its time when one server has missed it, and another is away', { skip }, async (t) => {
+  const { all, away } = cuttable(await connectThree(t));
+  const node = await startClient(t, all);
+  away.add(2);
+  const endMs = Date.now() + 300;
+  await node.run(() => Register.set('lease', 1, { ...PATIENT, until: endMs }));
+  await node.stop();
+  await until(() => Date.now() > endMs);
+  away.clear();
+  away.add(1);
+  const other = await startClient(t, all);
+  assert.equal(await other.run(() => Register.touch('lease', { ...PATIENT, until: Date.now() + 60_000 })), false);
+});
+
+test('a listing goes back to a server that was away when it began', async () => {
+  const ask = (): Promise<Reply> => Promise.resolve(['page', ['kkey'], '0']);
+  const [config, there] = [firstConfig(['a', 'b', 'c']), { ask } as unknown as RedisServer];
+  const first = await namesAfter(config, [undefined, there, there], null, '');
+  assert.deepEqual(await namesAfter(config, [there, there, undefined], null, first?.next ?? ''), {
+    keys: ['key'],
+    next: null,
+  });
+});
+
+test(
+  'the first put of a client that was idle while keys were forgotten knows what became of it',
+  { skip },
+  async (t) => {
+    const clients = await connectThree(t);
+    const [idle, busy] = [await startClient(t, clients), await startClient(t, clients)];
+    await busy.run(async () => {
+      for (let i = 0; i < 10; i++) await Register.set('gone', i, PATIENT);
+      await Register.delete('gone', PATIENT);
+    });
+    const isForgotten = async (client: Client): Promise<boolean> => Number(await client.hGet(hash, 'floor')) > 0;
+    await until(async () => (await Promise.all(clients.map(isForgotten))).every(Boolean));
+    assert.deepEqual(await idle.run(() => PaxosKV.put('fresh', 1, { bucket })), { ok: true, value: 1 });
+  },
+);

@@ -1,6 +1,7 @@
 /** A node that stops just when a tick comes may have taken it, and not begin it: another one does. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Paxtor, Schedule, type ScheduledRun } from '../../kv/index.ts';
 import { lockKeyOf } from '../../kv/schedule/register.ts';
 import { simulate } from '../../kv/testing/index.ts';
@@ -102,4 +103,20 @@ test('what a node begins after its connections were lost for a moment is run aga
     cluster.crash('n1');
     await cluster.advance(10 * EVERY_MS);
     assert.deepEqual(new Set(attempts.values()), new Set([2]));
+  }));
+
+test('who has asked for a run, and was cut off until it is forgotten, is told that', () =>
+  simulate({}, async (cluster) => {
+    const n1 = cluster.node('n1');
+    await cluster.node('n2').run(() => void Schedule.start('report', 1000, () => sleep(500), { overlap: 'allow' }));
+    await cluster.advance(2000);
+    const asked = assert.rejects(
+      n1.run(() => Schedule.run('report'), { withinMs: 120_000 }),
+      /no longer has this run/,
+    );
+    await cluster.advance(100);
+    cluster.cut(n1);
+    await cluster.advance(40_000);
+    cluster.heal();
+    await asked;
   }));

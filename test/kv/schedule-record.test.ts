@@ -221,3 +221,16 @@ test('runs that never end do not make the record grow for ever, nor is a larger 
   assert.equal(readRecord({ ...record, running: [...record.running, ...record.running] }), null);
   assert.equal(readRecord(createRecord({ when: `* * * * * * ${'1-9999,'.repeat(200)}1` })), null);
 });
+
+test('a pause costs no tick that was missed before it, or that begins after it', () => {
+  const briefly = (record: ScheduleRecord, atMs: number): ScheduleRecord =>
+    pauseOrResume(pauseOrResume(record, true, atMs), false, atMs + 1);
+  assert.deepEqual(due(decide(briefly(createRecord({ jitterMs: 800 }), 1100), 1400)), [1000]);
+  assert.deepEqual(due(briefly(createRecord({ when: 100_000, missed: 'all' }), 190_000)), [100_000]);
+});
+
+test('a tick that was skipped for one run does not come back when a later one dies', () => {
+  const first = begin(take(decide(createRecord(), 1000), claimOf(1), 1000), claimOf(1));
+  const second = take(decide(end(decide(first, 2000), claimOf(1), 'done', null, 2500), 3000), claimOf(2), 3000);
+  assert.deepEqual(due(end(second, claimOf(2), 'died', null, 3500)), []);
+});

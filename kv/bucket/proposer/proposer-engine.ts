@@ -32,6 +32,7 @@ import { ChangeQueue } from './change-queue.ts';
 import { Forgetting } from './forgetting.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
+import { waitBehind } from './patience.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
 import type { LocalProposer, Needs } from '../partition.ts';
@@ -58,7 +59,10 @@ export class ProposerEngine implements LocalProposer {
   /** How many of the effects are carried out; emptying the list each time would allocate it anew each time. */
   #carried = 0;
   readonly #changes: ChangeQueue = new ChangeQueue();
-  readonly #admission: Admission = new Admission(() => this.hasQuorum());
+  readonly #admission: Admission = new Admission(
+    () => this.hasQuorum(),
+    () => (this.#ownPlace < 0 ? null : this.#shared.table.core),
+  );
   #isPumping = false;
   #nowMs = 0;
   #batches: Batches | null = null;
@@ -110,6 +114,7 @@ export class ProposerEngine implements LocalProposer {
     const now = this.#look();
     stepClock(this.core, batch.clock);
     readReplies(batch, this.core.running, (reply) => {
+      waitBehind(this.core, reply, now);
       stepReply(this.core, reply, now, this.#effects);
       this.#pump();
     });
@@ -117,7 +122,8 @@ export class ProposerEngine implements LocalProposer {
 
   heard(reply: RegisterReply): void {
     if (this.#isClosed) return;
-    stepReply(this.core, reply, this.#look(), this.#effects);
+    waitBehind(this.core, reply, this.#look());
+    stepReply(this.core, reply, this.#nowMs, this.#effects);
     this.#pump();
   }
 
@@ -182,11 +188,12 @@ export class ProposerEngine implements LocalProposer {
   }
 
   #start(operation: Operation): void {
-    if (this.#admission.enter(operation)) this.#begin(operation);
+    if (this.#admission.enter(operation, this.#nowMs)) this.#begin(operation);
   }
 
   #startWaiting(): void {
-    for (let next = this.#admission.next(); next !== null; next = this.#admission.next()) this.#begin(next);
+    for (let next = this.#admission.next(this.#nowMs); next !== null; next = this.#admission.next(this.#nowMs))
+      this.#begin(next);
   }
 
   /**
@@ -236,7 +243,7 @@ export class ProposerEngine implements LocalProposer {
       case 'hint':
         return this.#hint(effect.message);
       case 'answer':
-        this.#admission.leave(effect.operation);
+        this.#admission.leave(effect.operation, effect.outcome, this.#nowMs);
         this.#overtaken.delete(effect.operation.key);
         this.#settle(effect.operation, effect.outcome);
         if (effect.operation.kind === 'change') this.#startNextChange(effect.operation.key);

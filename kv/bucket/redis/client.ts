@@ -56,6 +56,7 @@ export class RedisServer {
   /** The run whose settings were looked at. */
   #checkedRun = '';
   #looking: Promise<void> | null = null;
+  #answers = 0;
 
   constructor(client: RedisClient, bucket: string, env: Env) {
     this.#client = client;
@@ -73,7 +74,9 @@ export class RedisServer {
     const { sha, text } = SCRIPTS[name];
     const rest = ['1', hashOf(this.#bucket), ...args];
     try {
-      return toReply(await this.#send('EVALSHA', sha, ...rest));
+      const reply = await this.#send('EVALSHA', sha, ...rest);
+      this.#answers += 1;
+      return toReply(reply);
     } catch (error) {
       if (!hasText(error, 'NOSCRIPT')) throw error;
       return toReply(await this.#send('EVAL', text, ...rest));
@@ -104,16 +107,16 @@ export class RedisServer {
   look(): Promise<void> {
     if (this.#looking !== null) return Promise.resolve();
     return new Promise((resolve) => {
-      const giveUp = (): void => {
+      let [answers, silent] = [this.#answers, 0];
+      // in two halves: after a standstill of this program its answer may just not have been read yet
+      const listen = (): void => {
+        // it may wait behind others, which are answered
+        [answers, silent] = [this.#answers, this.#answers === answers ? silent + 1 : 0];
+        if (silent < 2) return void (timer = this.#env.setTimer(SILENCE_MS / 2, listen, true));
         this.lose(NO_ANSWER);
         resolve();
       };
-      // in two halves: after a standstill of this program its answer may just not have been read yet
-      let timer = this.#env.setTimer(
-        SILENCE_MS / 2,
-        () => (timer = this.#env.setTimer(SILENCE_MS / 2, giveUp, true)),
-        true,
-      );
+      let timer = this.#env.setTimer(SILENCE_MS / 2, listen, true);
       this.#looking = this.#lookAt()
         .catch((error: unknown) => {
           if (error instanceof RedisSettingsError) this.refuse(error);

@@ -6,6 +6,7 @@
 import { ZERO } from '../../paxos/ballot.ts';
 import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Config, Key, KeyedEntry } from '../../paxos/messages.ts';
+import { countBits } from '../../paxos/operation.ts';
 import { choice, quorumSize } from '../../paxos/quorum.ts';
 import { writePart } from '../listing.ts';
 import { commonPart, selectsOf, type Selector } from '../selector.ts';
@@ -28,17 +29,18 @@ export async function namesAfter(
 ): Promise<Names | null> {
   const selects = selector === null ? () => true : selectsOf(selector);
   const part = selector === null ? '' : commonPart(selector);
-  const [from = '', done = '', at = '0'] = after.split(' ');
-  let cursor = at;
-  for (let place = Number(from); place < members.length; place++, cursor = '0') {
+  const [from = 0, done = 0] = after.split(' ', 2).map(Number);
+  // another one tells in the place of one that is lost: from its beginning, as the cursor is not its own
+  const cursor = after.split(' ')[2] ?? '0';
+  for (const place of members.map((_, i) => (from + i) % members.length)) {
+    if ((done & (1 << place)) !== 0) continue;
     const id = members[place]?.id ?? '';
     const page = await orNull(holders[place]?.ask('names', id, epochText(epoch), cursor, PAGE_KEYS, part));
-    if (page === null) continue; // the next one tells in its place
+    if (page === null) continue;
     const keys = (page[1] as readonly string[]).map((field) => field.slice(1)).filter(selects);
     const next = page[2] as string;
-    if (next !== '0') return { keys, next: `${place} ${done} ${next}` };
-    const passes = Number(done) + 1;
-    return { keys, next: passes > seats - quorumSize(seats) ? null : `${place + 1} ${passes} 0` };
+    const passed = next === '0' ? done | (1 << place) : done;
+    return { keys, next: countBits(passed) > seats - quorumSize(seats) ? null : `${place} ${passed} ${next}` };
   }
   return null;
 }

@@ -22,6 +22,12 @@ class Over {
 
 const REFUSED: unique symbol = Symbol('refused');
 
+/**
+ * The first erase may only have brought the key to a server that had missed it. After the second their clocks say that
+ * it is not over.
+ */
+const REFUSALS_MAX = 2;
+
 type Hooked = { change: Change; tag: unknown };
 
 export class Lives implements LocalProposer {
@@ -46,18 +52,19 @@ export class Lives implements LocalProposer {
 
   run(operation: Operation): void {
     const { change, tag } = operation;
-    let isErased = false;
+    let refusals = 0;
     const hooked = operation as Hooked;
     hooked.change = (cell, b) => {
-      if (!isErased && this.#isOver(cell)) return { draft: null, result: new Over(cell.bind.life) };
+      if (refusals < REFUSALS_MAX && this.#isOver(cell)) return { draft: null, result: new Over(cell.bind.life) };
       const changed = change(cell, b);
       return isKept(changed.draft?.bind) ? changed : { draft: null, result: REFUSED };
     };
     hooked.tag = (settled: Settled) => {
       const result = settled.kind === 'ok' ? settled.result : undefined;
       if (result instanceof Over) {
-        const again = (): void => {
-          isErased = true; // if their clocks say otherwise, it is not over
+        const again = (erased: Settled): void => {
+          if (erased.kind === 'gave_up') refusals += 1;
+          if (this.#env.now() >= operation.deadlineMs) return (tag as Settle | undefined)?.({ kind: 'no_quorum' });
           renewOperation(operation);
           this.#proposer.run(operation);
         };
@@ -94,7 +101,7 @@ export class Lives implements LocalProposer {
     return until !== null && until <= this.#env.systemTime();
   }
 
-  #erase({ key, deadlineMs }: Operation, life: Ballot, then: () => void): void {
+  #erase({ key, deadlineMs }: Operation, life: Ballot, then: Settle): void {
     const settings = { deadlineMs, systemMs: this.#env.systemTime(), tag: then };
     this.#proposer.run(createErase(key, life, settings));
   }

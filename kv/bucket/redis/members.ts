@@ -177,6 +177,7 @@ export class RedisMembers implements ForeignMembers {
       hear: (reply) => {
         if (!this.#isClosed) this.#proposer?.heard(reply);
       },
+      isAwaited: ({ round }) => this.#proposer?.core.running.has(round) === true,
       doubt: () => this.#lookSoon(),
       lose: (why) => {
         server.lose(why);

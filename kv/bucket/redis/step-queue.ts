@@ -25,6 +25,13 @@ export interface Listener {
   /** It is not the member that was meant, or does not vote. */
   doubt(): void;
   lose(why: string): void;
+  /** Does an attempt still wait for what is asked at that ballot? */
+  isAwaited(ballot: Ballot): boolean;
+}
+
+interface Asked {
+  readonly message: RegisterRequest;
+  readonly args: readonly string[];
 }
 
 export class StepQueue {
@@ -32,8 +39,7 @@ export class StepQueue {
   readonly #env: Env;
   readonly #listener: Listener;
   #seat: Seat | null = null;
-  #args: string[] = [];
-  #asked: Ballot[] = [];
+  #asked: Asked[] = [];
   #bytes = 0;
   #isArmed = false;
   #timer: TimerHandle | null = null;
@@ -48,11 +54,9 @@ export class StepQueue {
     const isFull = this.#asked.length >= STEPS_MAX || this.#bytes >= BYTES_MAX;
     if (isFull || seat.id !== this.#seat?.id || seat.epoch !== this.#seat.epoch) this.flush();
     this.#seat = seat;
-    for (const part of stepOf(message)) {
-      this.#args.push(part);
-      this.#bytes += part.length;
-    }
-    this.#asked.push(message.ballot);
+    const args = stepOf(message);
+    this.#asked.push({ message, args });
+    for (const { length } of args) this.#bytes += length;
     const isHint = message.kind === 'chosen' || message.kind === 'forget';
     if (isHint) this.#timer ??= this.#env.setTimer(HINT_MS, this.flush, true);
     else if (!this.#isArmed) {
@@ -65,30 +69,42 @@ export class StepQueue {
     this.#isArmed = false;
     this.#timer?.cancel();
     this.#timer = null;
-    const [seat, args, asked] = [this.#seat, this.#args, this.#asked];
+    const [seat, asked] = [this.#seat, this.#asked];
     if (seat === null || asked.length === 0) return;
-    this.#args = [];
     this.#asked = [];
     this.#bytes = 0;
-    void this.#ask(seat, args, asked);
+    void this.#ask(seat, asked);
   };
 
-  async #ask(seat: Seat, args: readonly string[], asked: readonly Ballot[]): Promise<void> {
+  async #ask(seat: Seat, asked: readonly Asked[]): Promise<void> {
     const { id, place: from, epoch } = seat;
     try {
-      const [kind, ...answers] = await this.#server.run('steps', [id, epochText(epoch), ...args]);
+      const [kind, ...answers] = await this.#server.run('steps', [
+        id,
+        epochText(epoch),
+        ...asked.flatMap(({ args }) => args),
+      ]);
       if (kind !== 'done') {
         this.#listener.doubt();
-        for (const ballot of asked) this.#listener.hear({ kind: 'inactive', from, epoch, ballot, clock: 0 });
+        for (const { message } of asked)
+          this.#listener.hear({ kind: 'inactive', from, epoch, ballot: message.ballot, clock: 0 });
         return;
       }
       for (const [i, answer] of answers.entries()) {
-        const reply = readReply(answer as readonly string[], { from, epoch, ballot: asked[i] as Ballot });
+        const reply = readReply(answer as readonly string[], {
+          from,
+          epoch,
+          ballot: (asked[i] as Asked).message.ballot,
+        });
         if (reply !== null) this.#listener.hear(reply);
       }
-      const { length } = answers;
-      if (length < asked.length)
-        void this.#ask(seat, args.slice((length * args.length) / asked.length), asked.slice(length));
+      // its answer was full; values that nobody waits for any more would only hold up the others
+      const rest = asked
+        .slice(answers.length)
+        .filter(
+          ({ message }) => !['read', 'prepare'].includes(message.kind) || this.#listener.isAwaited(message.ballot),
+        );
+      if (rest.length > 0) void this.#ask(seat, rest);
     } catch (error) {
       this.#listener.lose((error as Error).message);
     }
