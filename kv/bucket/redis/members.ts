@@ -213,16 +213,18 @@ export class RedisMembers implements ForeignMembers {
       const config = newestSeen(this.#servers, this.#config);
       if (config !== null) this.#moveTo(config);
       const step = planStep(this.#servers, config);
-      const text = JSON.stringify([step, this.#servers.map(({ standing }) => standing)]);
-      // what has changed nothing is not hurried again
+      const leftAlone = this.#troubles(() => null);
+      const text = JSON.stringify([step, config?.cluster, config?.epoch, leftAlone]);
       const isNew = text !== this.#lastStep;
       this.#lastStep = text;
       const waits = step.kind === 'rest' ? step.waits : `its servers to take the step '${step.kind}'`;
       this.#waits = waits === null ? null : [waits, ...this.#troubles(({ trouble }) => trouble)].join('; ');
-      // at the first look some answers may be older than others
-      if (!isNew) for (const line of this.#troubles(() => null)) this.#tell(`bucket ${this.#bucket}: ${line}`);
       this.#show();
-      isBusy = (await this.#carryOut(step)) && isNew;
+      // some answers may be older than others: nobody is blamed, or loses his place, before a second look
+      if (!isNew) for (const line of leftAlone) this.#tell(`bucket ${this.#bucket}: ${line}`);
+      const mayBeMore = (isNew && step.kind === 'decide') || (await this.#carryOut(step));
+      // what has changed nothing is not hurried again
+      isBusy = mayBeMore && isNew;
     } catch (error) {
       this.#waits = (error as Error).message;
       this.#show();
