@@ -124,7 +124,8 @@ export function onPromise(proposer: Proposer, operation: Operation, nowMs: numbe
   }
   if (operation.phase !== 'preparing') return;
   if (operation.answeredCount === quorumSize(config.seats)) waitForSlowest(proposer, operation, nowMs);
-  decideWhenDue(proposer, operation, nowMs, out);
+  if (operation.refused === 0) decideWhenDue(proposer, operation, nowMs, out);
+  else onFewer(proposer, operation, nowMs, out);
 }
 
 function decideWhenDue(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {

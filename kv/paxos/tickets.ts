@@ -69,9 +69,9 @@ export function releaseChange(gone: readonly Pick<Ticket, 'pid' | 'id'>[], syste
 }
 
 /**
- * Begins the life of a ticket anew, since members may have given the old one up. Its place stays, and so does its token,
- * unless nobody has had that and it is of another epoch: higher ones may have been given and lost since (10.11). The
- * result is the ticket; null: it is not there any more.
+ * Begins the life of a ticket anew, since members may have given the old one up. Its place stays, and so does its
+ * token, unless nobody has had that and it is of another epoch: higher ones may have been given and lost since (10.11).
+ * The result is the ticket; null: it is not there any more.
  */
 export function renewChange(pid: Pid, id: number, isHeld = true): Change {
   return (cell, b) => {

@@ -1,8 +1,8 @@
 /**
  * The slow look of a member over its own table, a piece at a time: entries that are not live for some seconds are to be
  * collected, and acceptances that are not known to be chosen after half a minute are to be settled, since the proposer
- * that made them is gone. So are such tombstones while a member is down and nothing can be collected: keys bound to what
- * was erased wait for that to be known.
+ * that made them is gone. So are such tombstones while a member is down and nothing can be collected: keys bound to
+ * what was erased wait for that to be known.
  */
 import type { TimerHandle } from '../../../runtime/env.ts';
 import { KeyMap } from '../../key-map.ts';

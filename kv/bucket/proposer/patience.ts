@@ -14,9 +14,9 @@ export function waitBehind({ running, config, limits }: Proposer, reply: Registe
   const value = reply.kind === 'state' || reply.kind === 'promise' ? reply.cell?.value : undefined;
   if (typeof value !== 'string' || value.length < LARGE_BYTES || config === null) return;
   for (const operation of running.values()) {
-    const { phase, answeredCount, sentAtMs, wakeAtMs } = operation;
+    const { phase, refused, answeredCount, sentAtMs, wakeAtMs } = operation;
     const isAsking = (phase === 'reading' || phase === 'preparing') && answeredCount < quorumSize(config.seats);
-    if (isAsking || phase === 'accepting')
+    if (refused === 0 && (isAsking || phase === 'accepting'))
       operation.wakeAtMs = Math.max(wakeAtMs, Math.min(nowMs + limits.attemptMs, sentAtMs + ATTEMPT_MS_MAX));
   }
 }

@@ -243,12 +243,8 @@ export class RedisMembers implements ForeignMembers {
   /** A line for each server that is left alone, or of which `otherwise` says something. */
   #troubles(otherwise: (server: RedisServer) => string | null): string[] {
     return this.#servers.flatMap((server, i) => {
-      const config = this.#config;
-      const trouble = isOfOthers(server, config)
-        ? OF_OTHERS
-        : isReplaced(server, config)
-          ? REPLACED
-          : otherwise(server);
+      const why = isOfOthers(server, this.#config) ? OF_OTHERS : isReplaced(server, this.#config) ? REPLACED : null;
+      const trouble = why ?? otherwise(server);
       return trouble === null ? [] : [`server ${i + 1}: ${trouble}`];
     });
   }

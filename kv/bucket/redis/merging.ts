@@ -33,12 +33,8 @@ export async function mergeInto(
   if (able.length < config.mergeSize) return false;
   // nothing is forgotten meanwhile, and whoever is told of a lower clock is refused once
   const heads = first.filter((reply) => isSource(reply, epoch));
-  const [clock = '', floor = ''] = [1, 2].map((at) =>
-    heads
-      .map((reply) => reply[at] as string)
-      .toSorted()
-      .at(-1),
-  );
+  const highest = (at: number): string => heads.map((reply) => reply[at] as string).reduce((a, b) => (a > b ? a : b));
+  const [clock, floor] = [highest(1), highest(2)];
   for (const { server, id } of able) {
     let cursor = '0';
     do {

@@ -15,7 +15,7 @@ export const OWN = 'k$next ';
 /** More than there is of an entry before the lifetime and the value of its cell. */
 const HEAD_BYTES = 1000;
 
-/** A page ends with the entry that fills it: the server does nothing else meanwhile, and votes wait behind the answer. */
+/** A page ends with the entry that fills it: the server does nothing else meanwhile, and votes wait behind it. */
 const PAGE_BYTES = 1 << 20;
 /** Entries that a walk takes at once, before it knows their size. */
 const STRIDE_MAX = 16;
