@@ -258,7 +258,8 @@ export function onFewer(proposer: Proposer, operation: Operation, nowMs: number,
   const reachable = countBits(voted | (proposer.connected & ~operation.refused)) - operation.elsewhereCount;
   if (reachable < quorumSize((operation.config as Config).seats)) {
     // when the others refuse a fast cell too, it can be forgotten (`keepOffer`)
-    const mayBeDead = operation.fastCell !== null && operation.answered === 0 && expectedCount(proposer, operation) > 0;
+    const { fastCell, refused, answered } = operation;
+    const mayBeDead = fastCell !== null && refused !== 0 && answered === 0 && expectedCount(proposer, operation) > 0;
     if (mayBeDead) operation.wakeAtMs = Math.min(operation.wakeAtMs, nowMs + proposer.limits.slowMsMax);
     else backOff(proposer, operation, nowMs, out);
   } else if (phase === 'preparing') decideWhenDue(proposer, operation, nowMs, out);
