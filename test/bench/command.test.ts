@@ -46,8 +46,9 @@ for (const { name, variants, figures } of benchCases) {
         assert.ok(expected.length > 0 && expected.every((figure) => figure in figures));
         assert.deepEqual(Object.keys(variant.figures), expected);
         for (const { median, low, high, samples, unit } of Object.values(variant.figures)) {
+          // the heap may shrink by more than twenty keys take
           assert.ok(
-            (median > 0 || unit === 'count') && low <= median && median <= high && samples > 0,
+            (median > 0 || unit === 'count' || unit === 'bytes') && low <= median && median <= high && samples > 0,
             JSON.stringify(variant),
           );
           assert.ok(['per_s', 'us', 'bytes', 'times', 'count'].includes(unit));
