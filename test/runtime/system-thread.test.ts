@@ -48,9 +48,12 @@ for (const served of ['by another node', 'by the thread that dies']) {
       },
       { name: 'echo' },
     );
+    const isUp = new Promise((resolve) => loud.on('nodeup', resolve));
     await quiet.run(async (self) => {
       self.send(tuple(atom('echo'), loud.nodeAtom), tuple(self.pid, 'before'));
       assert.equal(await self.receive(PATIENCE), 'before');
+      // the message may be there before the event, and only nodes that were told of are dialled again
+      await isUp;
       const ref = self.monitor(echo);
       const events = [quiet, loud].map(eventsOf);
       loud.killThread(1);
