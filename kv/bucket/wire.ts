@@ -48,6 +48,9 @@ import {
   writeText,
 } from './fields.ts';
 
+/** Of one batch, beside those that are not answered. Acceptors take no more: a few bytes may ask for a megabyte. */
+export const REQUESTS_MAX = 64;
+
 const REQUEST: Atom = nameAtom('request');
 const REPLY: Atom = nameAtom('reply');
 

@@ -182,7 +182,8 @@ export const Cluster: {
    * The last resort when too many members are lost: goes on with what `members`, all connected to this node, still
    * hold. Values may be lost, or be back. `cluster` is the cluster's id as `status()` shows it, to be typed in. Whoever
    * else comes back joins as a new member. The reset is logged, and stays in the cluster's configurations for ever
-   * (`status().resets`). Never use it while the other members may be alive elsewhere. Rejects with `wrong_cluster`,
+   * (`status().resets`). Never use it while the other members may be alive elsewhere. It waits for the takeover time
+   * first, so that holders of locks on nodes that are cut off have stopped. Rejects with `wrong_cluster`,
    * `not_connected`, `badarg`, `no_cluster`.
    *
    * ```ts

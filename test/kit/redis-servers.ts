@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { createClient, type RedisClientType } from 'redis';
-import { Bucket, type BucketOptions } from '../../kv/index.ts';
+import { Bucket, redis, waitForBucket, type BucketOptions, type RedisClient } from '../../kv/index.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { startProgram, type Program } from './programs.ts';
 import { freePort } from './ports.ts';
@@ -117,4 +117,15 @@ export async function startBucketNode(test: TestContext, options: BucketOptions)
   test.after(() => node.stop());
   await node.run(async (self) => self.unlink(await Bucket.startLink(options, { self })));
   return node;
+}
+
+type StartClient = (test: TestContext, clients: readonly RedisClient[], timeoutMs?: number) => Promise<LocalNode>;
+
+/** Starts such nodes with a bucket in the servers of some clients, and waits until it works. */
+export function clientsOf(bucket: string): StartClient {
+  return async (test, clients, timeoutMs = 15_000) => {
+    const node = await startBucketNode(test, { bucket, storage: redis(clients) });
+    await node.run(() => waitForBucket(bucket, { timeoutMs }));
+    return node;
+  };
 }

@@ -4,13 +4,13 @@ import { test, type TestContext } from 'node:test';
 import { RedisServer } from '../../kv/bucket/redis/client.ts';
 import { SCRIPTS } from '../../kv/bucket/redis/scripts.ts';
 import { epochText } from '../../kv/bucket/redis/texts.ts';
-import { PaxosKV, redis, Register, startQuorate, waitForBucket, type RedisClient } from '../../kv/index.ts';
+import { PaxosKV, redis, Register, startQuorate, type RedisClient } from '../../kv/index.ts';
 import { realEnv } from '../../runtime/env.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import {
+  clientsOf,
   skipWithoutRedis,
-  startBucketNode,
   startServers,
   type Client,
   type RedisServerProgram,
@@ -31,11 +31,7 @@ async function startThree(t: TestContext): Promise<{ servers: Three<RedisServerP
   return { servers: servers as never, clients: clients as never };
 }
 
-async function startClient(t: TestContext, clients: readonly RedisClient[], timeoutMs = 15_000): Promise<LocalNode> {
-  const node = await startBucketNode(t, { bucket, storage: redis(clients) });
-  await node.run(() => waitForBucket(bucket, { timeoutMs }));
-  return node;
-}
+const startClient = clientsOf(bucket);
 
 const put = (node: LocalNode, value: string): Promise<unknown> => node.run(() => PaxosKV.put('key', value, PATIENT));
 

@@ -50,3 +50,12 @@ test('a bucket whose configurations do not name their founding goes on', () => {
   assert.deepEqual(plan(...all), { kind: 'rest', waits: null });
   assert.equal(configText(newestSeen(all, null) ?? FIRST), '1 a b c');
 });
+
+test('of two such buckets a server of the other is left alone, however far on that is', () => {
+  const ours = ['a', 'b'].map((id) => server(id, { config: '1 a b c' }));
+  for (const isAwake of [true, false]) {
+    const all = [server('x', { epoch: 9, config: '9 x y z', isAwake, claim: 'new' }), ...ours];
+    assert.equal(newestSeen(all, null)?.epoch, 1);
+    assert.deepEqual(plan(...all), { kind: 'rest', waits: null });
+  }
+});

@@ -12,6 +12,11 @@ import type { Ballot, Cell, Config, Entry, Incarnation, Key } from '../../kv/pax
 
 export class Violation extends Error {}
 
+/** Whatever else a run throws counts as one too, with where it came from. */
+export function violationOf(error: unknown): string {
+  return error instanceof Violation ? error.message : `${String(error)}\n${(error as Error).stack ?? ''}`;
+}
+
 /** What an acceptor showed before a step. */
 export interface Before {
   readonly p: Ballot | null;

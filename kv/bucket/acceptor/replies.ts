@@ -2,12 +2,10 @@
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { malformed } from '../fields.ts';
-import { pushReply, readRequests, type RequestBatch } from '../wire.ts';
+import { pushReply, readRequests, REQUESTS_MAX, type RequestBatch } from '../wire.ts';
 
 /** A message ends with the reply that fills it. */
 const BYTES_MAX = 1 << 20;
-/** As many as a proposer sends at once: a few bytes may ask for a megabyte. */
-const REQUESTS_MAX = 64;
 
 export class Replies {
   readonly #writer: TermWriter = new TermWriter();

@@ -7,13 +7,15 @@ import { tuple2 } from '../../../runtime/term/tuple.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
 import type { Config, RegisterRequest } from '../../paxos/messages.ts';
 import type { Needs } from '../partition.ts';
-import { createTicket, pushRequest, requestTerm, sealOf, type Addressee, type ReplyBatch } from '../wire.ts';
-
-/**
- * With so many a batch leaves at once, and the others work on it while this node makes the next. If all of a turn went
- * together, each side would wait while the other one works. Acceptors take no more (acceptor/replies.ts).
- */
-const REQUESTS_MAX = 64;
+import {
+  createTicket,
+  pushRequest,
+  REQUESTS_MAX,
+  requestTerm,
+  sealOf,
+  type Addressee,
+  type ReplyBatch,
+} from '../wire.ts';
 
 interface Member extends Addressee {
   readonly place: number;
@@ -51,6 +53,7 @@ export class Batches {
     this.#places = places;
     pushRequest(this.#writer, message);
     if (message.kind === 'chosen' || ++this.#count < REQUESTS_MAX) return;
+    // the others work on it while this node makes the next: else each side would wait while the other one works
     this.post();
     const { outside } = innerOf(this.#self).scheduler;
     for (const { to } of this.#members) outside.hurry(to[1]);

@@ -46,15 +46,21 @@ type Find = (is: (standing: Standing) => boolean) => number[];
  */
 export function newestSeen(seen: readonly Seen[], known: Config | null): Config | null {
   const configs = seen.flatMap(({ standing }) => (standing?.config ? [readConfigText(standing.config)] : []));
-  const weight = ({ cluster }: Config): number =>
-    configs.filter((other) => other.cluster === cluster).length + (cluster === known?.cluster ? 0.5 : 0);
-  return configs.toSorted((a, b) => weight(b) - weight(a) || b.epoch - a.epoch)[0] ?? null;
+  const weight = (one: Config): number =>
+    configs.filter((other) => isKin(one, other)).length + (known !== null && isKin(one, known) ? 0.5 : 0);
+  const [most] = configs.toSorted((a, b) => weight(b) - weight(a));
+  return most ? (configs.filter((one) => isKin(one, most)).toSorted((a, b) => b.epoch - a.epoch)[0] ?? null) : null;
+}
+
+/** Of one founding. The first builds did not name it: there only a member in common tells. */
+function isKin(a: Config, b: Config): boolean {
+  return a.cluster === b.cluster && (a.cluster !== '' || idsOf(a).some((id) => idsOf(b).includes(id)));
 }
 
 /** It has values of another bucket of this name: another installation's, or an earlier one's. It is left alone. */
 export function isOfOthers({ standing }: Seen, config: Config | null): boolean {
   if (config === null || standing === null || !(standing.isActive || standing.epoch > 1)) return false;
-  return readConfigText(standing.config).cluster !== config.cluster;
+  return !isKin(readConfigText(standing.config), config);
 }
 
 /** It runs, and another one has got its place: it is left alone as well, or they would take it from each other. */
@@ -75,10 +81,9 @@ export function planStep(all: readonly Seen[], config: Config | null): Step {
   );
   const away = seen.filter(({ standing }) => standing === null).length;
   const missing = `${away} of ${seen.length} cannot be used`;
-  if (config === null) {
-    if (away > 0) return rest(`all its servers for its first start: ${missing}`);
-    return { kind: 'found', config: firstConfig(seen.map(({ standing }) => standing?.claim ?? '')) };
-  }
+  const notAll = away > 0 ? rest(`all its servers for its first start: ${missing}`) : null;
+  if (config === null)
+    return notAll ?? { kind: 'found', config: firstConfig(seen.map(({ standing }) => standing?.claim ?? '')) };
   if (config.members.length !== seen.length) {
     return rest(`it was founded with ${config.members.length} servers, and this node names ${seen.length}`);
   }
@@ -87,17 +92,18 @@ export function planStep(all: readonly Seen[], config: Config | null): Step {
     seen
       .flatMap(({ standing }, i) => (standing !== null && is(standing) ? [i] : []))
       .toSorted((a, b) => (idAt(a) < idAt(b) ? -1 : 1));
-  const step = (config.epoch === 1 ? planFounding(find, config, away) : null) ?? planRepair(seen, find, config, away);
+  const step = (config.epoch === 1 ? planFounding(find, config, notAll) : null) ?? planRepair(seen, find, config, away);
   const why = away > 0 ? missing : 'too many have lost their data, and what was decided with it';
   return step ?? rest(`a quorum of its servers: ${why}`);
 }
 
-function planFounding(find: Find, config: Config, away: number): Step | null {
+/** `notAll`: what to do while a server is away. */
+function planFounding(find: Find, config: Config, notAll: Step | null): Step | null {
   const [text, ids] = [configText(config), idsOf(config)];
   const joining = find((s) => s.isAwake && s.config === text && !s.isActive);
   if (find(({ isActive }) => isActive).length > 0)
     return joining.length > 0 ? { kind: 'activate', servers: joining } : null;
-  if (away > 0) return rest(`all its servers for its first start: ${away} of ${ids.length} cannot be used`);
+  if (notAll !== null) return notAll;
   const slept = find(({ id, isAwake }) => id !== '' && !isAwake);
   if (slept.length > 0) return { kind: 'trust', servers: slept };
   if (joining.length === ids.length) return { kind: 'activate', servers: joining };

@@ -17,7 +17,7 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
   limit('kv/bucket/acceptor/mass-ends', 'MASS', '1000', 1),
   limit('kv/bucket/acceptor/mass-ends', 'LOOKED_BYTES_MAX', '128 * 1024', 1),
   limit('kv/bucket/acceptor/snapshots', 'PAGE_ENTRIES', '500', 1),
-  limit('kv/bucket/proposer/batches', 'REQUESTS_MAX', '64', 1),
+  limit('kv/bucket/wire', 'REQUESTS_MAX', '64', 1),
   limit('kv/bucket/redis/scripts', 'PAGE_BYTES', '1 << 20', 200),
   limit('kv/paxos/transfer', 'MERGED_AT_ONCE', '16_384', 1),
   // one step a turn, and the next turn when a message could have come

@@ -6,7 +6,7 @@
 import { History } from '../history.ts';
 import { decodeValue } from '../../../kv/key.ts';
 import { isLower } from '../../../kv/paxos/ballot.ts';
-import { Violation } from '../invariants.ts';
+import { Violation, violationOf } from '../invariants.ts';
 import type { ScenarioOptions, ScenarioReport } from '../scenario.ts';
 import { Checks } from './checks.ts';
 import { Faults } from './faults.ts';
@@ -164,7 +164,7 @@ export async function runCluster(
   try {
     await run.go();
   } catch (error) {
-    violation = error instanceof Violation ? error.message : `${String(error)}\n${(error as Error).stack ?? ''}`;
+    violation = violationOf(error);
   }
   const { world, workload, faults, forger, checks, operators, locks } = run;
   world.end();

@@ -43,6 +43,26 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'of swept.sources)',
     'of swept.sources.slice(0, 1))',
   ]),
+  control('own-successor', 'all Redis servers are told of the configuration that was chosen', 'losses', 60, [
+    'redis/members',
+    '(server) => adopt(server, next)',
+    '(server, i) => adopt(server, i > 0 ? next : nextConfig(config, ids.toReversed()))',
+  ]),
+  control('begins-anew', 'a bucket in Redis begins anew only when all servers are empty', 'restarts', 60, [
+    'redis/members',
+    "server.ask('trust', id, run)",
+    "server.command('DEL', `quorate:${this.#bucket}`)",
+  ]),
+  control('blames-any', 'nobody is advised to empty a Redis server that has only restarted', 'restarts', 60, [
+    'redis/members',
+    'isReplaced(server, this.#config) ?',
+    '!server.standing?.isAwake ?',
+  ]),
+  control('restless', 'a configuration in Redis changes only when that is of use', 'losses', 60, [
+    'redis/plan',
+    'next !== null || offered.length > 0',
+    'true',
+  ]),
   control('same-members', 'a proposer that restarts speaks with the Redis servers anew', 'restarts', 60, [
     'partition-tree',
     'env, createMembers())',

@@ -13,7 +13,7 @@ import { drawPlan, knobsOf, type Plan } from '../cluster/plan.ts';
 import type { System } from '../cluster/system.ts';
 import { Workload } from '../cluster/workload.ts';
 import { History } from '../history.ts';
-import { Violation } from '../invariants.ts';
+import { Violation, violationOf } from '../invariants.ts';
 import type { Knobs, ScenarioOptions, ScenarioReport } from '../scenario.ts';
 import { Blows, drawBlows, type Blow, type BlowKind } from './blows.ts';
 import { Members } from './members.ts';
@@ -144,7 +144,7 @@ export async function runRedis(
   try {
     await run.go();
   } catch (error) {
-    violation = error instanceof Violation ? error.message : `${String(error)}\n${(error as Error).stack ?? ''}`;
+    violation = violationOf(error);
   }
   const { world, workload, members, blows } = run;
   world.end();

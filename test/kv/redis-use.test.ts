@@ -8,8 +8,7 @@ import type { RedisServer, Reply } from '../../kv/bucket/redis/client.ts';
 import { namesAfter } from '../../kv/bucket/redis/listing.ts';
 import { epochText, firstConfig } from '../../kv/bucket/redis/texts.ts';
 import { PaxosKV, redis, Register, waitForBucket, type RedisClient } from '../../kv/index.ts';
-import type { LocalNode } from '../../runtime/index.ts';
-import { skipWithoutRedis, startBucketNode, startServers, type Client } from '../kit/redis-servers.ts';
+import { clientsOf, skipWithoutRedis, startBucketNode, startServers, type Client } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 
@@ -22,11 +21,7 @@ async function connectThree(t: TestContext): Promise<[Client, Client, Client]> {
   return (await Promise.all((await startServers(t)).map((server) => server.connect()))) as never;
 }
 
-async function startClient(t: TestContext, clients: readonly RedisClient[], timeoutMs = 15_000): Promise<LocalNode> {
-  const node = await startBucketNode(t, { bucket, storage: redis(clients) });
-  await node.run(() => waitForBucket(bucket, { timeoutMs }));
-  return node;
-}
+const startClient = clientsOf(bucket);
 
 async function flushAndMerge(client: Client): Promise<void> {
   await client.flushAll();
