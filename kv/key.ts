@@ -45,9 +45,18 @@ export function encodeValue(value: unknown): Checked<string> {
   return checked('value', () => storable('value', value, termToText(value, 'value'), decodeValue));
 }
 
-/** The value of a cell: a new one each time, so that callers may change it. Null when nothing is there. */
+/**
+ * The value of a cell: a new one each time, so that callers may change it. Null when nothing is there. Members do not
+ * look into values: bytes that are no term count as the binary that they are, which their writer could have stored too.
+ */
 export function decodeValue(encoded: unknown): unknown {
-  return typeof encoded === 'string' ? textToTerm(encoded) : null;
+  if (typeof encoded !== 'string') return null;
+  try {
+    return textToTerm(encoded);
+  } catch (error) {
+    if (!hasCode(error, 'bad_frame')) throw error;
+    return new Uint8Array(Buffer.from(encoded, 'latin1'));
+  }
 }
 
 /** Can there be an atom, and so a node or a bucket, of that name? */

@@ -168,6 +168,7 @@ export class NodeSocket implements ConnectionEvents {
 
   /** Ends the socket because of what came over it. What is to be sent is still sent. */
   fail(reason: string, error: QuorateError | null): void {
+    if (this.#ended) return;
     this.#close();
     this.#end(reason, error);
   }

@@ -1,5 +1,6 @@
 /** A peer that does not read: who sends to it is held back, nothing is lost, memory is bounded, and others go on. */
 import assert from 'node:assert/strict';
+import { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
@@ -203,6 +204,23 @@ async function waitAndExit(self: Self): Promise<void> {
 async function untilDead(self: Self, pid: Pid): Promise<void> {
   while (self.isAlive(pid)) await delay(1);
 }
+
+test('a connection that is far over the backlog limit is closed once', async (t) => {
+  const victim = await startVictim(t, {});
+  const node = await startGood(t, victim, { threads: 0, limits: { backlogBytesMax: 5 * MB } });
+  const sleeper = await startSleeper(t, victim, node);
+  await node.connect(SLEEPER);
+  const closes = t.mock.method(Socket.prototype, 'destroySoon');
+  stop(sleeper);
+  await node.run((self) => {
+    self.setAsyncDist(true);
+    for (let i = 0; i < 1000; i++) self.send(at('nobody', SLEEPER), 'x'.repeat(60_000));
+  });
+  await until(() => !node.nodes().includes(SLEEPER), 'the end of the connection');
+  await delay(0);
+  assert.equal(closes.mock.callCount(), 1);
+  goOn(sleeper);
+});
 
 test('messages that wait for a connection to be made are bounded too', async (t) => {
   const limits = { backlogBytesMax: 5 * MB };

@@ -37,7 +37,7 @@ export class Faults {
     this.#world.note(-1, 'everything heals');
     network.heal();
     for (const site of sites) {
-      site.fullDisk = 0;
+      this.#freeDisk(site, site.fullDisk);
       site.life?.thaw();
       this.#world.start(site);
     }
@@ -173,8 +173,14 @@ export class Faults {
     site.fullDisk += 1;
     this.#later(forMs, () => {
       if (roll < 0.7) this.#crash(site, isTold, roll * forMs);
-      site.fullDisk -= 1;
+      this.#freeDisk(site, 1);
     });
+  }
+
+  /** A start that met the full disk may fail a moment later. */
+  #freeDisk(site: Site, faults: number): void {
+    site.fullDisk -= faults;
+    if (faults > 0) site.diskBackMs = Math.max(site.diskBackMs, this.#world.nowMs);
   }
 
   /** One of the store's processes on a machine: it loses nothing. */
