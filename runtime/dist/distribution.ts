@@ -263,7 +263,7 @@ class DistributionShell implements Distribution, SocketOwner {
   onEnded(socket: NodeSocket, reason: string, error: QuorateError | null): void {
     this.#sockets.delete(socket.id);
     this.#handshakes.delete(socket);
-    const told = error ?? this.#unanswered.onEnded(socket, this.env.now());
+    const told = error ?? this.#unanswered.onEnded(socket, reason, this.env.now());
     if (told !== null) this.#options.onError?.(told);
     if (socket.node !== null) this.#step({ kind: 'ended', node: socket.node, socket: socket.id, reason });
   }

@@ -13,14 +13,15 @@ export class Unanswered {
   #count = 0;
 
   /** A socket ended without an error. Gives one when that makes too many, once in a period. */
-  onEnded({ dialled, proved, node, connection }: NodeSocket, nowMs: number): QuorateError | null {
-    if (dialled || proved || node === null) return null;
+  onEnded({ dialled, proved, node, connection }: NodeSocket, reason: string, nowMs: number): QuorateError | null {
+    // who says nothing and leaves is a probe of health; who stays takes the room of others
+    if (dialled || proved || (node === null && reason !== 'too_many_handshakes')) return null;
     if (nowMs - this.#sinceMs >= PERIOD_MS) [this.#sinceMs, this.#count] = [nowMs, 0];
     if (++this.#count !== USUAL_MAX) return null;
     const remote = connection?.remote ?? '?';
     const found = `${USUAL_MAX} handshakes within a minute were left without a proof of the cookie`;
     const remedy = 'none got in; if that is no node of yours, keep it from this port, or use TLS';
-    return new QuorateError('no_proof', `${found}, the last by ${node} at ${remote}: ${remedy}`, {
+    return new QuorateError('no_proof', `${found}, the last by ${node ?? 'somebody'} at ${remote}: ${remedy}`, {
       details: { remote, node },
     });
   }

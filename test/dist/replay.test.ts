@@ -12,9 +12,9 @@ import { RawPeer } from './raw-peer.ts';
 const flags = ourFlags({ hidden: true });
 const ups = ({ events }: TestNode): number => events.filter((event) => event.startsWith('up')).length;
 
-async function knock(world: MemoryWorld, at: TestNode, name: Uint8Array): Promise<RawPeer> {
+async function knock(world: MemoryWorld, at: TestNode, name?: Uint8Array): Promise<RawPeer> {
   const address = { host: '127.0.0.1', port: at.dist.port };
-  const peer = new RawPeer(world.network.transport(), address, (raw) => raw.message(name));
+  const peer = new RawPeer(world.network.transport(), address, (raw) => name && raw.message(name));
   await world.env.advance(10);
   return peer;
 }
@@ -98,4 +98,13 @@ test('who takes challenge after challenge and answers none is told of, once a mi
   assert.deepEqual([await toldAfter(10), await toldAfter(500)], [0, 1]);
   await world.env.advance(60_000);
   assert.deepEqual([await toldAfter(10), await toldAfter(500)], [1, 2]);
+});
+
+test('so is who fills the port with connections and says nothing; a probe that leaves is not', async () => {
+  const world = new MemoryWorld();
+  const a = await world.start('a@h');
+  for (let i = 0; i < 500; i++) (await knock(world, a)).destroy();
+  assert.deepEqual(a.events, []);
+  for (let i = 0; i < 500; i++) await knock(world, a);
+  assert.deepEqual(a.events, ['error no_proof']);
 });
