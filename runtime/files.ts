@@ -170,6 +170,10 @@ export async function makeFolder(path: string): Promise<void> {
     // somebody else was quicker
     if (!hasCode(error, 'EEXIST') || !(await isFolder(path))) throw error;
   }
+  // what is synced in it is lost with it, unless its name is; a parent may be closed to readers
+  await syncFolder(dirname(path)).catch((error: unknown) => {
+    if (!hasCode(error, 'EACCES')) throw error;
+  });
 }
 
 async function isFolder(path: string): Promise<boolean> {

@@ -3,6 +3,7 @@
  * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
  */
 import { realEnv, repeat } from '../../runtime/env.ts';
+import { hasCode } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -35,6 +36,8 @@ export class StoreKeeper {
   /** While they are there, callers and watchers wait for a bucket instead of taking it for stopped. */
   #standIns: Pid[] = [];
   #root: Pid | null = null;
+  /** One after the other: a start whose thread is lost under it may come about on the next one. */
+  #starts: Promise<void> = Promise.resolve();
   #threadsLost = 0;
   #wasAlone = true;
   #isStopping = false;
@@ -61,7 +64,7 @@ export class StoreKeeper {
       if (thread !== node.systemThread) return;
       this.#stuck = null;
       if (what === 'lost') this.#threadsLost += 1;
-      else void this.#startAgain();
+      else this.#starts = this.#starts.then(() => this.#startAgain());
     });
     node.on('longSchedule', ({ thread, ended, durationMs, pid }) => {
       if (thread !== node.systemThread) return;
@@ -136,11 +139,17 @@ export class StoreKeeper {
     const { options } = this.#tree;
     // a record in memory went with the thread, and `bootstrap: 'new'` is not true any more
     const mayFound = options.mayFound && (options.stateDir !== null || this.#wasAlone);
-    for (const lost = this.#threadsLost; lost === this.#threadsLost && !this.#isStopping && !this.#node.isStopping;) {
+    const node = this.#node;
+    let isSpoilt = false;
+    for (const lost = this.#threadsLost; lost === this.#threadsLost && !this.#isStopping && !node.isStopping;) {
+      if (this.#root !== null && node.isAlive(this.#root)) return;
+      if (isSpoilt) return node.killThread(node.systemThread);
       try {
         return await this.#startRoot({ ...this.#tree, options: { ...options, mayFound } });
       } catch (error) {
         this.#complain(`the store of this node cannot start, and is tried again: ${(error as Error).message}`);
+        // Node never loads again in a thread what it could not load once, as for want of file handles
+        isSpoilt = hasCode(error, 'module_failed');
       }
       await new Promise<void>((resolve) => realEnv.setTimer(AGAIN_MS, resolve, true));
     }

@@ -344,10 +344,10 @@ export class LocalNode {
       this.#formerPeers.add(peer);
       this.#control.nodeDown(peer, 'system_thread_lost');
     }
-    if (this.isStopping || !(await this.#network.restart())) return false;
-    const connected = Array.from(this.#formerPeers, (peer) => this.connect(peer));
+    const dial = (): Promise<unknown> =>
+      Promise.allSettled(Array.from(this.#formerPeers, (peer) => this.connect(peer)));
+    if (this.isStopping || !(await this.#network.restart(dial))) return false;
     this.#formerPeers.clear();
-    await Promise.allSettled(connected);
     return true;
   }
 

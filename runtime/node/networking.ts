@@ -44,13 +44,15 @@ export class Networking {
     await Promise.all(Array.from(this.#cookies, ([node, cookie]) => thread.setCookie(node, cookie)));
   }
 
-  /** Under the same name and creation, until it works. False: it is not wanted any more. */
-  async restart(): Promise<boolean> {
-    const { env, nodeName } = this.#node.thread.scheduler;
+  /** Under the same name and creation, until it works; then it dials. False: it is not wanted any more. */
+  async restart(dial: () => Promise<unknown>): Promise<boolean> {
+    const { env, nodeName, spawner } = this.#node.thread.scheduler;
     for (const turn = ++this.#turn; turn === this.#turn;) {
       try {
         await this.start();
-        return true;
+        await dial();
+        // dials end with their thread, before its loss is told
+        return turn === this.#turn && !spawner.isAway(this.#node.systemThread);
       } catch (error) {
         const message = `network not restarted: ${String(error)}`;
         distChannel.publish({ node: nodeName.name, peer: nodeName.name, code: 'restart_failed', message });

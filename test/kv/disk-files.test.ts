@@ -10,7 +10,7 @@ import { recover } from '../../kv/bucket/disk/recover.ts';
 import { lockFolder } from '../../kv/cluster/record/folder-lock.ts';
 import { Bucket, PaxosKV, type Quorate } from '../../kv/index.ts';
 import { realEnv } from '../../runtime/env.ts';
-import { openFolder, type Folder } from '../../runtime/files.ts';
+import { makeFolder, openFolder, type Folder } from '../../runtime/files.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { Supervisor } from '../../supervisors/index.ts';
 import { until } from '../kit/wait.ts';
@@ -146,4 +146,14 @@ test('a folder is given free also when its lock cannot be removed', async (t) =>
   await writeFile(folder, '');
   await lock.release();
   await (await lockFolder(aside)).release();
+});
+
+test('the name of each folder that is made is synced', async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-made-'));
+  t.after(() => rm(folder, { recursive: true }));
+  const handle = await open(folder);
+  const sync = t.mock.method(Object.getPrototypeOf(handle) as FileHandle, 'sync');
+  await handle.close();
+  await makeFolder(join(folder, 'buckets', 'one'));
+  assert.equal(sync.mock.callCount(), 2);
 });

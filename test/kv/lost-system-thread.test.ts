@@ -139,10 +139,66 @@ const WITHOUT_HANDLES = `
   await quorate.stop();
 `;
 
-test('a thread that cannot start for want of file handles does when there are some again', async (t) => {
-  const node = [process.execPath, '--input-type=module', '-e', WITHOUT_HANDLES];
+async function runWithFewHandles(t: TestContext, text: string): Promise<string> {
+  const node = [process.execPath, '--input-type=module', '-e', text];
   const program = startProgram(t, 'sh', ['-c', 'ulimit -n 1000 && exec "$@"', 'sh', ...node]);
-  assert.deepEqual([await program.ended(), program.output()], [0, 'thread_ended\nmember b\n']);
+  assert.equal(await program.ended(), 0, program.output());
+  return program.output();
+}
+
+test('a thread that cannot start for want of file handles does when there are some again', async (t) => {
+  assert.equal(await runWithFewHandles(t, WITHOUT_HANDLES), 'thread_ended\nmember b\n');
+});
+
+const SPOILT = `
+  import { closeSync, openSync } from 'node:fs';
+  import { startQuorate } from '${new URL('../../kv/index.js', import.meta.url).href}';
+  const handles = [];
+  const logger = (_, text) => {
+    if (!/cannot start.*failed to load.*EMFILE/.test(text)) return;
+    console.log('not loaded');
+    handles.splice(0).forEach((handle) => closeSync(handle));
+  };
+  const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, logger });
+  await quorate.ready();
+  quorate.node.killThread(1);
+  await new Promise((resolve) => {
+    let isTaken = false;
+    quorate.node.on('thread', (_, what) => {
+      if (what === 'lost' || isTaken) return;
+      isTaken = true;
+      try { for (;;) handles.push(openSync('/dev/null')); } catch { resolve(); }
+    });
+  });
+  console.log((await quorate.ready({ timeoutMs: 20_000 })).role);
+  await quorate.stop();
+`;
+
+test('a thread that could not load the store for want of file handles is replaced', async (t) => {
+  assert.equal(await runWithFewHandles(t, SPOILT), 'not loaded\nmember\n');
+});
+
+test('a thread that dies again while it dials leaves one store, and its peers are dialled again', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const other = await LocalNode.start({ ...NODE, name: 'other@127.0.0.1', threads: 0 });
+  t.after(() => other.stop());
+  let dials = 0;
+  const resolve = (): { host: string; port: number } | Promise<never> => {
+    if (++dials !== 2) return { host: '127.0.0.1', port: other.port };
+    a.node.killThread(1);
+    return new Promise(() => undefined);
+  };
+  const { epmd: _, ...options } = ALONE;
+  const a = await startQuorate({ ...options, stateDir, resolve });
+  t.after(() => a.stop().then(() => rmSync(stateDir, { recursive: true })));
+  await a.ready();
+  await a.node.connect(other.name);
+  await until(() => a.node.nodes().includes(other.name));
+  const told: string[] = [];
+  a.node.on('thread', (_, what) => told.push(what));
+  await loseThread(a);
+  await until(() => told.length >= 3 && a.health().ready);
+  assert.deepEqual([told, a.node.nodes()], [['lost', 'lost', 'replaced'], [other.name]]);
 });
 
 for (const first of [1, 2]) {
@@ -161,3 +217,20 @@ for (const first of [1, 2]) {
     for (let key = 0; key < 10; key++) assert.deepEqual(await a.kv.put(key, 1), { ok: true, value: 1 });
   });
 }
+
+const ONE_HANDLE = `
+  import { closeSync, mkdtempSync, openSync, readdirSync, rmSync } from 'node:fs';
+  import { lockFolder } from '${new URL('../../kv/cluster/record/folder-lock.js', import.meta.url).href}';
+  const folder = mkdtempSync('${join(tmpdir(), 'quorate-lock-')}');
+  await (await lockFolder(folder)).release();
+  const handles = [];
+  try { for (;;) handles.push(openSync('/dev/null')); } catch { closeSync(handles.pop()); }
+  const code = await lockFolder(folder).catch((error) => error.code);
+  handles.forEach((handle) => closeSync(handle));
+  console.log(code, readdirSync(folder));
+  rmSync(folder, { recursive: true });
+`;
+
+test('who runs out of file handles while it takes a folder does not keep itself out', async (t) => {
+  assert.equal(await runWithFewHandles(t, ONE_HANDLE), 'EMFILE []\n');
+});

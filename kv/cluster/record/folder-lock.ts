@@ -49,7 +49,10 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
     let other = await findOther(folder, null);
     if (other === null) {
       const lock = await showSocket(folder);
-      other = await findOther(folder, lock.name);
+      other = await findOther(folder, lock.name).catch(async (error: unknown) => {
+        await lock.release();
+        throw error;
+      });
       if (other === null) return lock;
       await lock.release();
     }
@@ -78,11 +81,15 @@ async function showSocket(folder: string): Promise<FolderLock & { readonly name:
         (error: unknown) => !hasCode(error, 'ENOENT') && !hasCode(error, 'ENOTDIR'),
       ),
     async release() {
-      // one that stays, as in a folder that is read-only now, does not answer
-      await rm(join(folder, name), { force: true }).catch(() => undefined);
+      await remove(join(folder, name));
       await new Promise((resolve) => server.close(resolve));
     },
   };
+}
+
+/** One that stays, as in a folder that is read-only now, does not answer. */
+function remove(socket: string): Promise<void> {
+  return rm(socket, { force: true }).catch(() => undefined);
 }
 
 function listen(server: Server, path: string): Promise<void> {
@@ -100,7 +107,7 @@ async function findOther(folder: string, own: string | null): Promise<string | n
   for (const name of await readdir(folder)) {
     if (!SHOWN_NAME.test(name) || name === own) continue;
     if (await atAddress(folder, name, answers)) return name;
-    await rm(join(folder, name), { force: true });
+    await remove(join(folder, name));
   }
   return null;
 }
