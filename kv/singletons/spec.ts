@@ -3,9 +3,8 @@
  * `Paxtor.name` too, or what its application registered in `modules`. Functions, and classes that are given functions,
  * run only in the thread that has them.
  */
-import { hasCode } from '../../runtime/errors.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
+import { isSendable } from '../../runtime/term/copy.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { ChildSpec, RunnableClass, Shutdown, Start, StartFunction } from '../../supervisors/index.ts';
 import { checkChildSpec } from '../../supervisors/start/child-spec.ts';
@@ -77,16 +76,6 @@ function register(of: string, exported: string, server: RunnableClass): void {
     former.add(known);
   }
   named.set(exported, server);
-}
-
-function isSendable(value: unknown): boolean {
-  try {
-    copyTerm(value);
-    return true;
-  } catch (error) {
-    if (hasCode(error, 'not_sendable')) return false;
-    throw error;
-  }
 }
 
 /** What another node means, if this thread may start it. Nothing is loaded for it. */

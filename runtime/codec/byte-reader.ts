@@ -5,7 +5,7 @@
  */
 import { WireError } from '../errors.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
-import { HASHED_CHARACTERS_MAX } from '../term/map-keys.ts';
+import { HASHED_CHARACTERS_MAX, KEY_DEPTH_MAX } from '../term/map-keys.ts';
 import type { Pid } from '../term/pid.ts';
 import { DEPTH_MAX } from '../term/sendable.ts';
 import { AtomBudget } from './atom-budget.ts';
@@ -157,7 +157,8 @@ export abstract class ByteReader {
 
   /** @internal */
   tooDeep(): never {
-    this.fail(this.isInFun ? 'too many nested levels in a fun' : `more than ${this.depthMax} nested levels`);
+    if (this.isInFun) this.fail('too many nested levels in a fun');
+    this.fail(`more than ${this.depthMax} nested levels, or ${KEY_DEPTH_MAX} in the key of a map`);
   }
 
   /** @internal */

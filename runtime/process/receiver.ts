@@ -4,7 +4,7 @@
  * A message that comes while the process waits is handed over directly, unless the thread's turn is used up: then it
  * waits in the mailbox for the next turn, so that processes that talk to each other cannot starve I/O.
  */
-import { QuorateError } from '../errors.ts';
+import { BadArgumentError, QuorateError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import { createDeadError } from './exit.ts';
@@ -45,6 +45,16 @@ const capture = (resolve: (value: unknown) => void): void => {
 /** What a wait resolves with to make `receive` reject. Promises that are adopted reject their adopter. */
 function rejection(error: QuorateError): Promise<never> {
   return Promise.reject(error);
+}
+
+/** A promise and a function count as true, and would take any message. @throws `badarg` */
+function matches(match: Predicate, message: unknown): boolean {
+  const answer: unknown = match(message);
+  if (typeof answer === 'boolean') return answer;
+  if (typeof answer !== 'function' && !(answer instanceof Promise)) return Boolean(answer);
+  throw new BadArgumentError(
+    'receive: its predicate must give true or false: it cannot be async, and isDown() is called',
+  );
 }
 
 export abstract class Receiver {
@@ -111,7 +121,7 @@ export abstract class Receiver {
     const match = this.#match;
     if (match === null) return true;
     try {
-      return match(message);
+      return matches(match, message);
     } catch (thrown) {
       const wake = this.#wake;
       this.#settle();
@@ -141,7 +151,7 @@ export abstract class Receiver {
   #take(match: Predicate | null, after: Mail | null): unknown {
     let before = after;
     for (let mail = after === null ? this.mailFirst : after.next; mail !== null; before = mail, mail = mail.next) {
-      if (match !== null && !match(mail.message)) continue;
+      if (match !== null && !matches(match, mail.message)) continue;
       if (before === null) this.mailFirst = mail.next;
       else before.next = mail.next;
       if (mail.next === null) this.mailLast = before;

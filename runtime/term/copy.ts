@@ -4,6 +4,7 @@
  *
  * Like the encoder it keeps no path and no ancestors; `assertSendable` explains a refusal.
  */
+import { hasCode } from '../errors.ts';
 import { Atom, isAtomName } from './atom.ts';
 import { errorFields, rebuildError } from './error-fields.ts';
 import { kindOf, typedArrayClasses, typedArrayName, type TypedArray } from './kind.ts';
@@ -183,4 +184,14 @@ function copyTypedArray(array: TypedArray): TypedArray {
 function copyFloat(float: Float): unknown {
   const { value } = float;
   return Number.isSafeInteger(value) && !Object.is(value, -0) ? float : value;
+}
+
+export function isSendable(value: unknown): boolean {
+  try {
+    copyTerm(value);
+    return true;
+  } catch (error) {
+    if (hasCode(error, 'not_sendable')) return false;
+    throw error;
+  }
 }

@@ -20,13 +20,13 @@ export class Pid {
   readonly id: number;
   readonly serial: number;
   readonly creation: number;
-  /** The live process of this thread that the pid names, or null; set by its scheduler. @internal */
-  target: object | null = null;
   /**
    * The other node that named the process to this one, or null: what is done by way of this pid is its doing. @internal
    */
   giver: Atom | null = null;
   #key: string | undefined;
+  /** Private, or Node would print the process, and all that it holds, with an uncaught error that has the pid. */
+  #target: object | null = null;
 
   /** @internal processes are made by `spawn`, pids of others by the decoder */
   constructor(node: Atom, id: number, serial: number, creation: number) {
@@ -34,6 +34,16 @@ export class Pid {
     this.id = id;
     this.serial = serial;
     this.creation = creation;
+  }
+
+  /** The live process of this thread that the pid names, or null; set by its scheduler. @internal */
+  get target(): object | null {
+    return this.#target;
+  }
+
+  /** @internal */
+  set target(process: object | null) {
+    this.#target = process;
   }
 
   /** The name of the node that the process runs on. */

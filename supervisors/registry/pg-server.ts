@@ -3,6 +3,7 @@
  * Groups}`; after that each tells the others `{join, Scope, Group, Pids}` and `{leave, Scope, Pids, Groups}`, and
  * monitors them: with a scope or its node go its members.
  */
+import { canBeWrapped } from '../start/can-be-wrapped.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown, type Down } from '../../runtime/process/message.ts';
@@ -126,6 +127,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #join(group: unknown, given: unknown): unknown {
     const pids = listOf(given);
+    if (!canBeWrapped(group)) return BADARG;
     if (pids.length === 0) return Array.isArray(given) && given.length === 0 ? OK : BADARG;
     if (pids.some((pid) => pid.nodeAtom !== this.self.nodeAtom)) return NOLOCAL;
     this.#local.add(group, pids);
@@ -183,7 +185,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     const peer = this.#peers.get(pid.key) ?? this.#addPeer(pid);
     const before = peer.groups;
     const now = new Groups();
-    for (const term of terms) if (isTuple(term)) now.add(term[0], listOf(term[1]));
+    for (const term of terms) if (isTuple(term) && canBeWrapped(term[0])) now.add(term[0], listOf(term[1]));
     for (const { group, pids } of now.entries()) this.#added(group, without(pids, before.members(group)));
     for (const { group, pids } of before.entries()) this.#removed(group, without(pids, now.members(group)));
     peer.groups = now;
@@ -192,7 +194,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   #onJoin(scope: Pid, group: unknown, pids: readonly Pid[]): void {
     const peer = this.#peers.get(scope.key);
     // From a scope that left meanwhile.
-    if (peer === undefined) return;
+    if (peer === undefined || !canBeWrapped(group)) return;
     peer.groups.add(group, pids);
     this.#added(group, pids);
   }

@@ -4,6 +4,7 @@
  */
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
+import { canBeWrapped } from '../start/can-be-wrapped.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isExit } from '../../runtime/process/message.ts';
@@ -118,6 +119,7 @@ export class RegistryServer extends GenServer<
 
   #answer(request: readonly unknown[], caller: Pid): unknown {
     const [what, subject, value] = Array.isArray(request) ? (request as unknown[]) : [];
+    if (!canBeWrapped(subject) || !canBeWrapped(value)) return REFUSED;
     switch (what) {
       case 'register':
         return this.#register(subject, caller, value);
@@ -173,7 +175,7 @@ export class RegistryServer extends GenServer<
           return tuple2(ERROR, tuple2(ALREADY_REGISTERED, holder.pid));
         }
         // What a dead holder left is replaced; its end, when it is told, finds nothing.
-        this.#entries.delete(holder);
+        this.#drop([holder]);
       }
     }
     this.#entries.add({ id, key, pid, value });

@@ -349,9 +349,8 @@ class ServerProcess implements ServerFace, SystemTarget {
       this.#rest = new Rest(this.self, from, asked);
       return null;
     }
-    const answer = answerSystem(this, request);
-    replyTo(this.self, from, answer.reply);
-    return answer.end === undefined ? null : this.#terminate(answer.end.reason);
+    const end = answerSystem(this, from, request);
+    return end === null ? null : this.#terminate(end.reason);
   }
 
   #trace(event: TraceReport['event'], message: unknown, to?: Pid): void {

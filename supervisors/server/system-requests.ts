@@ -1,4 +1,5 @@
 /** What a server answers to `{system, From, Request}`, in the terms of OTP's `sys`: an Erlang node can ask too. */
+import { hasCode } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -6,6 +7,9 @@ import { equalTerms } from '../../runtime/term/equal.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, OK } from '../atoms.ts';
+import { refusalOf } from '../start/can-be-wrapped.ts';
+import { replyTo } from './call.ts';
+import type { From } from './gen-server-types.ts';
 
 const TERMINATE: Atom = nameAtom('terminate');
 const GET_STATE: Atom = nameAtom('get_state');
@@ -27,6 +31,8 @@ const UNKNOWN_SYSTEM_MSG: Atom = nameAtom('unknown_system_msg');
  * here.
  */
 export const REPLACE_STATE: Atom = nameAtom('$replace_state');
+/** `{error, {'$not_sendable', Why}}` in the place of a state that holds a socket, say. */
+export const NOT_SENDABLE: Atom = nameAtom('$not_sendable');
 export const CHANGED: Atom = nameAtom('changed');
 
 /** What the requests are about. */
@@ -39,20 +45,30 @@ export interface SystemTarget {
   isTraced: boolean;
 }
 
-/** `end`: the server is to terminate with that reason. */
-export function answerSystem(server: SystemTarget, request: unknown): { reply: unknown; end?: { reason: unknown } } {
-  if (isTagged(request, TERMINATE, 2)) return { reply: OK, end: { reason: request[1] } };
-  if (request === GET_STATE) return { reply: server.state };
-  if (request === GET_STATUS) return { reply: statusTerm(server) };
-  if (isTagged(request, REPLACE_STATE, 3)) return { reply: replaceState(server, request[1], request[2]) };
+/** Gives the reason with which the server is to terminate, if it is. No server ends by being looked at. */
+export function answerSystem(server: SystemTarget, from: From, request: unknown): { reason: unknown } | null {
+  const end = isTagged(request, TERMINATE, 2) ? { reason: request[1] } : null;
+  try {
+    replyTo(server.self, from, end === null ? answerOf(server, request) : OK);
+  } catch (error) {
+    if (!hasCode(error, 'not_sendable')) throw error;
+    replyTo(server.self, from, tuple2(ERROR, tuple2(NOT_SENDABLE, (error as Error).message)));
+  }
+  return end;
+}
+
+function answerOf(server: SystemTarget, request: unknown): unknown {
+  if (request === GET_STATE) return server.state;
+  if (request === GET_STATUS) return statusTerm(server);
+  if (isTagged(request, REPLACE_STATE, 3)) return replaceState(server, request[1], request[2]);
   if (request === SUSPEND || request === RESUME) {
     server.isSuspended = request === SUSPEND;
-    return { reply: OK };
+    return OK;
   }
   const traced = isTagged(request, DEBUG, 2) ? readTrace(request[1]) : undefined;
-  if (traced === undefined) return { reply: tuple2(ERROR, tuple2(UNKNOWN_SYSTEM_MSG, request)) };
+  if (traced === undefined) return refusalOf(UNKNOWN_SYSTEM_MSG, request);
   server.isTraced = traced;
-  return { reply: OK };
+  return OK;
 }
 
 function replaceState(server: SystemTarget, before: unknown, after: unknown): unknown {

@@ -2,7 +2,6 @@
  * System messages, `{system, From, Request}`: what OTP's `sys` asks of any behaviour. A server answers them between its
  * own messages.
  */
-import { textOf } from '../../runtime/term/describe-value.ts';
 import { givenReason } from '../../runtime/term/exit-reason.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
@@ -11,6 +10,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -30,7 +30,7 @@ import {
 import { CALL_OPTIONS, type CallerOptions, inProcess } from '../start/caller.ts';
 import type { CallError, CallErrorCode } from '../errors.ts';
 import type { ServerRef } from './gen-server-types.ts';
-import { CHANGED, REPLACE_STATE } from './system-requests.ts';
+import { CHANGED, NOT_SENDABLE, REPLACE_STATE } from './system-requests.ts';
 
 const SYS: Atom = nameAtom('sys');
 const TERMINATE: Atom = nameAtom('terminate');
@@ -48,7 +48,7 @@ export interface SystemOptions extends CallerOptions {
  * await getState('counter'); // 5
  * ```
  *
- * @throws CallError (rejects) as a call does
+ * @throws CallError (rejects) as a call does; `not_sendable` for a state that is no term, and the server goes on
  */
 export function getState(server: ServerRef, options: SystemOptions = {}): Promise<unknown> {
   return inProcess(options, 'getState', CALL_OPTIONS, (self) => askState(self, server, options));
@@ -189,12 +189,14 @@ async function askState(self: Self, server: ServerRef, options: SystemOptions): 
 }
 
 /** `request`: a word, or a tuple that starts with one. */
-function askSystem(self: Self, server: ServerRef, request: unknown, options: SystemOptions): Promise<unknown> {
+async function askSystem(self: Self, server: ServerRef, request: unknown, options: SystemOptions): Promise<unknown> {
   const fn = isTuple(request) ? (request[0] as Atom) : (request as Atom);
   const timeoutMs = options.timeoutMs ?? SYSTEM_TIMEOUT_MS;
-  return requestReply(self, server, SYSTEM, request, timeoutMs, (failed) =>
+  const answer = await requestReply(self, server, SYSTEM, request, timeoutMs, (failed) =>
     createCallError(failed, server, { module: SYS, fn, args: [serverTerm(server)] }, timeoutMs),
   );
+  if (!isTagged(answer, ERROR, 2) || !isTagged(answer[1], NOT_SENDABLE, 2)) return answer;
+  throw new QuorateError('not_sendable', `${fn.name} of ${describeTerm(serverTerm(server))}: ${textOf(answer[1][1])}`);
 }
 
 /**

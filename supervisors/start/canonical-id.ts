@@ -6,6 +6,9 @@ const CHARACTERS_MAX = 256;
 
 /** The same for terms that are equal. @throws `not_sendable` */
 export function canonicalId(value: unknown): string {
-  const key = canonicalKey(value);
-  return key.length <= CHARACTERS_MAX ? key : `#${createHash('sha256').update(key, 'latin1').digest('hex')}`;
+  return shortened(canonicalKey(value));
+}
+
+export function shortened(key: string): string {
+  return key.length <= CHARACTERS_MAX ? key : `#${createHash('sha256').update(key, 'utf16le').digest('hex')}`;
 }

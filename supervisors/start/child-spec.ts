@@ -8,6 +8,7 @@ import { Atom, nameAtom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 import { termKey } from '../../runtime/term/map-keys.ts';
+import { shortened } from './canonical-id.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
 import { isStruct, struct } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -146,7 +147,7 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
   }
   const start = readStart(fields['start']);
   if (start === undefined) {
-    const right = 'a function, { module, exported, args } or { server, args }';
+    const right = 'a function, { module, exported, args } or { server, args } with a class that extends GenServer';
     throw specError('start', fields['start'], right, tagged('invalid_mfa', fields['start']), id);
   }
   if (isForeign(fields['start'])) {
@@ -192,7 +193,7 @@ export function checkChildSpecs(given: readonly unknown[], autoShutdown: AutoShu
   const ids = new Set<string>();
   for (const one of given) {
     const spec = checkChildSpec(one, autoShutdown);
-    const key = termKey(spec.id);
+    const key = shortened(termKey(spec.id));
     // ids that cannot be sent share their key
     if (ids.has(key) && checked.some((other) => equalTerms(other.id, spec.id))) {
       throw specError('id', spec.id, 'unique in its supervisor', tagged('duplicate_child_name', spec.id), spec.id);
@@ -243,7 +244,7 @@ function readFields(given: unknown): Record<string, unknown> | null {
 }
 
 function readStart(value: unknown): Start | undefined {
-  if (typeof value === 'function') return value as StartFunction;
+  if (typeof value === 'function') return /^class\b/.test(String(value)) ? undefined : (value as StartFunction);
   if (isTuple(value) && value.length === 3 && Array.isArray(value[2]) && !isTuple(value[2])) {
     const [module, exported] = [nameOf(value[0]), nameOf(value[1])];
     return module === undefined || exported === undefined ? undefined : { module, exported, args: value[2] };

@@ -9,7 +9,8 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { ERROR, EXIT, GEN_CAST, IGNORE, OK, START_SPEC } from '../atoms.ts';
+import { EXIT, GEN_CAST, IGNORE, OK, START_SPEC } from '../atoms.ts';
+import { refusalOf } from '../start/can-be-wrapped.ts';
 import type { ChildKeeper, KeeperContext } from './child-keeper.ts';
 import { checkChildSpecs, describeSpec } from '../start/child-spec.ts';
 import { DynamicChildren } from './dynamic-children.ts';
@@ -111,7 +112,7 @@ export class SupervisorProcess implements ServerCallbacks {
       const counts = children.countChildren();
       return Object.entries(counts).map(([name, count]) => tuple2(nameAtom(name), count as number));
     }
-    if (!isTuple(request) || request.length !== 2) return tuple2(ERROR, tuple2(UNKNOWN_REQUEST, request));
+    if (!isTuple(request) || request.length !== 2) return refusalOf(UNKNOWN_REQUEST, request);
     const [what, subject] = request;
     switch (what) {
       case START_CHILD:
@@ -125,7 +126,7 @@ export class SupervisorProcess implements ServerCallbacks {
       case GET_CHILDSPEC:
         return children.childSpec(subject);
       default:
-        return tuple2(ERROR, tuple2(UNKNOWN_REQUEST, request));
+        return refusalOf(UNKNOWN_REQUEST, request);
     }
   }
 

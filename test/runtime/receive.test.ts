@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import { hasCode } from '../../runtime/errors.ts';
 import { atom, Exit, isTagged, tuple } from '../../runtime/index.ts';
+import { isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { createTestScheduler, inProcess } from '../kit/scheduler.ts';
 
@@ -207,3 +209,25 @@ test('a turn that is used up delays messages but loses and reorders none', async
   );
   scheduler.stop('test over');
 });
+
+test(
+  'a predicate that is async, or that was to be called, takes nothing',
+  inProcess(async (self) => {
+    for (const wrong of [() => Promise.resolve(false), isDown]) {
+      const waiting = self.receive(wrong as never);
+      self.send(self.pid, 'kept');
+      await assert.rejects(waiting, { code: 'badarg' });
+      await assert.rejects(async () => self.receive(wrong as never), { code: 'badarg' });
+      assert.equal(await self.receive(), 'kept');
+    }
+  }),
+);
+
+test(
+  'a pid shows nothing of its process, as when Node prints an uncaught error',
+  inProcess(async (self) => {
+    self.send(self.pid, 'secret');
+    assert.doesNotMatch(inspect(self.pid, { customInspect: false, depth: 5 }), /secret/);
+    await self.receive();
+  }),
+);

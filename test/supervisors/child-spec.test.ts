@@ -148,3 +148,10 @@ test('the spec of every behaviour takes one object: how the child is kept, its n
   );
   assert.deepEqual([Pg.childSpec('scope', options).id, (Pg.childSpec('scope').start as ClassStart).name], [7, 'scope']);
 });
+
+test('a class is no start function', () => {
+  class Plain {
+    count = 0;
+  }
+  assert.throws(() => checkChildSpec({ id: 'one', start: Plain }, null), /class that extends GenServer/);
+});

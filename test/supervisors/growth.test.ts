@@ -299,3 +299,12 @@ test('many join a group with a long name', () =>
       await GenServer.stop(scope);
     }),
   ));
+
+test('children with long ids are started', () =>
+  assertLinearFar(100, (count) =>
+    node.run(async () => {
+      const idOf = (i: number): string => String(i).padStart(17_000);
+      const children = Array.from({ length: count }, (_, i) => ({ id: idOf(i), start: () => atom('ignore') }));
+      await Supervisor.stop(await Supervisor.startLink({ children }));
+    }),
+  ));

@@ -152,6 +152,18 @@ test('listeners are told of each entry that comes and goes', () =>
     await Registry.stop('heard');
   }));
 
+test('listeners are told of the end of a holder whose key is taken before the registry knows', () =>
+  node.run(async (self) => {
+    self.register('listener');
+    const registry = await Registry.startLink({ name: 'heard', keys: 'unique', listeners: ['listener'] });
+    const pid = self.spawn((own) => Registry.register('heard', 'key', 1).then(() => idle(own)));
+    await self.receive(PATIENCE);
+    self.send(registry, tuple(atom('$gen_call'), tuple(self.pid, 0), ['register', 'key', 2]));
+    self.exit(pid, Exit.kill);
+    assert.deepEqual(await self.receive(PATIENCE), tuple(atom('unregister'), atom('heard'), 'key', pid));
+    await Registry.stop('heard');
+  }));
+
 test('a registry is used from other threads, and names servers there', () =>
   node.run(async (self) => {
     await Registry.startLink({ name: 'far_registry', keys: 'unique' });

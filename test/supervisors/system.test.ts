@@ -3,15 +3,30 @@
  * sys.
  */
 import assert from 'node:assert/strict';
+import { Socket } from 'node:net';
 import { after, test } from 'node:test';
-import { LocalNode } from '../../runtime/index.ts';
-import { GenServer, getState, getStatus, replaceState, resume, suspend } from '../../supervisors/index.ts';
+import { atom, LocalNode, tuple } from '../../runtime/index.ts';
+import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
+import {
+  Agent,
+  GenServer,
+  getState,
+  getStatus,
+  Pg,
+  Registry,
+  replaceState,
+  resume,
+  Supervisor,
+  suspend,
+} from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
 import { Seen, type SeenState } from './seen-server.ts';
 
 const node = await LocalNode.start({ threads: 1 });
 after(() => node.stop());
+
+const nested = (depth: number): unknown => (depth === 0 ? 0 : [nested(depth - 1)]);
 
 for (const thread of [0, 1]) {
   test(`status and state of a server on thread ${thread}, which others put in place`, () =>
@@ -26,6 +41,38 @@ for (const thread of [0, 1]) {
       assert.deepEqual([made, await getState(pid, { self })], [{ count: 70 }, { count: 70 }]);
     }));
 }
+
+test('a server whose state is no term does not end by being looked at', () =>
+  node.run(async (self) => {
+    const pid = await Agent.start(() => ({ socket: new Socket() }));
+    for (const look of [getState, getStatus])
+      await assert.rejects(look(pid), { code: 'not_sendable', message: /socket/ });
+    assert.ok(self.isAlive(pid));
+  }));
+
+test('no server of the library ends by a term that is nested as deeply as it can arrive', () =>
+  node.run(async (self) => {
+    const servers = [
+      await Supervisor.startLink({ children: [] }),
+      await Pg.startLink(),
+      await Registry.startLink({ name: 'deep', keys: 'duplicate' }),
+    ];
+    for (let depth = DEPTH_MAX - 12, deep = nested(depth); depth <= DEPTH_MAX; depth++, deep = [deep]) {
+      const uses = [
+        ...servers.map((pid) => () => GenServer.call(pid, deep)),
+        ...servers.map((pid) => () => self.send(pid, tuple(atom('system'), tuple(self.pid, 1), deep))),
+        () => Pg.join(deep, self.pid),
+        () => GenServer.call('pg', atom('monitor')),
+        () => Registry.register('deep', 'key', deep),
+        () => GenServer.call('deep', ['lookup', 'key']),
+      ];
+      for (const use of uses)
+        await Promise.resolve()
+          .then(use)
+          .catch(() => undefined);
+      for (const pid of servers) await getStatus(pid);
+    }
+  }));
 
 test('no change of the state is lost when the server is busy while others replace it', () =>
   node.run(async (self) => {
