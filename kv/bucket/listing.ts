@@ -3,7 +3,7 @@ import type { Env } from '../../runtime/env.ts';
 import type { Cell, Key, KeyedEntry } from '../paxos/messages.ts';
 import { readEntries, writeEntry } from './entry-fields.ts';
 import { fieldsOf, readAll, readCount, writeCount } from './fields.ts';
-import { selectsOf, type Selector } from './selector.ts';
+import { bodyOf, commonPart, selectsOf, type Selector } from './selector.ts';
 
 /** Whole shards, and which comes after them. */
 export interface KeysPart {
@@ -88,15 +88,42 @@ export class Lister {
 
   async #serve(from: number, wishes: readonly Wish[]): Promise<void> {
     const env = this.#env;
-    let part: KeysPart | null = null;
+    let narrow: Narrow | null = null;
     for (const { selector, atMs, answer } of wishes) {
-      if (env.now() - atMs < PART_MS) answer(writePart((part ??= await this.#gather(from)), selector));
+      if (env.now() - atMs < PART_MS) {
+        narrow ??= narrowing(await this.#gather(from), wishes.length);
+        answer(writePart(narrow(selector), selector));
+      }
       this.#bytes -= bytesOf(selector);
       if (env.now() - this.#turnMs < TURN_MS) continue;
       await new Promise<void>((resolve) => env.yieldTurn(resolve));
       this.#turnMs = env.now();
     }
   }
+}
+
+/** Gives of a part no less than what is selected. */
+type Narrow = (selector: Selector | null) => KeysPart;
+
+/** For so many it is cheaper to sort a part than to look through it for each. */
+const SORTED_FROM = 16;
+
+function narrowing(part: KeysPart, askers: number): Narrow {
+  if (askers < SORTED_FROM) return () => part;
+  const sorted = part.entries.map((entry) => ({ body: bodyOf(entry[0]), entry }));
+  sorted.sort((a, b) => (a.body < b.body ? -1 : 1));
+  return (selector) => {
+    const start = selector === null ? '' : commonPart(selector);
+    let low = 0;
+    for (let high = sorted.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if ((sorted[middle]?.body ?? '') < start) low = middle + 1;
+      else high = middle;
+    }
+    let end = low;
+    while (sorted[end]?.body.startsWith(start) === true) end += 1;
+    return { next: part.next, entries: sorted.slice(low, end).map(({ entry }) => entry) };
+  };
 }
 
 function bytesOf(selector: Selector | null): number {

@@ -10,6 +10,7 @@ import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { encodeKey, invalid, type Checked } from '../key.ts';
 import type { Key } from '../paxos/messages.ts';
+import { addTo, removeFrom } from '../sets.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
 
 /** The encoding of the key, or of the prefix. */
@@ -60,6 +61,39 @@ export function selectsOf(selector: Selector): Selects {
       const [small, large] = [beginsWith(SMALL_TUPLE, elements), beginsWith(LARGE_TUPLE, elements)];
       return (key) => (small(key) || large(key)) && !key.startsWith(MARK, headSize(key));
     }
+  }
+}
+
+/** What a key is compared by: those that a prefix selects begin with its `commonPart` here. */
+export function bodyOf(key: Key): string {
+  return key.slice(headSize(key));
+}
+
+/** Prefixes that differ only behind so many characters are tried one by one. */
+const INDEXED_MAX = 256;
+
+/** Of thousands who each have a prefix, finds the few that may mean a key. */
+export class Prefixes<T> {
+  /** By the length of what they begin with, and by that. */
+  readonly #lengths: Map<number, Map<string, Set<T>>> = new Map();
+
+  add(selector: Selector, item: T): void {
+    const start = commonPart(selector).slice(0, INDEXED_MAX);
+    const starts = this.#lengths.get(start.length) ?? new Map<string, Set<T>>();
+    addTo(starts, start, item);
+    this.#lengths.set(start.length, starts);
+  }
+
+  delete(selector: Selector, item: T): void {
+    const start = commonPart(selector).slice(0, INDEXED_MAX);
+    const starts = this.#lengths.get(start.length);
+    if (starts !== undefined) removeFrom(starts, start, item);
+    if (starts?.size === 0) this.#lengths.delete(start.length);
+  }
+
+  *candidates(key: Key): Generator<T> {
+    const body = bodyOf(key);
+    for (const [length, starts] of this.#lengths) yield* starts.get(body.slice(0, length)) ?? [];
   }
 }
 

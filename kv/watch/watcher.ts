@@ -44,6 +44,7 @@ const LOOK_ALONE_MS = 500;
 /** Looking at all keys with a prefix may take its time, but not the machine's. */
 const LOOK_PAUSES = 20;
 const LOOK_GROWS_MS = 10;
+const TOGETHER_MS = 1000;
 const AGAIN_MS = 20;
 const CALL_MS = 1000;
 const READS_AT_ONCE = 8;
@@ -123,7 +124,7 @@ export class Watcher {
   /** Takes what is fed, and looks now and then, until a feeder is lost. */
   async #follow(): Promise<void> {
     const { env } = this.#at;
-    let lookAtMs = env.now() + this.#lookMs;
+    let lookAtMs = this.#nextLookMs();
     for (;;) {
       const message: unknown = await this.#self.receive({
         timeoutMs: Math.max(0, lookAtMs - env.now()),
@@ -133,9 +134,15 @@ export class Watcher {
       else if (message === TIME) {
         if (!(await this.#isFed())) return;
         await this.#look(false);
-        lookAtMs = env.now() + this.#lookMs;
+        lookAtMs = this.#nextLookMs();
       } else if (this.#feeders.some(({ isEnd }) => isEnd(message))) return;
     }
+  }
+
+  /** Watches of prefixes look at the same moments: members go through their table once for all who ask together. */
+  #nextLookMs(): number {
+    const atMs = this.#at.env.now() + this.#lookMs;
+    return this.#plan.selector.kind === 'key' || this.#isAlone ? atMs : atMs - (atMs % TOGETHER_MS);
   }
 
   async #take(id: number, bytes: unknown): Promise<void> {

@@ -1,12 +1,19 @@
 /** Many who list keys at once: what it costs a member, and what it keeps for them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Lister, PART_MS } from '../../kv/bucket/listing.ts';
+import fc from 'fast-check';
+import { Feed, Learned } from '../../kv/bucket/learner/learner.ts';
+import { Lister, PART_MS, readPart } from '../../kv/bucket/listing.ts';
+import { Prefixes, selectsOf, type Selector } from '../../kv/bucket/selector.ts';
 import { PaxosKV } from '../../kv/index.ts';
+import { encodeKey } from '../../kv/key.ts';
+import { NOTHING_HELD } from '../../kv/paxos/change.ts';
+import type { Key, KeyedEntry } from '../../kv/paxos/messages.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { atom, tuple } from '../../runtime/index.ts';
 import { GEN_CALL } from '../../runtime/process/message.ts';
 import { GenServer } from '../../supervisors/index.ts';
+import { assertLinearFar } from '../supervisors/linear.ts';
 import { PATIENT, withInside } from './kit/cluster-inside.ts';
 
 /** All ask before the first part is there, and that takes so long. */
@@ -31,6 +38,55 @@ test('a part is gathered once for all who wait for it, and not for who has given
 test('what is kept of those who wait is bounded', async () => {
   assert.equal((await askAll(Array(100).fill('m'.repeat(2 ** 20)))).answered, 31);
 });
+
+const BALLOT = { epoch: 1, round: 1, proposer: 1 };
+const CELL = { live: true, once: true, value: null, created: BALLOT, bind: null, history: [], historyCut: BALLOT };
+const short = fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 3 });
+const shortKey = fc.oneof(
+  short,
+  fc.array(short, { maxLength: 3 }),
+  fc.array(short, { maxLength: 3 }).map((all) => tuple(...all)),
+);
+const encoded = (term: unknown): Key => (encodeKey(term) as { value: Key }).value;
+const entryOf = (key: Key): KeyedEntry => [
+  key,
+  { ...NOTHING_HELD, promised: BALLOT, acceptedAt: BALLOT, seen: [], cell: CELL },
+];
+
+test('many prefixes at once find the keys that each finds alone', () =>
+  fc.assert(
+    fc.asyncProperty(fc.array(shortKey), fc.array(shortKey, { minLength: 20, maxLength: 30 }), async (some, starts) => {
+      const keys = [...new Set(some.map(encoded))];
+      const lister = new Lister(realEnv, () => Promise.resolve({ next: 1, entries: keys.map(entryOf) }));
+      const index = new Prefixes<Selector>();
+      const selectors = starts.map((start) => ({ kind: 'prefix', prefix: encoded(start) }) as const);
+      for (const selector of selectors) index.add(selector, selector);
+      const listed = await Promise.all(
+        selectors.map(({ prefix }) => new Promise<Uint8Array>((resolve) => void lister.ask(0, prefix, resolve))),
+      );
+      for (const [i, selector] of selectors.entries()) {
+        const meant = keys.filter(selectsOf(selector));
+        assert.deepEqual(new Set(readPart(listed[i]).entries.map(([key]) => key)), new Set(meant));
+        assert.ok(meant.every((key) => [...index.candidates(key)].includes(selector)));
+        index.delete(selector, selector);
+      }
+      assert.deepEqual(
+        keys.flatMap((key) => [...index.candidates(key)]),
+        [],
+      );
+    }),
+  ));
+
+test('a write for each of many watched prefixes, and a look by each, cost as much as there are', () =>
+  assertLinearFar(500, async (count) => {
+    const prefixes = Array.from({ length: count }, (_, i) => encoded(['room', i]));
+    const entries = prefixes.map(entryOf);
+    const learned = new Learned(realEnv);
+    for (const prefix of prefixes) learned.add(new Feed({ kind: 'prefix', prefix }, 1, () => undefined));
+    for (const key of prefixes) learned.forgotten(key);
+    const lister = new Lister({ ...realEnv, now: () => 0 }, () => Promise.resolve({ next: 1, entries }));
+    await Promise.all(prefixes.map((prefix) => lister.ask(0, prefix, () => undefined)));
+  }));
 
 test('a call of another node whose tag is large is not taken', (t) =>
   withInside(async (cluster) => {

@@ -13,7 +13,7 @@ import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
 import { addTo, removeFrom } from '../../sets.ts';
-import { selectsOf, type Selector, type Selects } from '../selector.ts';
+import { Prefixes, selectsOf, type Selector, type Selects } from '../selector.ts';
 
 /** Why a watcher may have missed something. */
 export type GapReason =
@@ -44,8 +44,7 @@ const OFFERS_MAX = 16;
 const KEYS_MAX = 10_000;
 
 export class Feed {
-  /** Null: it is for all keys with a prefix. */
-  readonly key: Key | null;
+  readonly selector: Selector;
   readonly selects: Selects;
   readonly #send: (list: readonly Fed[]) => void;
   #list: Fed[] = [];
@@ -53,7 +52,7 @@ export class Feed {
   #gap: GapReason | null = null;
 
   constructor(selector: Selector, credit: number, send: (list: readonly Fed[]) => void) {
-    this.key = selector.kind === 'key' ? selector.key : null;
+    this.selector = selector;
     this.selects = selectsOf(selector);
     this.#credit = credit;
     this.#send = send;
@@ -89,12 +88,11 @@ export class Feed {
   }
 }
 
-/** Where the feeds of more than one key stand: no key has that character. */
-const SEVERAL: Key = '\u0100';
-
 export class Learned {
   readonly #env: Env;
-  readonly #feeds: Map<Key, Set<Feed>> = new KeyMap();
+  readonly #feeds: Set<Feed> = new Set();
+  readonly #byKey: Map<Key, Set<Feed>> = new KeyMap();
+  readonly #byPrefix: Prefixes<Feed> = new Prefixes();
   readonly #offered: Map<Key, Offered> = new KeyMap();
   readonly #due: Set<Feed> = new Set();
 
@@ -107,11 +105,15 @@ export class Learned {
   }
 
   add(feed: Feed): void {
-    addTo(this.#feeds, feed.key ?? SEVERAL, feed);
+    this.#feeds.add(feed);
+    if (feed.selector.kind === 'key') addTo(this.#byKey, feed.selector.key, feed);
+    else this.#byPrefix.add(feed.selector, feed);
   }
 
   delete(feed: Feed): void {
-    removeFrom(this.#feeds, feed.key ?? SEVERAL, feed);
+    this.#feeds.delete(feed);
+    if (feed.selector.kind === 'key') removeFrom(this.#byKey, feed.selector.key, feed);
+    else this.#byPrefix.delete(feed.selector, feed);
     this.#due.delete(feed);
     if (this.#feeds.size === 0) this.#offered.clear();
   }
@@ -138,7 +140,7 @@ export class Learned {
 
   gap(reason: GapReason): void {
     this.#offered.clear();
-    for (const feeds of this.#feeds.values()) for (const feed of feeds) this.flushSoon(feed).gap(reason);
+    for (const feed of this.#feeds) this.flushSoon(feed).gap(reason);
   }
 
   /** At the end of this turn it sends what it has by then. */
@@ -154,8 +156,8 @@ export class Learned {
   };
 
   #feedsOf(key: Key): Feed[] {
-    const found = [...(this.#feeds.get(key) ?? [])];
-    for (const feed of this.#feeds.get(SEVERAL) ?? []) if (feed.selects(key)) found.push(feed);
+    const found = [...(this.#byKey.get(key) ?? [])];
+    for (const feed of this.#byPrefix.candidates(key)) if (feed.selects(key)) found.push(feed);
     return found;
   }
 
