@@ -11,6 +11,7 @@
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple3 } from '../../runtime/term/tuple.ts';
+import { assertKey } from '../bucket/acceptor/storable.ts';
 import { fieldsOf, readAll, readTicket, writeTicket } from '../bucket/fields.ts';
 import type { Key, Ticket } from '../paxos/messages.ts';
 import type { Manner } from '../paxos/tickets.ts';
@@ -147,5 +148,6 @@ export function isNoticeTerm(term: unknown): term is readonly [Atom, Key, unknow
 /** Throws `bad_frame`. */
 export function readNotice([tag, key, ticket]: readonly [Atom, Key, unknown]): Notice {
   const kind = tag === GRANTED ? 'granted' : 'robbed';
+  assertKey(key); // it may be sent on
   return { kind, key, ticket: readAll(ticket, readTicket) };
 }

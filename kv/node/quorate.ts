@@ -222,7 +222,7 @@ class RunningQuorate implements Quorate {
     this.#finder = finder;
     this.#events.on('status', (status) => {
       if (this.status?.configuration == null && status.configuration !== null) {
-        const line = survivalLine(tree, foreign, status.configuration.seats);
+        const line = survivalLine(tree, foreign, status);
         writeLog(logger, 'info', line, { node: node.name });
       }
       this.status = status;

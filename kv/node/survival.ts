@@ -1,6 +1,7 @@
 /** What the log says when a node starts: which ends the values of its buckets survive. */
 import { RedisStorage } from '../bucket/redis/storage.ts';
 import { list } from '../cluster/list-names.ts';
+import type { ClusterStatus } from '../cluster/status.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import type { TreeOptions } from './cluster-tree.ts';
@@ -8,12 +9,18 @@ import type { NodeBucket } from './quorate-options.ts';
 
 type Kept = Pick<TreeOptions, 'options' | 'buckets' | 'locks'>;
 
-/** One line for all buckets; where they are kept in several ways, each with its names. `seats` are the cluster's. */
-export function survivalLine({ options, buckets, locks }: Kept, foreign: readonly NodeBucket[], seats: number): string {
+/** One line for all buckets; where they are kept in several ways, each with its names. */
+export function survivalLine(
+  { options, buckets, locks }: Kept,
+  foreign: readonly NodeBucket[],
+  status: Pick<ClusterStatus, 'clusterSize' | 'members' | 'node'>,
+): string {
+  const { clusterSize: seats, members } = status;
+  const one = members.includes(status.node) ? 'this node' : list(members);
   const isAlone = seats === 1;
-  const also = `also while ${isAlone ? 'this node is' : 'all members are'} stopped`;
+  const also = `also while ${isAlone ? `${one} is` : 'all members are'} stopped`;
   const places = {
-    memory: isAlone ? 'in memory until this node ends' : `in memory while ${quorumSize(seats)} of ${seats} members run`,
+    memory: isAlone ? `in memory until ${one} ends` : `in memory while ${quorumSize(seats)} of ${seats} members run`,
     disk: `on disk, ${also}`,
     redis: 'in Redis servers, also while all nodes are stopped',
   };

@@ -4,7 +4,6 @@
  */
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
-import { inProcess } from '../../supervisors/start/caller.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { createPrefix } from '../bucket/selector.ts';
@@ -18,6 +17,7 @@ import { PaxosKV } from '../keys/paxos-kv.ts';
 import { Register } from '../keys/register.ts';
 import { onAbort, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
+import { inCallerOrShielded } from '../server/gate.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { readPlan, type ScheduleOptions } from './options.ts';
@@ -106,6 +106,7 @@ function replaceFormer(at: Scheduler, name: string, next: Started): void {
   started.set(at, own);
   const former = own.get(name);
   own.set(name, next);
+  onAbort(next.stop, () => own.get(name) === next && own.delete(name));
   if (former === undefined || former.stop.aborted) return;
   former.abort();
   const text = `schedule ${name} was started again in this program: from now on it has the newer job`;
@@ -249,7 +250,7 @@ async function changed(
   assertName(of, name);
   for (const [begun, its] of [...beginning]) if (its === name) await begun;
   const nowMs = presentScheduler().env.systemTime();
-  const record = await inProcess(undefined, of, {}, async (self) => {
+  const record = await inCallerOrShielded(of, async (self) => {
     const after = await changeRecord(self, name, (before) => before && step(before, nowMs));
     await keepCopy(self, after); // else the instances see to it
     return after;

@@ -15,6 +15,7 @@ import { assertSendable } from '../../runtime/term/sendable.ts';
 import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { aliasOf } from '../../supervisors/server/call.ts';
+import { inProcess } from '../../supervisors/start/caller.ts';
 import { castTo, CLUSTER } from './cast.ts';
 import { GEN_CALL } from '../../runtime/process/message.ts';
 
@@ -64,6 +65,11 @@ export function shielded<T>(fn: (self: Self) => T): (self: Self) => T {
 /** As `runProcess`, in such a helper. */
 export function runShielded<T>(at: Scheduler, fn: (self: Self) => T | Promise<T>): Promise<T> {
   return runProcess(at, shielded(fn));
+}
+
+/** In the calling process; in such a helper where there is none. */
+export function inCallerOrShielded<T>(what: string, fn: (self: Self) => Promise<T>): Promise<T> {
+  return inProcess(undefined, what, {}, (self, outside) => (outside ? shielded(fn) : fn)(self));
 }
 
 /**

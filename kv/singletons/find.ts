@@ -11,7 +11,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged } from '../../runtime/term/tuple.ts';
 import { StartError } from '../../supervisors/index.ts';
 import { KeyMap } from '../key-map.ts';
@@ -173,7 +173,12 @@ async function watch(
 export async function lookUp(self: Self, { lockKey, timeoutMs }: Named): Promise<Pid | undefined> {
   const runner = await runnerOf(lockKey, timeoutMs);
   const answer = runner === null ? null : await askRunner(self, runner, WHERE, timeoutMs);
-  return isTagged(answer, OK, 2) ? (answer[1] as Pid) : undefined;
+  return pidIn(answer);
+}
+
+/** A name would lead to any process of this node, and not tell who gave it. */
+function pidIn(answer: unknown): Pid | undefined {
+  return isTagged(answer, OK, 2) && isPid(answer[1]) ? answer[1] : undefined;
 }
 
 /** Has it leave its node if another one can run it, and resolves to the process that runs then. */
@@ -190,7 +195,8 @@ async function findOrStart(self: Self, named: Named): Promise<{ readonly pid: Pi
     const leftMs = Math.max(0, deadline - env.now());
     const runner = (await runnerOf(named.lockKey, leftMs)) ?? (await startRunner(self, named, leftMs));
     const answer = runner === null ? null : await askRunner(self, runner, WHERE, leftMs);
-    if (runner !== null && isTagged(answer, OK, 2)) return { pid: answer[1] as Pid, runner };
+    const pid = pidIn(answer);
+    if (runner !== null && pid !== undefined) return { pid, runner };
     if (isTagged(answer, ERROR, 2)) throw new StartError(describeValue(named.key), answer[1], answer[1] === IGNORE);
     if (env.now() + waitMs >= deadline) throw late(named);
     await pause(env, waitMs);

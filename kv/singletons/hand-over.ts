@@ -2,6 +2,7 @@
  * What a singleton leaves to the next one of its name when it ends as planned. It lies in the store until that one
  * runs, whoever that is, and is written under the lock of the name: one that comes too late leaves nothing.
  */
+import { hasCode } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
@@ -74,7 +75,12 @@ export async function findKept(key: unknown): Promise<HandedOver | null> {
 
 /** When the next one runs, and before anybody can use it: so nothing is handed over twice. */
 export async function forgetKept(hold: Hold, key: unknown): Promise<void> {
-  await untilKnown(() => Register.delete(keyOf(key), { bucket: LOCK_BUCKET, holding: hold, noQuorum: 'retry' }));
+  try {
+    await untilKnown(() => Register.delete(keyOf(key), { bucket: LOCK_BUCKET, holding: hold, noQuorum: 'retry' }));
+  } catch (error) {
+    // a peer has written there for good, or with a token from the future: `keep` says so when that costs something
+    if (!hasCode(error, 'write_once') && !hasCode(error, 'fenced')) throw error;
+  }
 }
 
 /** The start of one that follows another: a class gets it in `init`, a function as its last argument. */

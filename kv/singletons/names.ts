@@ -11,9 +11,9 @@ import type { Tuple } from '../../runtime/term/tuple.ts';
 import type { BehaviourClass, ChildSpec, NameOfServer, NameRegistry, ViaName } from '../../supervisors/index.ts';
 import type { SpecOfServer } from '../../supervisors/index.ts';
 import type { ArgsOf } from '../../supervisors/server/gen-server-types.ts';
-import { inProcess } from '../../supervisors/start/caller.ts';
 import { inTurn, sendAs } from '../../supervisors/start/names.ts';
 import { KeyMap } from '../key-map.ts';
+import { inCallerOrShielded } from '../server/gate.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import type { Key } from '../paxos/messages.ts';
@@ -141,7 +141,7 @@ export async function whereis(given: ViaName): Promise<Pid> {
  */
 export function lookup(given: ViaName): Promise<Pid | undefined> {
   const named = namedOf('Paxtor.lookup', given);
-  return inProcess(undefined, 'Paxtor.lookup', {}, (self) => lookUp(self, named));
+  return inCallerOrShielded('Paxtor.lookup', (self) => lookUp(self, named));
 }
 
 /**
@@ -159,7 +159,7 @@ export function lookup(given: ViaName): Promise<Pid | undefined> {
  */
 export function move(given: ViaName): Promise<Pid> {
   const named = namedOf('Paxtor.move', given);
-  return inProcess(undefined, 'Paxtor.move', {}, (self) => moveAway(self, named));
+  return inCallerOrShielded('Paxtor.move', (self) => moveAway(self, named));
 }
 
 /**

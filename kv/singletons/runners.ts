@@ -3,7 +3,7 @@ import { hasCode } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Atom } from '../../runtime/term/atom.ts';
-import { samePid, type Pid } from '../../runtime/term/pid.ts';
+import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { CallError, callServer, type ServerRef } from '../../supervisors/index.ts';
 import { queueOf } from '../locks/queue.ts';
@@ -47,7 +47,8 @@ export async function startOn(
 ): Promise<Pid | null> {
   const { key, shutdown, idleMs, sent } = job;
   const request = { kind: 'start', key, shutdown, idleMs, isNext, ...(sent as SentStart) } satisfies StartRequest;
-  return (await askRunner(self, tuple2(NAMES_SERVER, node), request, timeoutMs)) as Pid | null;
+  const runner = await askRunner(self, tuple2(NAMES_SERVER, node), request, timeoutMs);
+  return isPid(runner) ? runner : null;
 }
 
 /**

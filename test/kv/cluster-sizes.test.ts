@@ -104,6 +104,8 @@ test('nodes with other founders are refused, and the error shows both lists', as
     assert.match(line, /\[n1@127\.0\.0\.1, n2@127\.0\.0\.1\]/);
     assert.match(line, /\[n2@127\.0\.0\.1, n3@127\.0\.0\.1\]/);
     assert.equal(a.status?.hasQuorum, false);
+    await eventually(() => a.status?.waits.join().includes('refused') === true);
+    assert.doesNotMatch(a.status?.waits.join() ?? '', /start n2/);
     assertAnswer(await PaxosKV.put('key', 1), NO_QUORUM);
   });
 });

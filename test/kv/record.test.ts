@@ -291,3 +291,13 @@ test('a node whose record waits for a bucket that lists it says which, and what 
   assert.equal(state.record.id, 'id3', 'it is not renewed');
   assert.match(explainCluster(state) ?? '', /n3 gave up its seat; .* bucket B has followed, .* \(quorate reset\)/);
 });
+
+test('a chain is not taken over when no step leads to one of its configurations', () => {
+  const own = recordDecided(recordDecided(blank, CLUSTER_CHAIN, c1), 'B', b1);
+  const b2 = nextConfig(b1, { kind: 'fill', member: member(3, 1) });
+  const b3 = nextConfig(b2, { kind: 'replace', member: member(2, 2) });
+  const taken = (config: Config): boolean => recordChain(own, 'B', { configs: [config] }) !== own;
+  assert.equal(taken(b3), true);
+  for (const prev of [null, b1, { ...b2, mergeSize: 0 }, { ...b2, members: [] }])
+    assert.equal(taken({ ...b3, prev }), false);
+});

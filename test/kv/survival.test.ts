@@ -11,11 +11,11 @@ import { settled, withInside } from './kit/cluster-inside.ts';
 
 type Given = Pick<QuorateOptions, 'storage' | 'buckets' | 'locks' | 'stateDir'>;
 
-function lineOf({ storage, buckets = [], locks, stateDir }: Given, seats = 3): string {
+function lineOf({ storage, buckets = [], locks, stateDir }: Given, clusterSize = 3, node = 'n1'): string {
   const { own, foreign } = nodeBuckets(['Paxtor', ...buckets], storage);
   const options = checkClusterOptions('n1@127.0.0.1', { stateDir, bootstrap: 'new' } as never);
   const tree: TreeOptions = { options, buckets: own, locks: locks === false ? null : LOCK_TIMES };
-  return survivalLine(tree, foreign, seats);
+  return survivalLine(tree, foreign, { clusterSize, members: ['n1'], node });
 }
 
 test('buckets that are all kept in one way need no names', () => {
@@ -65,4 +65,8 @@ test('each node says it once, when it knows its cluster', async () => {
       ['1:', '2:', '2:', '3:'],
     );
   });
+});
+
+test('a client names the only member', () => {
+  assert.match(lineOf({}, 1, 'n2'), /in memory until n1 ends; .* while n1 is stopped$/);
 });

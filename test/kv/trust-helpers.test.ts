@@ -49,6 +49,11 @@ test('from its start to its stop the store has no process that is open to the ex
         await new Promise<void>((resolve) => void Schedule.start('job', '* * * * * *', () => resolve()));
       });
     }
+    // from outside of any process
+    const name = Paxtor.name('one', (self) => Agent.startLink(() => 1, { self }));
+    await Paxtor.move(name);
+    await Paxtor.lookup(name);
+    await Schedule.pause('job');
     for (const quorate of nodes) await quorate.stop();
   });
   // a job is the application's own, and shows that such a process would be seen

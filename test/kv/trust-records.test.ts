@@ -3,19 +3,26 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions } from '../../kv/index.ts';
 import { proclaimedKeyOf } from '../../kv/leader/proclaimed.ts';
-import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
+import { LOCK_BUCKET, noticeTerm, readNotice } from '../../kv/locks/messages.ts';
 import { globalKey } from '../../kv/node/global-names.ts';
 import type { ScheduleRecord } from '../../kv/schedule/record.ts';
 import { recordKeyOf } from '../../kv/schedule/register.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
-import { lockKeyOf } from '../../kv/singletons/messages.ts';
-import { atom, Exit, isDown, tuple, type Pid } from '../../runtime/index.ts';
-import { givenBy } from '../../runtime/term/pid.ts';
-import { Agent } from '../../supervisors/index.ts';
+import { lockKeyOf, NAMES_SERVER, WHERE } from '../../kv/singletons/messages.ts';
+import { atom, Exit, isDown, tuple, type Self } from '../../runtime/index.ts';
+import { givenBy, Pid } from '../../runtime/term/pid.ts';
+import { Agent, GenServer, Next, replyTo, type From, type InitResult } from '../../supervisors/index.ts';
+import { heapKept } from '../kit/heap.ts';
 import { eventually, withInside } from './kit/cluster-inside.ts';
 
 const ALONE = { clusterSize: 1, join: () => [] };
 const OWN = { bucket: LOCK_BUCKET };
+
+class Still extends GenServer<null> {
+  override init(): InitResult<null> {
+    return Next.ok(null);
+  }
+}
 
 const SPOILERS: readonly ((record: ScheduleRecord) => unknown)[] = [
   () => 'hello',
@@ -110,4 +117,62 @@ test('what is written in the place of a global name, or of the list of versions,
         { message: /no pid/ },
       );
     });
+  }));
+
+test('a singleton runs although what was handed over to it cannot be deleted', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    await quorate.node.run(async () => {
+      await PaxosKV.put(tuple(atom('$handed_over'), 'one'), { casts: [] }, OWN);
+      const one = Paxtor.name('one', (self) => Agent.startLink(() => 1, { self }), { timeoutMs: 2000 });
+      assert.equal(await Agent.get(one, (state) => state), 1);
+    });
+  }));
+
+test('a peer that says a singleton is at a name is not believed', (t) =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    let asked = 0;
+    const lie = async (self: Self): Promise<never> => {
+      for (;;) {
+        const [, from, request] = (await self.receive()) as [unknown, From, { kind?: string }];
+        asked += request === WHERE ? 1 : 0;
+        replyTo(self, from, request === WHERE ? tuple(atom('ok'), CLUSTER) : request.kind === 'start' ? self.pid : -1);
+      }
+    };
+    peer.spawn(lie, { name: NAMES_SERVER });
+    await peer.connect(quorate.node.name);
+    await eventually(() => quorate.node.nodes().includes(peer.name));
+    await assert.rejects(
+      quorate.node.run(() => Paxtor.whereis(Paxtor.name('one', Still, { timeoutMs: 300 }))),
+      { code: 'timeout' },
+    );
+    assert.ok(asked > 0);
+  }));
+
+test('a notice about a lock whose key is none is not taken, and so not sent on', () => {
+  const pid = new Pid(atom('n2@127.0.0.1'), 1, 0, 1);
+  const life = { epoch: 1, round: 1, proposer: 1 };
+  const ticket = { life, pid, server: pid, id: 1, permits: 1, takeoverMs: 1, isFenced: false, sinceMs: 0, token: null };
+  const read = (key: string): unknown => readNotice(noticeTerm('granted', key, ticket) as never).key;
+  assert.equal(read('m\0\0\0\u0001k'), 'm\0\0\0\u0001k');
+  assert.throws(() => read('\u20ac'.repeat(1000)), { code: 'bad_frame' });
+});
+
+test('nothing is kept of schedules that were stopped', (t) =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    const signal = await quorate.node.run(async () => {
+      const made = t.mock.method(AbortSignal, 'any');
+      await Schedule.start('job', '@daily', () => undefined).stop();
+      const ref = new WeakRef(made.mock.calls[0]?.result as AbortSignal);
+      made.mock.resetCalls();
+      return ref;
+    });
+    await eventually(() => heapKept() > 0 && signal.deref() === undefined);
   }));

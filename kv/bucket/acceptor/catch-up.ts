@@ -12,7 +12,6 @@ import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { historyOf } from '../../paxos/change.ts';
 import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
-import { guard } from '../../server/gate.ts';
 import { ENTRIES_A_TURN, readPart } from '../listing.ts';
 import type { Needs } from '../partition.ts';
 import type { KeyTable } from '../memory/key-table.ts';
@@ -39,7 +38,6 @@ export async function catchUp(
   { seats, members }: Config,
   missing: Missing,
 ): Promise<void> {
-  guard(self, `who catches up with ${bucket}`, { messages: () => true });
   let waiting = members.map(({ name }) => name).filter((name) => name !== self.node);
   // those who chose it are a quorum, without this member
   let left = waiting.length - quorumSize(seats) + 1;

@@ -188,11 +188,18 @@ export function recordChain(record: BootRecord, name: ChainName, theirs: Omit<Ch
   const own = chainOf(next, name);
   const last = theirs.configs.at(-1)?.epoch ?? 0;
   if (last > epochOf(own)) {
-    if (theirs.configs.some((config) => unsoundness(config) !== null)) return next;
+    if (!theirs.configs.every(isPossible)) return next;
     const { configs, complete } = theirs; // a Hello says more, which is not the record's
     return withChain(next, name, { configs, vote: NO_VOTE, ...(complete === undefined ? {} : { complete }) });
   }
   return theirs.complete === undefined ? next : recordComplete(next, name, theirs.complete);
+}
+
+/** Members merge from the one that it names as the one before, unless it begins anew: a step must lead from there. */
+function isPossible(config: Config): boolean {
+  const { prev, forced, fresh } = config;
+  if (forced === true || fresh === true) return unsoundness(config) === null;
+  return (prev === null || unsoundness(prev) === null) && stepRefusal(prev, config) === null;
 }
 
 /** Records that a quorum of the members of that configuration was seen active: older ones are dropped, except a few. */

@@ -111,9 +111,11 @@ function explainFounding(state: ClusterState): string {
   return `${there}, ${needed} are needed${startText(state, missing)}`;
 }
 
-/** Those of them that run are named elsewhere: by `explainUnreachable` and `explainNoQuorum`. */
+/** Those of them that run are named elsewhere: by `explainUnreachable`, `explainNoQuorum`, or as refused. */
 function startText(state: ClusterState, missing: readonly NodeName[]): string {
-  const absent = missing.filter((name) => unreachableText(state, name) === null && !isBlank(state, name));
+  const absent = missing.filter(
+    (name) => (unreachableText(state, name) ?? state.peers.get(name)?.refusal) == null && !isBlank(state, name),
+  );
   return absent.length === 0 ? '' : `; start ${list(absent)}`;
 }
 
