@@ -9,7 +9,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { Supervisor, type ChildSpec, type StartError, type SupervisorInit } from '../../supervisors/index.ts';
+import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
 import { guard, guardSupervisor } from '../server/gate.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
@@ -32,14 +32,37 @@ const THREAD_WAIT_MS = 5000;
 const THREAD_RETRY_MS = 50;
 const NAME_WAIT_MS = 2000;
 
+/** Starts that fail no oftener do not use up a supervisor's restarts. */
+const PASSING_MS = 1500;
+/** The cluster's process is being replaced with its thread; file handles or a disk are wanting. */
+const PASSING = ['no_cluster', 'state_unusable', 'module_failed', 'noproc'];
+
+/** A child that has run waits through trouble that passes, instead of ending its bucket and the store with it. */
+function patient(env: Env, start: (self: Self) => Promise<Pid>): (self: Self) => Promise<Pid> {
+  let hasRun = false;
+  return async (self) => {
+    try {
+      const pid = await start(self);
+      hasRun = true;
+      return pid;
+    } catch (error) {
+      const why = error instanceof StartError ? error.cause : error;
+      if (hasRun && PASSING.some((code) => hasCode(why, code)))
+        await new Promise<void>((resolve) => env.setTimer(PASSING_MS, resolve));
+      throw error;
+    }
+  };
+}
+
 /** Learner, acceptor and proposer around one table. The supervisor that runs this holds it. */
 export function tripleOf(shared: Partition): SupervisorInit {
   const { bucket, partition } = shared;
-  const withHolder = (start: (self: Self) => Promise<Pid>) => (self: Self) => {
-    guardSupervisor(self, bucket);
-    shared.table.holder = self.pid;
-    return start(self);
-  };
+  const withHolder = (start: (self: Self) => Promise<Pid>) =>
+    patient(shared.env, (self) => {
+      guardSupervisor(self, bucket);
+      shared.table.holder = self.pid;
+      return start(self);
+    });
   const children: ChildSpec[] = [
     {
       id: 'learner',
@@ -99,7 +122,7 @@ export function partitionSpecs(
   return Array.from({ length: partitions }, (_, partition) => ({
     id: `partition ${partition}`,
     type: 'supervisor' as const,
-    start: async (self: Self): Promise<Pid> => {
+    start: patient(env, async (self) => {
       guardSupervisor(self, bucket);
       standIn(self, bucket);
       if (partition === 0) boot = await takeBoot(self, { bucket, partitions, storage, env });
@@ -107,7 +130,7 @@ export function partitionSpecs(
       if (env !== realEnv) return PartitionSupervisor.startLink({ ...args, env }, { self });
       await waitForNames(self, bucket, partition);
       return startSomewhere(self, args);
-    },
+    }),
   }));
 }
 

@@ -50,6 +50,8 @@ export interface TreeOptions {
   readonly buckets: readonly BucketSpec[];
   /** Null: this node keeps no locks. */
   readonly locks: LockTimes | null;
+  /** Of the state folder, where who starts the tree has taken that. */
+  readonly lockName?: string | undefined;
 }
 
 export interface LocalParts {
@@ -95,7 +97,7 @@ export async function runClusterRoot(
   let storage: RecordStorage | null = null;
   let supervisor: Pid;
   try {
-    storage = parts.storage ?? (await openStorage(self, tree.options));
+    storage = parts.storage ?? (await openStorage(self, tree.options, tree.lockName));
     supervisor = await startTree(self, tree, storage, env);
   } catch (error) {
     await release(self, storage, env);
@@ -160,9 +162,13 @@ export async function stopClusterRoot(self: Self, root: Pid, say?: (text: string
   self.demonitor(ref, { flush: true });
 }
 
-export async function openStorage(self: Self, { stateDir }: CheckedClusterOptions): Promise<RecordStorage> {
+export async function openStorage(
+  self: Self,
+  { stateDir }: CheckedClusterOptions,
+  lockName?: string,
+): Promise<RecordStorage> {
   if (stateDir === null) return createMemoryStorage();
-  return openRecordFile(stateDir ?? defaultStateDir(self.node));
+  return openRecordFile(stateDir ?? defaultStateDir(self.node), lockName);
 }
 
 async function startTree(self: Self, tree: TreeOptions, storage: RecordStorage, env: Env): Promise<Pid> {

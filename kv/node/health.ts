@@ -2,7 +2,10 @@
  * What an orchestrator asks a node. Being alive is never about the quorum: whoever restarts all nodes because a quorum
  * is missing empties the store.
  */
+import type { LocalNode } from '../../runtime/index.ts';
+import { proposerName } from '../cluster/messages/view.ts';
 import type { BucketStatus, ClusterStatus, ConfigStatus } from '../cluster/status.ts';
+import type { BucketSpec } from './cluster-tree.ts';
 
 export interface Health {
   /** The node's part of the store runs, and its thread has not stood still for 30 s. If not, a restart helps. */
@@ -32,4 +35,13 @@ export function isServing(status: ClusterStatus, names: readonly string[]): bool
   const answers = ({ members, quorum, merging }: BucketStatus): boolean =>
     members.filter(({ state }) => state === 'active').length >= quorum && !merging.some(({ name }) => name === node);
   return !isMerging(configuration) && buckets.every((bucket) => answers(bucket) && !isMerging(bucket));
+}
+
+/** Of the node's own buckets, those that are being started again. The proposer of the last partition comes last. */
+export function explainStopped(node: LocalNode, buckets: readonly BucketSpec[]): string[] {
+  return buckets
+    .filter(({ bucket, partitions = 1 }) => node.whereis(proposerName(bucket, partitions - 1)) === undefined)
+    .map(
+      ({ bucket }) => `bucket ${bucket} does not run on this node, and is being started: if that lasts, see the log`,
+    );
 }

@@ -38,7 +38,7 @@ import {
 import { explainForeign, startForeign } from './foreign-buckets.ts';
 import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
 import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
-import { awaitsSeat, isServing, STARTING, type Health } from './health.ts';
+import { awaitsSeat, explainStopped, isServing, STARTING, type Health } from './health.ts';
 import { serveHealth } from './health-server.ts';
 import { metricsText } from './metric-families.ts';
 import { bucketMetrics, peerMetrics, type Metrics } from './metrics.ts';
@@ -299,7 +299,12 @@ class RunningQuorate implements Quorate {
   #isServing(): boolean {
     const names = this.#tree.buckets.map(({ bucket }) => bucket);
     const isAnswered = this.status !== null && isServing(this.status, names);
-    return this.#store.trouble === null && isAnswered && explainForeign(this.node, this.#foreign).length === 0;
+    return this.#store.trouble === null && isAnswered && this.#explainBuckets().length === 0;
+  }
+
+  /** What no status tells. */
+  #explainBuckets(): string[] {
+    return [...explainStopped(this.node, this.#tree.buckets), ...explainForeign(this.node, this.#foreign)];
   }
 
   #noteReady(): void {
@@ -310,12 +315,15 @@ class RunningQuorate implements Quorate {
   health(): Health {
     this.#noteReady(); // no status tells of buckets that are not the cluster's
     const { trouble } = this.#store;
-    const waits = trouble === null ? (this.status?.waits ?? STARTING.waits) : [trouble];
+    const waits = this.status?.waits ?? STARTING.waits;
     return {
       live: this.#store.isLive,
       started: this.#wasReady,
       ready: this.#stopped === null && this.#wasReady && this.#isServing(),
-      waits: [...waits, ...explainForeign(this.node, this.#foreign)],
+      waits:
+        trouble === null
+          ? [...waits, ...this.#explainBuckets()]
+          : [trouble, ...explainForeign(this.node, this.#foreign)],
     };
   }
 

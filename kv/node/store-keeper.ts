@@ -11,6 +11,7 @@ import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { standInName } from '../cluster/messages/view.ts';
+import { defaultStateDir } from '../cluster/record/state-folder.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { standInForLocks } from '../locks/deaf.ts';
 import { drainLocks } from '../locks/lock-server.ts';
@@ -18,6 +19,7 @@ import { LOCK_STAND_IN, STOPPING } from '../locks/messages.ts';
 import { guard, runShielded } from '../server/gate.ts';
 import { leaveNames } from '../singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
+import { HeldFolder } from './held-folder.ts';
 
 const AGAIN_MS = 1000;
 /** A system thread that stands still for so long answers no request; and for so long, it will hardly go on. */
@@ -33,6 +35,7 @@ export class StoreKeeper {
   readonly #tree: TreeOptions;
   readonly #parts: LocalParts;
   readonly #say: (text: string) => void;
+  readonly #folder: HeldFolder | null;
   /** While they are there, callers and watchers wait for a bucket instead of taking it for stopped. */
   #standIns: Pid[] = [];
   #root: Pid | null = null;
@@ -48,6 +51,9 @@ export class StoreKeeper {
     this.#tree = tree;
     this.#parts = parts;
     this.#say = say;
+    const { stateDir } = tree.options;
+    const hasNone = stateDir === null || parts.storage !== undefined;
+    this.#folder = hasNone ? null : new HeldFolder(node, stateDir ?? defaultStateDir(node.name));
   }
 
   async start(): Promise<void> {
@@ -130,7 +136,8 @@ export class StoreKeeper {
   }
 
   async #startRoot(tree: TreeOptions): Promise<void> {
-    this.#root = await startClusterRoot(this.#node, tree, this.#parts);
+    const lockName = await this.#folder?.take();
+    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts);
     this.#ended = null;
     this.watch(this.#root);
   }

@@ -64,6 +64,7 @@ export class LocalNode {
   /** Connected now, for the day the system thread is lost. */
   readonly #peers = new Set<string>();
   readonly #formerPeers = new Set<string>();
+  readonly #lastWorks: (() => Promise<unknown>)[] = [];
   readonly #control: NodeControl = {
     nodeUp: (node, hidden) => {
       this.#thread.mesh.catchUp(this.systemThread, () => this.nodes().includes(node));
@@ -296,11 +297,17 @@ export class LocalNode {
     return this.#stopped;
   }
 
+  /** What `stop` does last, when no process and no thread is left. @internal */
+  afterStop(work: () => Promise<unknown>): void {
+    this.#lastWorks.push(work);
+  }
+
   async #stop(): Promise<void> {
     await this.#network.stop();
     this.scheduler.stop(Exit.shutdown);
     await this.#threads?.stop();
     await this.#offloading.close();
+    for (const work of this.#lastWorks) await work();
     releaseDefaultScheduler(this.scheduler);
     this.#events.removeAllListeners();
     this.#stopLogging();

@@ -3,6 +3,7 @@
  * restarted it goes on with the table it had, and with a new boot when a step threw in it.
  */
 import { QuorateError } from '../../../runtime/errors.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
@@ -17,6 +18,7 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
+import { noteClosing } from '../disk/closing.ts';
 import { shielded, type Taken } from '../../server/gate.ts';
 import { isCount, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
@@ -106,7 +108,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     self.signal.addEventListener('abort', () => {
       this.#engine.close();
       // whoever takes the table over begins another file
-      void table.disk?.close();
+      if (table.disk !== null) noteClosing(innerOf(self).scheduler, table.disk.close());
       table.disk = null;
     });
     // Given up as soon as it is there, when the record was renewed since the boot was taken: that must not fail the

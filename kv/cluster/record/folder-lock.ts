@@ -25,6 +25,8 @@ const AGAIN_MS = 50;
 const ADDRESS_MAX = 100;
 
 export interface FolderLock {
+  /** Of its socket. */
+  readonly name: string;
   /** False when the folder was removed, or another one is in its place: a disk that is not mounted any more. */
   isThere(): Promise<boolean>;
   release(): Promise<void>;
@@ -62,7 +64,7 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
   }
 }
 
-async function showSocket(folder: string): Promise<FolderLock & { readonly name: string }> {
+async function showSocket(folder: string): Promise<FolderLock> {
   const id = `${process.pid}-${randomId(realEnv, 8)}`;
   const name = `${SHOWN}${id}`;
   const server = createServer((socket) => socket.on('error', () => undefined).destroy());
@@ -74,16 +76,25 @@ async function showSocket(folder: string): Promise<FolderLock & { readonly name:
     throw error;
   }
   return {
-    name,
-    isThere: () =>
-      access(join(folder, name)).then(
-        () => true,
-        (error: unknown) => !hasCode(error, 'ENOENT') && !hasCode(error, 'ENOTDIR'),
-      ),
+    ...lentLock(folder, name),
     async release() {
       await remove(join(folder, name));
       await new Promise((resolve) => server.close(resolve));
     },
+  };
+}
+
+/** As somebody has it who may look at it, and not give it up. */
+export function lentLock(folder: string, name: string): FolderLock {
+  const isGone = (error: unknown): boolean => hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR');
+  return {
+    name,
+    isThere: () =>
+      access(join(folder, name)).then(
+        () => true,
+        (error: unknown) => !isGone(error),
+      ),
+    release: () => Promise.resolve(),
   };
 }
 

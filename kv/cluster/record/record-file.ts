@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { realEnv } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { StateError } from '../../errors.ts';
-import { FolderInUse, lockFolder, type FolderLock } from './folder-lock.ts';
+import { FolderInUse, lentLock, lockFolder, type FolderLock } from './folder-lock.ts';
 import { endsInTime, HANGS } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
@@ -22,9 +22,18 @@ export const BUCKETS_FOLDER = 'buckets';
  * Takes a folder, made when it is missing. Rejects with `state_in_use` when another process still has it after some
  * seconds, and with `state_unusable` when it cannot be made or locked, or its disk hangs.
  */
-export async function openRecordFile(stateDir: string): Promise<RecordStorage> {
-  const lock = await takeFolder(stateDir, () => prepareFolder(stateDir).then(() => lockFolder(stateDir)));
-  const inTurn = createTurns();
+export function takeStateFolder(stateDir: string): Promise<FolderLock> {
+  return takeFolder(stateDir, () => prepareFolder(stateDir).then(() => lockFolder(stateDir)));
+}
+
+/** By folder: one who was killed has not given it up, where its lock is another thread's. */
+const turns: Map<string, ReturnType<typeof createTurns>> = new Map();
+
+/** Takes the folder as `takeStateFolder` does, unless this program has it under the lock of that name. */
+export async function openRecordFile(stateDir: string, lockName?: string): Promise<RecordStorage> {
+  const lock = lockName === undefined ? await takeStateFolder(stateDir) : lentLock(stateDir, lockName);
+  const inTurn = turns.get(stateDir) ?? createTurns();
+  turns.set(stateDir, inTurn);
   let last: BootRecord | null = null;
   const save = async (record: BootRecord): Promise<void> => {
     await assertOurs(stateDir, lock);
