@@ -15,7 +15,10 @@ export interface ClusterOptions {
    * Default, for a name that ends in a number: the numbers from 1 to `clusterSize` with the same rest of the name.
    */
   readonly founders?: readonly NodeName[];
-  /** More nodes to look for; one of the cluster is enough. */
+  /**
+   * More nodes to look for; one of the cluster is enough. Without `founders`, a node founds nothing when all of these
+   * are called otherwise than itself, as `web1` that joins `n1`.
+   */
   readonly join?: readonly NodeName[];
   /**
    * Folder of the boot record; default `~/.local/state/quorate/<node>`. null: keep it in memory, which is only right
@@ -71,13 +74,19 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
     join: join.filter((name) => name !== nodeName),
     // the program may go to another folder later
     stateDir: typeof stateDir === 'string' && stateDir !== '' ? resolve(stateDir) : stateDir,
-    mayFound: bootstrap !== 'join',
+    mayFound: bootstrap !== 'join' && (options.founders !== undefined || !joinsOthers(nodeName, join)),
   };
 }
 
 /** Also in `startQuorate`, which needs one to begin with. */
 export function isNodeName(name: unknown): name is NodeName {
   return typeof name === 'string' && /^[^@]+@[^@]+$/.test(name);
+}
+
+/** As `web1` that is to join `n1`: it is not meant to found a cluster with `web2` while `n1` is away. */
+function joinsOthers(nodeName: NodeName, join: readonly NodeName[]): boolean {
+  const stemOf = (name: NodeName): string => name.replace(/\d*@.*/, '');
+  return join.length > 0 && join.every((name) => stemOf(name) !== stemOf(nodeName));
 }
 
 function defaultFounders(nodeName: NodeName, clusterSize: number): readonly NodeName[] {

@@ -16,8 +16,12 @@ import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { aliasOf } from '../../supervisors/server/call.ts';
 import { inProcess } from '../../supervisors/start/caller.ts';
+import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { castTo, CLUSTER } from './cast.ts';
 import { GEN_CALL } from '../../runtime/process/message.ts';
+
+// also while they are free, as between two starts
+reserveNames(/^\$|^(Paxtor|Quorate)\.|\.(Acceptor|Proposer|Learner|StandIn)(\.\d+)?$/);
 
 /** What a call gets that no caller of the store makes. */
 export const REFUSED: unknown = tuple2(nameAtom('error'), nameAtom('badarg'));

@@ -98,10 +98,13 @@ class KnownCrashes {
     }
   }
 
-  isOf({ context, reason, child }: SupervisorReport): boolean {
-    if (context === 'shutdown') return false;
+  isOf({ supervisor, context, reason, child: { pid } }: SupervisorReport): boolean {
+    if (context === 'shutdown' || (pid !== undefined && pid.node !== supervisor.node)) return false;
     const { root } = explainReason(reason);
-    return isThrown(root) || this.#seen.has(child.pid?.toString() ?? describeValue(root));
+    const isSeen = this.#seen.has(describeValue(root));
+    if (pid === undefined) return isThrown(root) || isSeen;
+    // thrown by another process, which took the child along by a link; or its report is still on its way
+    return this.#seen.has(pid.toString()) || (isThrown(root) && !isSeen);
   }
 }
 

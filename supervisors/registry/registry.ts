@@ -20,6 +20,7 @@ import { scheduler } from '../../runtime/node/default.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
 import { givenBy, isPid, type Pid } from '../../runtime/term/pid.ts';
@@ -150,6 +151,7 @@ export class Registry {
     const self = requireCaller(options, 'Registry.register');
     const answer = await callServer(self, registry, ['register', key, value]);
     if (!isTagged(answer, ERROR, 2)) return;
+    if (answer[1] instanceof Atom) throw tooDeep('register');
     const why = answer[1] as readonly unknown[];
     const holder = isPid(why[1]) ? why[1] : undefined;
     throw new SupervisorError(ALREADY_REGISTERED.name, 'Registry.register', tuple2(why[0], holder), holder);
@@ -219,7 +221,7 @@ export class Registry {
     const [entry] = await Registry.lookup(registry, key, { self });
     if (entry?.pid.equals(self.pid) !== true) return undefined;
     const value = change(entry.value as Value);
-    await callServer(self, registry, ['update', key, value]);
+    if (isTagged(await callServer(self, registry, ['update', key, value]), ERROR, 2)) throw tooDeep('updateValue');
     return value;
   }
 
@@ -257,6 +259,10 @@ export class Registry {
   }
 }
 
+function tooDeep(what: string): BadArgumentError {
+  return new BadArgumentError(`Registry.${what}: the key or the value is nested too deeply to be given back`);
+}
+
 function nodeWhereis(registry: RegistryRef): Pid | undefined {
   return scheduler().whereis(typeof registry === 'string' ? nameAtom(registry) : registry);
 }
@@ -270,7 +276,7 @@ function read<T>(
 ): Promise<T> {
   return inProcess(options, 'Registry', CALLER_OPTIONS, async (self: Self) => {
     const server = RegistryServer.onThisThread(self.whereis(registry));
-    if (server !== undefined) return direct(server);
+    if (server !== undefined) return copyTerm(direct(server)) as T;
     if (typeof registry !== 'string' && !(registry instanceof Atom)) {
       throw new BadArgumentError('a registry is known by its name on this node');
     }

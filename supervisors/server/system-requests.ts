@@ -1,13 +1,12 @@
 /** What a server answers to `{system, From, Request}`, in the terms of OTP's `sys`: an Erlang node can ask too. */
-import { hasCode } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
+import { explainReason } from '../../runtime/term/explain.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, OK } from '../atoms.ts';
-import { refusalOf } from '../start/can-be-wrapped.ts';
 import { replyTo } from './call.ts';
 import type { From } from './gen-server-types.ts';
 
@@ -51,8 +50,8 @@ export function answerSystem(server: SystemTarget, from: From, request: unknown)
   try {
     replyTo(server.self, from, end === null ? answerOf(server, request) : OK);
   } catch (error) {
-    if (!hasCode(error, 'not_sendable')) throw error;
-    replyTo(server.self, from, tuple2(ERROR, tuple2(NOT_SENDABLE, (error as Error).message)));
+    // also a getter that throws
+    replyTo(server.self, from, tuple2(ERROR, tuple2(NOT_SENDABLE, explainReason(error).text)));
   }
   return end;
 }
@@ -66,7 +65,7 @@ function answerOf(server: SystemTarget, request: unknown): unknown {
     return OK;
   }
   const traced = isTagged(request, DEBUG, 2) ? readTrace(request[1]) : undefined;
-  if (traced === undefined) return refusalOf(UNKNOWN_SYSTEM_MSG, request);
+  if (traced === undefined) return tuple2(ERROR, tuple2(UNKNOWN_SYSTEM_MSG, request));
   server.isTraced = traced;
   return OK;
 }

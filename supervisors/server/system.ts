@@ -95,7 +95,8 @@ export function resume(server: ServerRef, options: SystemOptions = {}): Promise<
  * await replaceState('counter', (count: number) => count + 1);
  * ```
  *
- * @throws CallError (rejects) as a call does; `unknown_system_msg` of a server that is not ours
+ * @throws CallError (rejects) as a call does; `timeout` when the state keeps changing; `unknown_system_msg` of a server
+ * that is not ours
  */
 export function replaceState<State = unknown>(
   server: ServerRef,
@@ -103,6 +104,8 @@ export function replaceState<State = unknown>(
   options: SystemOptions = {},
 ): Promise<State> {
   return inProcess(options, 'replaceState', CALL_OPTIONS, async (self) => {
+    const { env } = innerOf(self).scheduler;
+    const untilMs = env.now() + (options.timeoutMs ?? SYSTEM_TIMEOUT_MS);
     for (;;) {
       const before = await askState(self, server, options);
       // The change gets a copy, since it may write into what it is given.
@@ -111,6 +114,8 @@ export function replaceState<State = unknown>(
       if (isTagged(answer, OK, 2)) return answer[1] as State;
       if (!isTagged(answer, ERROR, 2) || answer[1] !== CHANGED)
         throw createUnknownError('replaceState', server, answer);
+      if (env.now() > untilMs)
+        throw new QuorateError('timeout', 'replaceState: the state was another one each time, and is not replaced');
     }
   });
 }

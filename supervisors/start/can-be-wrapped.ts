@@ -1,15 +1,31 @@
-/** A term may arrive within the limit of nesting, and be beyond it in an answer: that would end who gives it. */
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+/**
+ * No server of this folder ends by its own answer: not when that has a term which arrived within the limit of nesting,
+ * and is beyond it now; nor when it has something of the application's that is no term.
+ */
 import { isSendable } from '../../runtime/term/copy.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
-import { ERROR } from '../atoms.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
+import { kindOf } from '../../runtime/term/kind.ts';
+import { struct } from '../../runtime/term/opaque.ts';
+import { isTuple, tuple } from '../../runtime/term/tuple.ts';
 
-/** Is there room for the levels that the servers of this folder put around it? */
+const LEVELS = 4;
+
+/** Can it be sent within the levels that an answer puts around it? */
 export function canBeWrapped(term: unknown): boolean {
-  return typeof term !== 'object' || isSendable([[[[[[[[term]]]]]]]]);
+  try {
+    return typeof term === 'string' || isSendable([[[[[[[[term]]]]]]]]);
+  } catch {
+    return false; // a getter
+  }
 }
 
-/** `{error, {Why, Given}}`. */
-export function refusalOf(why: Atom, given: unknown): unknown {
-  return tuple2(ERROR, tuple2(why, canBeWrapped(given) ? given : nameAtom('too_deep')));
+/** The answer, with words in the place of those parts that cannot be sent. */
+export function madeSendable(term: unknown, levels: number = LEVELS): unknown {
+  if (canBeWrapped(term)) return term;
+  const made = (part: unknown): unknown => madeSendable(part, levels - 1);
+  if (levels > 0 && Array.isArray(term))
+    return isTuple(term) ? tuple(...Array.from(term, made)) : Array.from(term, made);
+  if (levels > 0 && typeof term === 'object' && kindOf(term as object) === 'struct')
+    return struct(Object.fromEntries(Object.entries(term as object).map(([name, part]) => [name, made(part)])));
+  return describeValue(term, 200);
 }

@@ -8,6 +8,8 @@ import { Atom, nameAtom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 import { termKey } from '../../runtime/term/map-keys.ts';
+import { kindOf } from '../../runtime/term/kind.ts';
+import { canBeWrapped } from './can-be-wrapped.ts';
 import { shortened } from './canonical-id.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
 import { isStruct, struct } from '../../runtime/term/opaque.ts';
@@ -142,12 +144,16 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
     );
   if (!('id' in fields))
     throw specError('id', undefined, 'given: it names the child', nameAtom('missing_id'), undefined);
+  // what is no term at all, as a class, is equal only to itself; within a term it could not be told from another
+  if (typeof id === 'object' && id !== null && kindOf(id) !== 'refused' && !canBeWrapped(id))
+    throw specError('id', id, 'a term that can be sent', tagged('invalid_child_spec', describeTerm(id)), undefined);
   if (fields['start'] === undefined) {
     throw specError('start', undefined, 'a function, a class start or a module start', nameAtom('missing_start'), id);
   }
   const start = readStart(fields['start']);
   if (start === undefined) {
-    const right = 'a function, { module, exported, args } or { server, args } with a class that extends GenServer';
+    const right =
+      'a function that is no class, { module, exported, args } or { server, args } with a class that extends GenServer';
     throw specError('start', fields['start'], right, tagged('invalid_mfa', fields['start']), id);
   }
   if (isForeign(fields['start'])) {

@@ -7,6 +7,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { ModuleTable, PlacedFunction } from '../../runtime/process/spawn/load-function.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { hasForeign, markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
@@ -82,6 +83,13 @@ export async function startClass(
   return startAndWait(self, spawn, link, options);
 }
 
+const reserved: RegExp[] = [];
+
+/** Names that mean something to those above this folder: no start by another node gets them. */
+export function reserveNames(names: RegExp): void {
+  reserved.push(names);
+}
+
 /** Under which module name classes are registered for other nodes. */
 export const STARTABLE = '$startable';
 
@@ -100,6 +108,8 @@ export function startable(...classes: readonly RunnableClass[]): ModuleTable {
     functions[one.exported ?? one.name] = async (self: Self, args: unknown, starter: unknown, name: unknown) => {
       if (!isStarter(starter))
         throw new BadArgumentError(`the start of ${one.name} has no {Pid, Ref, Parent} to answer`);
+      if (reserved.some((names) => names.test(textOf(name))))
+        throw new BadArgumentError(`a start by another node cannot have the name ${textOf(name)}`);
       return one.runIn(self, args, starter, await unpackName(self, name));
     };
   }

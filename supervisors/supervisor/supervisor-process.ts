@@ -9,8 +9,8 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { EXIT, GEN_CAST, IGNORE, OK, START_SPEC } from '../atoms.ts';
-import { refusalOf } from '../start/can-be-wrapped.ts';
+import { ERROR, EXIT, GEN_CAST, IGNORE, OK, START_SPEC } from '../atoms.ts';
+import { madeSendable } from '../start/can-be-wrapped.ts';
 import type { ChildKeeper, KeeperContext } from './child-keeper.ts';
 import { checkChildSpecs, describeSpec } from '../start/child-spec.ts';
 import { DynamicChildren } from './dynamic-children.ts';
@@ -86,7 +86,8 @@ export class SupervisorProcess implements ServerCallbacks {
       flags,
       now,
       isTooMany: () => restarts.add(now()),
-      tryAgainLater: (id) => self.send(self.pid, tuple2(GEN_CAST, tuple2(TRY_AGAIN_RESTART, id))),
+      // not copied: an id may be a class
+      tryAgainLater: (id) => scheduler.find(self.pid)?.deliver(tuple2(GEN_CAST, tuple2(TRY_AGAIN_RESTART, id))),
       report: (context, reason, id, pid) => reportChild(self, context, reason, id, pid),
       isAlive: (pid) => (pid.nodeAtom === self.nodeAtom ? scheduler.isAlive(pid) : true),
     };
@@ -102,7 +103,7 @@ export class SupervisorProcess implements ServerCallbacks {
   }
 
   async handleCall(request: unknown): Promise<CallResult<null, unknown>> {
-    return Next.reply(await this.#answer(request), null);
+    return Next.reply(madeSendable(await this.#answer(request)), null);
   }
 
   async #answer(request: unknown): Promise<unknown> {
@@ -112,7 +113,7 @@ export class SupervisorProcess implements ServerCallbacks {
       const counts = children.countChildren();
       return Object.entries(counts).map(([name, count]) => tuple2(nameAtom(name), count as number));
     }
-    if (!isTuple(request) || request.length !== 2) return refusalOf(UNKNOWN_REQUEST, request);
+    if (!isTuple(request) || request.length !== 2) return tuple2(ERROR, tuple2(UNKNOWN_REQUEST, request));
     const [what, subject] = request;
     switch (what) {
       case START_CHILD:
@@ -126,7 +127,7 @@ export class SupervisorProcess implements ServerCallbacks {
       case GET_CHILDSPEC:
         return children.childSpec(subject);
       default:
-        return refusalOf(UNKNOWN_REQUEST, request);
+        return tuple2(ERROR, tuple2(UNKNOWN_REQUEST, request));
     }
   }
 

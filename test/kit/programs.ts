@@ -170,3 +170,11 @@ export function hasErlang(test: TestContext): boolean {
   if (missing !== false) test.skip(missing);
   return missing === false;
 }
+
+/** What a module of that text prints, in a program that can use up its file handles in a moment. */
+export async function runWithFewHandles(test: Owner, text: string): Promise<string> {
+  const node = [process.execPath, '--input-type=module', '-e', text];
+  const program = startProgram(test, 'sh', ['-c', 'ulimit -n 1000 && exec "$@"', 'sh', ...node]);
+  if ((await program.ended()) !== 0) throw new Error(program.output());
+  return program.output();
+}

@@ -126,3 +126,13 @@ test('two of three that are stopped at the same time and come back find every va
     });
   }
 });
+
+test('nodes that are to join others of another name found no cluster of their own meanwhile', () =>
+  withInside(async (cluster) => {
+    const starting = [1, 2].map((n) => cluster.start(10 + n, { name: `web${n}@127.0.0.1`, join: [cluster.name(1)] }));
+    const [web] = (await Promise.all(starting)) as [Quorate, Quorate];
+    await eventually(() => web.node.nodes().length > 0);
+    await assert.rejects(web.waitForQuorum({ timeoutMs: 1000 }), /connected to none of n1@127.0.0.1 yet/);
+    const [first] = await cluster.startSettled(1, 2, 3);
+    assert.equal((await web.waitForQuorum()).cluster, first?.status?.cluster);
+  }));

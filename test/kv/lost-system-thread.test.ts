@@ -8,7 +8,7 @@ import { startQuorate, Cluster, Paxtor, type Quorate, type QuorateOptions, type 
 import { realEnv } from '../../runtime/env.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
-import { startProgram } from '../kit/programs.ts';
+import { runWithFewHandles } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 
 const PLACED = new URL('../fixtures/placed.js', import.meta.url).href;
@@ -138,13 +138,6 @@ const WITHOUT_HANDLES = `
   console.log((await quorate.ready()).role, await basename());
   await quorate.stop();
 `;
-
-async function runWithFewHandles(t: TestContext, text: string): Promise<string> {
-  const node = [process.execPath, '--input-type=module', '-e', text];
-  const program = startProgram(t, 'sh', ['-c', 'ulimit -n 1000 && exec "$@"', 'sh', ...node]);
-  assert.equal(await program.ended(), 0, program.output());
-  return program.output();
-}
 
 test('a thread that cannot start for want of file handles does when there are some again', async (t) => {
   assert.equal(await runWithFewHandles(t, WITHOUT_HANDLES), 'thread_ended\nmember b\n');

@@ -298,6 +298,11 @@ test('a chain is not taken over when no step leads to one of its configurations'
   const b3 = nextConfig(b2, { kind: 'replace', member: member(2, 2) });
   const taken = (config: Config): boolean => recordChain(own, 'B', { configs: [config] }) !== own;
   assert.equal(taken(b3), true);
+  const b4 = nextConfig(b3, { kind: 'replace', member: member(2, 3) });
+  const b5 = nextConfig(b4, { kind: 'replace', member: member(2, 4) });
+  const fresh = { ...nextConfig(b4, { kind: 'fresh', members: b4.members }), partitions: 7 };
+  for (const configs of [[b3, b5], [b5, b3], [fresh]]) assert.equal(recordChain(own, 'B', { configs }), own);
+  assert.equal(recordChain(own, 'B', { configs: [b3], complete: 9 }), own);
   for (const prev of [null, b1, { ...b2, mergeSize: 0 }, { ...b2, members: [] }])
     assert.equal(taken({ ...b3, prev }), false);
 });

@@ -3,15 +3,24 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions } from '../../kv/index.ts';
 import { proclaimedKeyOf } from '../../kv/leader/proclaimed.ts';
-import { LOCK_BUCKET, noticeTerm, readNotice } from '../../kv/locks/messages.ts';
+import { LOCK_BUCKET, noticeTerm, readNotice, STOPPING } from '../../kv/locks/messages.ts';
 import { globalKey } from '../../kv/node/global-names.ts';
 import type { ScheduleRecord } from '../../kv/schedule/record.ts';
 import { recordKeyOf } from '../../kv/schedule/register.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
-import { lockKeyOf, NAMES_SERVER, WHERE } from '../../kv/singletons/messages.ts';
-import { atom, Exit, isDown, tuple, type Self } from '../../runtime/index.ts';
+import { lockKeyOf, NAMES_SERVER, NODE_STOPS, WHERE } from '../../kv/singletons/messages.ts';
+import { atom, Exit, isDown, tuple, type Atom, type Self } from '../../runtime/index.ts';
 import { givenBy, Pid } from '../../runtime/term/pid.ts';
-import { Agent, GenServer, Next, replyTo, type From, type InitResult } from '../../supervisors/index.ts';
+import {
+  Agent,
+  GenServer,
+  Next,
+  replyTo,
+  startable,
+  Supervisor,
+  type From,
+  type InitResult,
+} from '../../supervisors/index.ts';
 import { heapKept } from '../kit/heap.ts';
 import { eventually, withInside } from './kit/cluster-inside.ts';
 
@@ -175,4 +184,43 @@ test('nothing is kept of schedules that were stopped', (t) =>
       return ref;
     });
     await eventually(() => heapKept() > 0 && signal.deref() === undefined);
+  }));
+
+test("a peer gets no name of the store, and ends none of its processes as a singleton's", (t) =>
+  withInside(async (cluster) => {
+    const find = (self: Self, name: Atom): unknown => self.whereis(name);
+    const quorate = await cluster.start(1, { ...ALONE, modules: { app: { find }, ...startable(Still) } });
+    await quorate.ready();
+    const { name: node } = quorate.node;
+    const server = quorate.node.whereis(CLUSTER);
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    await peer.run(async (self) => {
+      for (const name of [STOPPING, 'later.Acceptor'])
+        await assert.rejects(Still.start(undefined, { self, node, name }), /cannot have the name/);
+      const job = { key: 1, module: 'app', exported: 'find', args: [CLUSTER], shutdown: 'brutalKill', idleMs: null };
+      const request = { kind: 'start', ...job, isNext: false };
+      const runner = (await GenServer.call(tuple(NAMES_SERVER, atom(node)), request, { self })) as Pid;
+      await GenServer.call(runner, WHERE, { self });
+      const isEnd = isDown(self.monitor(runner));
+      void quorate.node.run(() => Paxtor.withLock(lockKeyOf(1), { steal: true }, () => null)).catch(() => null);
+      await self.receive(isEnd);
+    });
+    assert.equal(quorate.node.whereis(CLUSTER), server);
+  }));
+
+test('a singleton that is ended as if its node stopped is started again', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    await quorate.node.run(async (self) => {
+      const pids: Pid[] = [];
+      const start = async (own: Self): Promise<Pid> =>
+        pids[pids.push(await Still.startLink(undefined, { self: own })) - 1] as Pid;
+      const supervisor = await Supervisor.startLink({ children: [Paxtor.childSpec('one', start)] });
+      await eventually(() => pids.length === 1);
+      self.exit(pids[0] as Pid, NODE_STOPS);
+      await eventually(() => pids.length === 2);
+      await Supervisor.stop(supervisor);
+    });
   }));

@@ -137,6 +137,22 @@ test('values under duplicate keys cannot be updated', () =>
     );
   }));
 
+test('what is looked up is a copy, and a value that could not be given back is refused', () =>
+  node.run(async () => {
+    await Registry.startLink({ name: 'copies', keys: 'unique' });
+    await Registry.register('copies', 'key', [1]);
+    const valueOf = async (): Promise<number[]> => (await Registry.lookup('copies', 'key'))[0]?.value as number[];
+    (await valueOf()).push(2);
+    assert.deepEqual(await valueOf(), [1]);
+    const deep = Array.from({ length: 1095 }).reduce((inner) => [inner], 0);
+    await assert.rejects(Registry.register('copies', 'other', deep), /nested too deeply/);
+    await assert.rejects(
+      Registry.updateValue('copies', 'key', () => deep),
+      /nested too deeply/,
+    );
+    await Registry.stop('copies');
+  }));
+
 test('listeners are told of each entry that comes and goes', () =>
   node.run(async (self) => {
     self.register('listener');

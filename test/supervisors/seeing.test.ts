@@ -20,6 +20,7 @@ import {
 import { writeLog } from '../../runtime/log.ts';
 import { GenServer, Supervisor, trace } from '../../supervisors/index.ts';
 import { startProgram } from '../kit/programs.ts';
+import { until } from '../kit/wait.ts';
 import { createLog, type Log } from './kit.ts';
 import { Seen } from './seen-server.ts';
 
@@ -249,6 +250,19 @@ test('a child that ends by a shutdown and says why is no warning', () =>
       logged.lines.at(-1) ?? '',
       /^info supervisor .* child planned .* terminated: shutdown: its time has come$/,
     );
+  }));
+
+test('a child that is taken along by the crash of another process is named in the log', () =>
+  node.run(async (self) => {
+    const work = (child: Self): Promise<unknown> => (
+      child.spawnLink(() => assert.fail('of its task')),
+      child.receive()
+    );
+    const before = logged.lines.length;
+    const children = [{ id: 'orders', restart: 'temporary', start: (own: Self): Pid => own.spawnLink(work) } as const];
+    const supervisor = await Supervisor.startLink({ children }, { self });
+    await until(() => logged.lines.slice(before).some((line) => /child orders .* terminated: of its task/.test(line)));
+    await Supervisor.stop(supervisor);
   }));
 
 test('without a logger of its own a node writes to stderr, with time and level, what its processes report', async (t) => {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { after, test } from 'node:test';
-import { atom, LocalNode, tuple } from '../../runtime/index.ts';
+import { atom, Exit, LocalNode, tuple, type Pid, type Self } from '../../runtime/index.ts';
 import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import {
   Agent,
@@ -21,6 +21,7 @@ import {
 } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
+import { until } from '../kit/wait.ts';
 import { Seen, type SeenState } from './seen-server.ts';
 
 const node = await LocalNode.start({ threads: 1 });
@@ -47,7 +48,32 @@ test('a server whose state is no term does not end by being looked at', () =>
     const pid = await Agent.start(() => ({ socket: new Socket() }));
     for (const look of [getState, getStatus])
       await assert.rejects(look(pid), { code: 'not_sendable', message: /socket/ });
+    await Agent.update(
+      pid,
+      () => Object.defineProperty({}, 'peer', { enumerable: true, get: () => assert.fail('closed') }) as never,
+    );
+    await assert.rejects(getState(pid), { code: 'not_sendable', message: /closed/ });
+    await Agent.update(pid, () => Object.defineProperty({}, 'now', { enumerable: true, get: Math.random }) as never);
+    await assert.rejects(
+      replaceState(pid, () => 1, { timeoutMs: 50 }),
+      { code: 'timeout' },
+    );
     assert.ok(self.isAlive(pid));
+  }));
+
+test('a supervisor answers with words for what is no term, and restarts a child whose id is a class', () =>
+  node.run(async (self) => {
+    let starts = 0;
+    const start = (own: Self) => (++starts === 2 ? assert.fail('not now') : Agent.startLink(() => 1, { self: own }));
+    const pid = await Supervisor.startLink({ intensity: 5, children: [{ id: Seen, start }] });
+    const [child] = await Supervisor.whichChildren(pid);
+    assert.match(String(child?.id), /Seen/);
+    self.exit(child?.pid as Pid, Exit.kill);
+    await until(() => starts === 3);
+    const failing = { id: 'url', start: () => ({ kind: 'error', reason: { at: new URL('http://here') } }) as const };
+    await assert.rejects(Supervisor.startChild(pid, failing), /URL/);
+    assert.throws(() => Supervisor.checkChildSpecs([{ id: [Seen, 1], start }]), /a term that can be sent/);
+    await Supervisor.stop(pid);
   }));
 
 test('no server of the library ends by a term that is nested as deeply as it can arrive', () =>
@@ -61,6 +87,7 @@ test('no server of the library ends by a term that is nested as deeply as it can
       const uses = [
         ...servers.map((pid) => () => GenServer.call(pid, deep)),
         ...servers.map((pid) => () => self.send(pid, tuple(atom('system'), tuple(self.pid, 1), deep))),
+        ...servers.map((pid) => () => GenServer.call(pid, tuple(atom('start_child'), deep))),
         () => Pg.join(deep, self.pid),
         () => GenServer.call('pg', atom('monitor')),
         () => Registry.register('deep', 'key', deep),

@@ -242,7 +242,7 @@ export class AcceptorDisk {
     try {
       if (content.length > 0) this.#mark.advance(await this.#writeTo(log, content));
     } catch (error) {
-      this.#waiting.unshift(...waiting);
+      this.#waiting = waiting.concat(this.#waiting);
       if (this.#isRenewing) return; // it is in the checkpoint that comes next
       this.#putBack(content);
       return this.#fail(error);
@@ -290,7 +290,7 @@ export class AcceptorDisk {
     } catch (error) {
       await log?.close();
       await this.#folder.remove(beside).catch(() => undefined);
-      this.#waiting.unshift(...waiting);
+      this.#waiting = waiting.concat(this.#waiting);
       if (this.#isRenewing) return;
       this.#last = last;
       this.#putBack(content);

@@ -166,8 +166,7 @@ export function recordDecided(record: BootRecord, name: ChainName, config: Confi
   const isNext = stepRefusal(newest, config) === null;
   const isSystem = name === CLUSTER_CHAIN;
   const isAnew = config.forced === true || (!isSystem && config.fresh === true);
-  if (!isNext && !(isAnew && unsoundness(config) === null && config.cluster === (newest ?? config).cluster))
-    return record;
+  if (!isNext && !(isAnew && unsoundness(config) === null && isAlike(config, newest))) return record;
   const next: Chain = isSystem
     ? { configs: [...chain.configs, config], vote: NO_VOTE }
     : isAnew
@@ -188,18 +187,31 @@ export function recordChain(record: BootRecord, name: ChainName, theirs: Omit<Ch
   const own = chainOf(next, name);
   const last = theirs.configs.at(-1)?.epoch ?? 0;
   if (last > epochOf(own)) {
-    if (!theirs.configs.every(isPossible)) return next;
+    if (!isPossible(theirs, newestOf(own))) return next;
     const { configs, complete } = theirs; // a Hello says more, which is not the record's
     return withChain(next, name, { configs, vote: NO_VOTE, ...(complete === undefined ? {} : { complete }) });
   }
   return theirs.complete === undefined ? next : recordComplete(next, name, theirs.complete);
 }
 
-/** Members merge from the one that it names as the one before, unless it begins anew: a step must lead from there. */
-function isPossible(config: Config): boolean {
-  const { prev, forced, fresh } = config;
-  if (forced === true || fresh === true) return unsoundness(config) === null;
-  return (prev === null || unsoundness(prev) === null) && stepRefusal(prev, config) === null;
+/**
+ * Can a record have it? Each follows the one before it by a step; the first the one that it names, unless it begins
+ * anew.
+ */
+function isPossible({ configs, complete = 0 }: Omit<Chain, 'vote'>, own: Config | null): boolean {
+  const isStep = (config: Config, i: number): boolean => {
+    if (i === 0 && (config.forced === true || config.fresh === true)) return unsoundness(config) === null;
+    const prev = configs[i - 1] ?? config.prev;
+    return (prev === null || unsoundness(prev) === null) && stepRefusal(prev, config) === null;
+  };
+  return (
+    configs.every((config, i) => isStep(config, i) && isAlike(config, own)) && complete <= (configs.at(-1)?.epoch ?? 0)
+  );
+}
+
+/** What no step changes. */
+function isAlike({ cluster, bucket, partitions }: Config, own: Config | null): boolean {
+  return own === null || (cluster === own.cluster && bucket === own.bucket && partitions === own.partitions);
 }
 
 /** Records that a quorum of the members of that configuration was seen active: older ones are dropped, except a few. */

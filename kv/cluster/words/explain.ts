@@ -102,8 +102,10 @@ function explainFounding(state: ClusterState): string {
   const { founders, clusterSize } = state.settings;
   const { name } = state.record;
   const here = reachableFounders(state);
-  if (!founders.includes(name) || !state.mayFound)
-    return `${name} waits for a node of the cluster: it is connected to none of ${list(founders)} yet`;
+  if (!founders.includes(name) || !state.mayFound) {
+    const known = founders.includes(name) && state.join.length > 0 ? state.join : founders;
+    return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet`;
+  }
   const needed = quorumSize(clusterSize);
   const there = `no cluster yet: ${here.length} of ${founders.length} founders are here`;
   if (here.length >= needed) return `${there}, and about to found it`;

@@ -1,0 +1,80 @@
+/** Buckets that outlive the store's own tree, or have to wait for it, or for file handles. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { AcceptorDisk } from '../../kv/bucket/disk/acceptor-disk.ts';
+import { Bucket, startQuorate, waitForBucket, type Quorate, type QuorateOptions } from '../../kv/index.ts';
+import { freePort } from '../kit/ports.ts';
+import { runWithFewHandles } from '../kit/programs.ts';
+import { until } from '../kit/wait.ts';
+
+const ALONE = { name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, clusterSize: 1 } as const;
+const bucket = 'B';
+
+async function start(t: TestContext, options: QuorateOptions = {}): Promise<[Quorate, locks: () => string[]]> {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-held-'));
+  const quorate = await startQuorate({ ...ALONE, stateDir, logger: false, ...options });
+  t.after(() => quorate.stop().then(() => rmSync(stateDir, { recursive: true })));
+  await quorate.ready();
+  return [quorate, () => readdirSync(stateDir).filter((name) => name.startsWith('lock-'))];
+}
+
+for (const partitions of [1, 4]) {
+  test(`a bucket of the application outlives the system thread, and so does the lock: ${partitions}`, async (t) => {
+    const [quorate, locks] = await start(t);
+    await Bucket.startLink({ bucket, partitions, storage: 'disk' });
+    await waitForBucket(bucket);
+    await quorate.kv.put('key', 'first', { bucket });
+    const before = locks();
+    quorate.node.killThread(1);
+    await until(() => !quorate.health().live);
+    await quorate.ready();
+    await waitForBucket(bucket, { timeoutMs: 15_000 });
+    assert.deepEqual(await quorate.kv.put('key', 'second', { bucket }), { ok: true, value: 'first' });
+    assert.deepEqual(locks(), before);
+  });
+}
+
+test('a stop gives the folder up when the files of such a bucket are closed', async (t) => {
+  const [quorate, locks] = await start(t);
+  await Bucket.startLink({ bucket, storage: 'disk' });
+  const close = Reflect.get(AcceptorDisk.prototype, 'close');
+  let held = 0;
+  t.mock.method(AcceptorDisk.prototype, 'close', async function (this: AcceptorDisk) {
+    await close.call(this);
+    held = locks().length;
+  });
+  await quorate.stop();
+  assert.deepEqual([held, locks()], [1, []]);
+});
+
+const SHORT_OF_HANDLES = `
+  import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
+  import { startQuorate } from '${new URL('../../kv/index.js', import.meta.url).href}';
+  const stateDir = mkdtempSync('${join(tmpdir(), 'quorate-held-')}');
+  let logger;
+  const said = new Promise((resolve) => (logger = (_, text) => /did not start.*EMFILE/.test(text) && resolve()));
+  const buckets = [{ bucket: 'B', partitions: 2, storage: 'disk' }];
+  const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, stateDir, threads: 2, buckets, logger });
+  await quorate.ready();
+  await quorate.kv.put('key', 'kept');
+  const handles = [];
+  const takeAll = () => { try { for (;;) handles.push(openSync('/dev/null')); } catch {} };
+  const taking = setInterval(takeAll, 1);
+  takeAll();
+  quorate.node.killThread(2);
+  await said;
+  const { live, ready, waits } = quorate.health();
+  clearInterval(taking);
+  handles.forEach((handle) => closeSync(handle));
+  await quorate.ready({ timeoutMs: 20_000 });
+  console.log(live, ready, /bucket B does not run/.test(waits), (await quorate.kv.get('key')).value);
+  await quorate.stop();
+  rmSync(stateDir, { recursive: true });
+`;
+
+test('a bucket that cannot restart for want of file handles ends no other, and the node is not ready', async (t) => {
+  assert.equal(await runWithFewHandles(t, SHORT_OF_HANDLES), 'true false true kept\n');
+});
