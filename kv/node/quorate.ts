@@ -56,6 +56,7 @@ import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
 import { survivalLine } from './survival.ts';
 import { Versions } from '../keys/versions.ts';
+import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { runShielded } from '../server/gate.ts';
 
 export interface Quorate {
@@ -155,6 +156,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   const tree: TreeOptions = { options: checked, buckets: own, locks: lockTimes(locks) };
   const finder = isDiscovery(join) ? finderOf(options.name, join) : null;
   assertNodeOptions(nodeOptions, 'startQuorate');
+  for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);
   let running: RunningQuorate | null = null;
   const probes =
     health === undefined

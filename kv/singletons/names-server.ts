@@ -88,7 +88,8 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
     if (request.kind === 'offer') return Next.reply(this.#runners.size, null);
     const { key, shutdown, idleMs, isNext, module, exported, args, thread } = request;
     markForeign(args);
-    const job = { key, start: toStart(scheduler, request), shutdown, idleMs, sent: { module, exported, args, thread } };
+    const sent = { module, exported, args, thread };
+    const job = { key, start: toStart(scheduler, request), shutdown, idleMs, sent, isForeign: true };
     return Next.reply(
       this.self.spawn((own) => runWhenAsked(own, job, isNext)),
       null,

@@ -9,8 +9,6 @@ import { GEN_CALL, isExit } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { isForeign } from '../../runtime/term/foreign.ts';
 import { givenBy, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2, type Tuple } from '../../runtime/term/tuple.ts';
@@ -147,8 +145,9 @@ export class Runner {
         const reason = started.kind === 'error' ? started.reason : IGNORE;
         return { reason, left, answer: tuple2(ERROR, reason) };
       }
-      // a peer chose the function and its arguments, and so perhaps the process
-      const pid = isForeign(this.#job.sent?.args) ? givenBy(SOMEBODY, started.pid) : started.pid;
+      // a function may give any process, and a peer may have chosen its arguments
+      const isOwn = 'server' in start || (this.#job.isForeign !== true && left?.handed === undefined);
+      const pid = isOwn ? started.pid : givenBy(SOMEBODY, started.pid);
       this.#tree.onStarted(pid);
       castTo(self, NAMES_SERVER, { kind: 'started', runner: self.pid, singleton: pid });
       if (left !== null && left === kept) await forgetKept(hold, key);
@@ -168,7 +167,7 @@ export class Runner {
     for (;;) {
       const message = await self.receive();
       if (isWhere(message)) replyTo(self, message[1] as From, tuple2(OK, singleton));
-      else if (isEnd(message)) return { reason: ownReason(message.reason), left: null };
+      else if (isEnd(message)) return { reason: message.reason, left: null };
       else if (isStop(message)) return { reason: message.reason, left: await this.#end(singleton, resting) };
       else if (resting !== null && isAnswerTo(resting, message)) {
         const left = readHandedOver(message);
@@ -215,11 +214,6 @@ export class Runner {
     this.#tree.kill();
     innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
   }
-}
-
-/** Anybody can end a singleton for any reason: that is no word about this node. */
-function ownReason(reason: unknown): unknown {
-  return reason === NODE_STOPS ? tuple2(Exit.shutdown, reason) : reason;
 }
 
 /** Who asked where it is, or to move it. */

@@ -24,6 +24,8 @@ export interface Job {
   readonly sent: SentStart | null;
   /** After so long without calls it goes to sleep; null: never. */
   readonly idleMs: number | null;
+  /** Another node has asked for it. */
+  readonly isForeign?: boolean;
 }
 
 /** What another node can mean. */

@@ -7,6 +7,7 @@ import { isTagged } from '../../runtime/term/tuple.ts';
 import { endChild } from '../../supervisors/supervisor/start-child.ts';
 import { StoreError } from '../errors.ts';
 import type { TicketHold } from '../locks/hold.ts';
+import { STOPPING } from '../locks/messages.ts';
 import { guard } from '../server/gate.ts';
 import { LOCK_LOST, MOVED, NODE_STOPS } from './messages.ts';
 import { Runner } from './runner.ts';
@@ -32,7 +33,8 @@ export async function standBy(self: Self, job: Job): Promise<void> {
       await endChild(self, runner, 'infinity');
       self.exit(reason);
     }
-    if (reason === NODE_STOPS) self.exit((await self.receive(isExit())).reason);
+    // anybody can end a singleton for that reason
+    if (reason === NODE_STOPS && self.whereis(STOPPING) !== undefined) self.exit((await self.receive(isExit())).reason);
     if (!isTagged(reason, LOCK_LOST, 2) && !isTagged(reason, MOVED, 2)) self.exit(reason);
   }
 }

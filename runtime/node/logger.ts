@@ -20,7 +20,7 @@ import { plainLines } from '../plain-text.ts';
 import type { Atom } from '../term/atom.ts';
 import { describeValue } from '../term/describe-value.ts';
 import { explainReason, isThrown, nameOf } from '../term/explain.ts';
-import type { Pid } from '../term/pid.ts';
+import { pidThread, type Pid } from '../term/pid.ts';
 import { isTagged } from '../term/tuple.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { LogLimit } from './log-limit.ts';
@@ -103,8 +103,9 @@ class KnownCrashes {
     const { root } = explainReason(reason);
     const isSeen = this.#seen.has(describeValue(root));
     if (pid === undefined) return isThrown(root) || isSeen;
-    // thrown by another process, which took the child along by a link; or its report is still on its way
-    return this.#seen.has(pid.toString()) || (isThrown(root) && !isSeen);
+    // else another process has thrown it, and taken the child along by a link
+    const mayBeOnItsWay = pidThread(pid) !== pidThread(supervisor) && isThrown(root) && !isSeen;
+    return this.#seen.has(pid.toString()) || mayBeOnItsWay;
   }
 }
 

@@ -83,11 +83,15 @@ export async function startClass(
   return startAndWait(self, spawn, link, options);
 }
 
-const reserved: RegExp[] = [];
+const reserved: Set<string | RegExp> = new Set();
 
 /** Names that mean something to those above this folder: no start by another node gets them. */
-export function reserveNames(names: RegExp): void {
-  reserved.push(names);
+export function reserveNames(names: string | RegExp): void {
+  reserved.add(names);
+}
+
+function isReserved(name: string): boolean {
+  return [...reserved].some((names) => (typeof names === 'string' ? names === name : names.test(name)));
 }
 
 /** Under which module name classes are registered for other nodes. */
@@ -108,7 +112,7 @@ export function startable(...classes: readonly RunnableClass[]): ModuleTable {
     functions[one.exported ?? one.name] = async (self: Self, args: unknown, starter: unknown, name: unknown) => {
       if (!isStarter(starter))
         throw new BadArgumentError(`the start of ${one.name} has no {Pid, Ref, Parent} to answer`);
-      if (reserved.some((names) => names.test(textOf(name))))
+      if (isReserved(textOf(name)))
         throw new BadArgumentError(`a start by another node cannot have the name ${textOf(name)}`);
       return one.runIn(self, args, starter, await unpackName(self, name));
     };

@@ -195,10 +195,11 @@ test("a peer gets no name of the store, and ends none of its processes as a sing
     const server = quorate.node.whereis(CLUSTER);
     const peer = await cluster.stranger('peer@127.0.0.1');
     t.after(() => peer.stop());
+    await quorate.registers.set(tuple(atom('$handed_over'), 1), { handed: CLUSTER, casts: [] }, OWN);
     await peer.run(async (self) => {
-      for (const name of [STOPPING, 'later.Acceptor'])
+      for (const name of [STOPPING, 'later.Acceptor', LOCK_BUCKET])
         await assert.rejects(Still.start(undefined, { self, node, name }), /cannot have the name/);
-      const job = { key: 1, module: 'app', exported: 'find', args: [CLUSTER], shutdown: 'brutalKill', idleMs: null };
+      const job = { key: 1, module: 'app', exported: 'find', args: [], shutdown: 'brutalKill', idleMs: null };
       const request = { kind: 'start', ...job, isNext: false };
       const runner = (await GenServer.call(tuple(NAMES_SERVER, atom(node)), request, { self })) as Pid;
       await GenServer.call(runner, WHERE, { self });
@@ -215,12 +216,18 @@ test('a singleton that is ended as if its node stopped is started again', () =>
     await quorate.ready();
     await quorate.node.run(async (self) => {
       const pids: Pid[] = [];
-      const start = async (own: Self): Promise<Pid> =>
-        pids[pids.push(await Still.startLink(undefined, { self: own })) - 1] as Pid;
-      const supervisor = await Supervisor.startLink({ children: [Paxtor.childSpec('one', start)] });
+      const start = async (own: Self): Promise<unknown> => {
+        pids.push(await Still.startLink(undefined, { self: own }));
+        // as when it is ended during its init
+        return pids.length === 2 ? tuple(atom('error'), NODE_STOPS) : pids.at(-1);
+      };
+      const supervisor = await Supervisor.startLink({
+        intensity: 5,
+        children: [Paxtor.childSpec('one', start as never)],
+      });
       await eventually(() => pids.length === 1);
       self.exit(pids[0] as Pid, NODE_STOPS);
-      await eventually(() => pids.length === 2);
+      await eventually(() => pids.length === 3);
       await Supervisor.stop(supervisor);
     });
   }));

@@ -261,7 +261,15 @@ test('a child that is taken along by the crash of another process is named in th
     const before = logged.lines.length;
     const children = [{ id: 'orders', restart: 'temporary', start: (own: Self): Pid => own.spawnLink(work) } as const];
     const supervisor = await Supervisor.startLink({ children }, { self });
-    await until(() => logged.lines.slice(before).some((line) => /child orders .* terminated: of its task/.test(line)));
+    const told = (text: RegExp): Promise<unknown> =>
+      until(() => logged.lines.slice(before).some((line) => text.test(line)));
+    await told(/child orders .* terminated: of its task/);
+    const pid = await Supervisor.startChild(supervisor, {
+      id: 'far',
+      start: (own) => own.spawnLink((one) => one.receive()),
+    });
+    self.exit(pid as Pid, tuple(new Error('of another node'), []));
+    await told(/child far .* terminated: of another node/);
     await Supervisor.stop(supervisor);
   }));
 
