@@ -45,18 +45,9 @@ export function encodeValue(value: unknown): Checked<string> {
   return checked('value', () => storable('value', value, termToText(value, 'value'), decodeValue));
 }
 
-/**
- * The value of a cell: a new one each time, so that callers may change it. Null when nothing is there. Members do not
- * look into values: bytes that are no term count as the binary that they are, which their writer could have stored too.
- */
+/** The value of a cell: a new one each time, so that callers may change it. Null when nothing is there. */
 export function decodeValue(encoded: unknown): unknown {
-  if (typeof encoded !== 'string') return null;
-  try {
-    return textToTerm(encoded);
-  } catch (error) {
-    if (!hasCode(error, 'bad_frame')) throw error;
-    return new Uint8Array(Buffer.from(encoded, 'latin1'));
-  }
+  return typeof encoded === 'string' ? textToTerm(encoded) : null;
 }
 
 /** Can there be an atom, and so a node or a bucket, of that name? */

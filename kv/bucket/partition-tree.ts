@@ -35,7 +35,7 @@ const NAME_WAIT_MS = 2000;
 /** Starts that fail no oftener do not use up a supervisor's restarts. */
 const PASSING_MS = 1500;
 /** The cluster's process is being replaced with its thread; file handles or a disk are wanting. */
-const PASSING = ['no_cluster', 'state_unusable', 'module_failed', 'noproc'];
+const PASSING = ['no_cluster', 'state_unusable', 'module_failed'];
 
 /** A child that has run waits through trouble that passes, instead of ending its bucket and the store with it. */
 function patient(env: Env, start: (self: Self) => Promise<Pid>): (self: Self) => Promise<Pid> {

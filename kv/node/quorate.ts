@@ -18,6 +18,7 @@ import { tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
+import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { followCluster, type ClusterEvents } from './cluster.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
@@ -56,7 +57,6 @@ import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
 import { survivalLine } from './survival.ts';
 import { Versions } from '../keys/versions.ts';
-import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { runShielded } from '../server/gate.ts';
 
 export interface Quorate {

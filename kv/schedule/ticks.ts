@@ -79,7 +79,8 @@ export function faultOf(when: string, timeZone: string, nowMs: number): string |
     return `${when} never comes`;
   } catch (error) {
     const why = (error as Error).message.replace(/^\w+: /, '');
-    return `'${when.length > CHARACTERS_MAX ? `${when.slice(0, 40)}...` : when}' is no expression of cron such as '0 6 * * *': ${why}`;
+    const shown = when.length > CHARACTERS_MAX ? `${when.slice(0, 40)}...` : when;
+    return `'${shown}' is no expression of cron such as '0 6 * * *': ${why}`;
   }
 }
 

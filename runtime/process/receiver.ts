@@ -53,7 +53,7 @@ function matches(match: Predicate, message: unknown): boolean {
   if (typeof answer === 'boolean') return answer;
   if (typeof answer !== 'function' && !(answer instanceof Promise)) return Boolean(answer);
   throw new BadArgumentError(
-    'receive: its predicate must give true or false: it cannot be async, and isDown() is called',
+    'receive: the predicate must give true or false: it cannot be async; and write isDown(), not isDown',
   );
 }
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { probeKeys } from '../../kv/bucket/routes.ts';
 import { assertStorable } from '../../kv/bucket/acceptor/storable.ts';
-import { decodeValue, encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../kv/key.ts';
+import { encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../kv/key.ts';
 import { tokenOf, ZERO } from '../../kv/paxos/ballot.ts';
 import { fieldsOf, readAll, readCell, writeCell } from '../../kv/bucket/fields.ts';
 import { HISTORY_MAX } from '../../kv/paxos/change.ts';
@@ -73,9 +73,4 @@ test('keys that are no canonical encoding, and what is over a limit, are refused
 test('a cell with a longer history than any has is not even read', () => {
   const bytes = fieldsOf((writer) => writeCell(writer, { ...cell, history: Array(HISTORY_MAX + 1).fill(b) }));
   assert.throws(() => readAll(bytes, readCell), { code: 'bad_frame' });
-});
-
-test('a value that is no term is read as its bytes', () => {
-  assert.ok(isTaken(TEXT, { value: '\u00ff\u0001' }));
-  assert.deepEqual(decodeValue('\u00ff\u0001'), Uint8Array.of(255, 1));
 });
