@@ -5,6 +5,7 @@ import type { Call, RequestOf } from '../../supervisors/index.ts';
 import type { Incarnation } from '../paxos/messages.ts';
 import type { Request, RequestAnswer } from './state.ts';
 import type { Keeping } from './record/record.ts';
+import type { RecordStorage } from './record/record-storage.ts';
 import type { ClusterStatus } from './status.ts';
 import type { BucketView } from './messages/view.ts';
 
@@ -29,7 +30,7 @@ export type ClusterCall =
       Incarnation | null
     >
   /** The folder of this node's state, null when there is none. */
-  | Call<{ readonly kind: 'place' }, string | null>
+  | Call<{ readonly kind: 'place' }, Pick<RecordStorage, 'folder' | 'lockName'>>
   /** Why the boot record cannot be saved; null: it can. */
   | Call<{ readonly kind: 'unsaved' }, string | null>
   | Call<{ readonly kind: 'keeps'; readonly bucket: string }, Keeping>

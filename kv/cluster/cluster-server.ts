@@ -128,7 +128,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         await this.#bucketUp(request, from);
         return Next.noreply(null);
       case 'place':
-        return Next.reply(this.#args.storage.folder, null);
+        return Next.reply({ folder: this.#args.storage.folder, lockName: this.#args.storage.lockName }, null);
       case 'unsaved':
         return Next.reply(this.#state.unsaved, null);
       case 'keeps':

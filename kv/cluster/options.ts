@@ -17,7 +17,7 @@ export interface ClusterOptions {
   readonly founders?: readonly NodeName[];
   /**
    * More nodes to look for; one of the cluster is enough. Without `founders`, a node founds nothing when all of these
-   * are called otherwise than itself, as `web1` that joins `n1`.
+   * are called otherwise than itself, as `web1` that joins `n1`. Nodes that are looked up do not count for that.
    */
   readonly join?: readonly NodeName[];
   /**

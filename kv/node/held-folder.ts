@@ -7,7 +7,7 @@ import type { LocalNode } from '../../runtime/index.ts';
 import { allClosed } from '../bucket/disk/closing.ts';
 import type { FolderLock } from '../cluster/record/folder-lock.ts';
 import { endsInTime } from '../cluster/record/hang.ts';
-import { takeStateFolder } from '../cluster/record/record-file.ts';
+import { assertOurs, takeStateFolder } from '../cluster/record/record-file.ts';
 
 export class HeldFolder {
   readonly #node: LocalNode;
@@ -21,14 +21,11 @@ export class HeldFolder {
     node.afterStop(() => endsInTime(this.#release(), realEnv, 1));
   }
 
-  /** The name of its lock. One that another folder has replaced is taken anew. Rejects as `takeStateFolder` does. */
+  /** The name of its lock. Rejects as `takeStateFolder` does, and later while the folder is gone. */
   async take(): Promise<string> {
-    if (this.#lock !== null && (await this.#lock.isThere())) return this.#lock.name;
-    await this.#lock?.release();
-    const lock = await takeStateFolder(this.#place);
-    this.#lock = lock;
-    if (this.#node.isStopping) await this.#release();
-    return lock.name;
+    this.#lock ??= await takeStateFolder(this.#place);
+    await assertOurs(this.#place, this.#lock.name, 'read the boot record');
+    return this.#lock.name;
   }
 
   async #release(): Promise<void> {

@@ -306,7 +306,9 @@ class RunningQuorate implements Quorate {
 
   /** What no status tells. */
   #explainBuckets(): string[] {
-    return [...explainStopped(this.node, this.#tree.buckets), ...explainForeign(this.node, this.#foreign)];
+    const isMeantToRun = this.#store.trouble === null && !this.isStopping;
+    const stopped = isMeantToRun ? explainStopped(this.node, this.#tree.buckets) : [];
+    return [...stopped, ...explainForeign(this.node, this.#foreign)];
   }
 
   #noteReady(): void {
@@ -317,15 +319,12 @@ class RunningQuorate implements Quorate {
   health(): Health {
     this.#noteReady(); // no status tells of buckets that are not the cluster's
     const { trouble } = this.#store;
-    const waits = this.status?.waits ?? STARTING.waits;
+    const waits = trouble === null ? (this.status?.waits ?? STARTING.waits) : [trouble];
     return {
       live: this.#store.isLive,
       started: this.#wasReady,
       ready: this.#stopped === null && this.#wasReady && this.#isServing(),
-      waits:
-        trouble === null
-          ? [...waits, ...this.#explainBuckets()]
-          : [trouble, ...explainForeign(this.node, this.#foreign)],
+      waits: [...waits, ...this.#explainBuckets()],
     };
   }
 

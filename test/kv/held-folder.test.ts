@@ -1,6 +1,6 @@
 /** Buckets that outlive the store's own tree, or have to wait for it, or for file handles. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -13,12 +13,12 @@ import { until } from '../kit/wait.ts';
 const ALONE = { name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, clusterSize: 1 } as const;
 const bucket = 'B';
 
-async function start(t: TestContext, options: QuorateOptions = {}): Promise<[Quorate, locks: () => string[]]> {
+async function start(t: TestContext, options: QuorateOptions = {}): Promise<[Quorate, locks: () => string[], string]> {
   const stateDir = mkdtempSync(join(tmpdir(), 'quorate-held-'));
   const quorate = await startQuorate({ ...ALONE, stateDir, logger: false, ...options });
   t.after(() => quorate.stop().then(() => rmSync(stateDir, { recursive: true })));
   await quorate.ready();
-  return [quorate, () => readdirSync(stateDir).filter((name) => name.startsWith('lock-'))];
+  return [quorate, () => readdirSync(stateDir).filter((name) => name.startsWith('lock-')), stateDir];
 }
 
 for (const partitions of [1, 4]) {
@@ -49,6 +49,25 @@ test('a stop gives the folder up when the files of such a bucket are closed', as
   await quorate.stop();
   assert.deepEqual([held, locks()], [1, []]);
 });
+
+for (const thread of [1, 2]) {
+  test(`thread ${thread} dies while the folder is away: no value is given up, and none begun elsewhere`, async (t) => {
+    const lines: string[] = [];
+    const buckets = [{ bucket, partitions: 4, storage: 'disk' }] as const;
+    const [quorate, , stateDir] = await start(t, { threads: 2, buckets, logger: (_, text) => lines.push(text) });
+    const keys = [1, 2, 3, 4, 5, 6, 7, 8];
+    const putAll = (value: string) => Promise.all(keys.map((key) => quorate.kv.put(key, value, { bucket })));
+    const first = await putAll('first');
+    renameSync(stateDir, `${stateDir}-away`);
+    quorate.node.killThread(thread);
+    await until(() => lines.some((line) => /cannot (read the boot record|start bucket B): .* is gone/.test(line)));
+    renameSync(`${stateDir}-away`, stateDir);
+    await quorate.ready({ timeoutMs: 20_000 });
+    assert.deepEqual(await putAll('second'), first);
+    await quorate.stop();
+    assert.doesNotMatch(quorate.health().waits.join(), /is being started/);
+  });
+}
 
 const SHORT_OF_HANDLES = `
   import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';

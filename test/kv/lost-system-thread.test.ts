@@ -64,7 +64,7 @@ test('the store waits for a folder that cannot be used just then, says so, and i
   renameSync(stateDir, aside);
   writeFileSync(stateDir, '');
   await loseThread(a);
-  await until(() => a.health().waits.some((text) => text.includes(`cannot use ${stateDir}`)));
+  await until(() => a.health().waits.some((text) => text.includes(`${stateDir} is gone`)));
   rmSync(stateDir);
   renameSync(aside, stateDir);
   await a.ready();

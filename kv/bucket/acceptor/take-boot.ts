@@ -13,6 +13,7 @@ import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
+import { assertOurs } from '../../cluster/record/record-file.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
@@ -108,6 +109,7 @@ async function bootOf(findings: readonly Finding[], stateDir: string, asking: As
   }
   const odd = findings.findIndex(({ member }) => member?.boot !== boot);
   if (odd < 0) return boot;
+  await stateDirOf(server, bucket, caller); // it may have gone while it was read
   const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
   // what is left of an earlier boot was given up then
   const counts = ({ member, hasKeys, isOfOtherBucket }: Finding): boolean =>
@@ -142,9 +144,8 @@ async function readTable(
 export async function announceTable(shared: Partition, self: Self, server: Pid, caller: Caller): Promise<void> {
   const { bucket, partitions, partition, table, storage, env } = shared;
   const isKept = storage === 'disk';
-  const stateDir = isKept ? await stateDirOf(server, bucket, caller) : null;
-  const isOpening = stateDir !== null && table.disk === null;
-  const place = isOpening ? (await openPlaces(self, env, stateDir, bucket))(partition) : null;
+  const stateDir = isKept && table.disk === null ? await stateDirOf(server, bucket, caller) : null;
+  const place = stateDir !== null ? (await openPlaces(self, env, stateDir, bucket))(partition) : null;
   const isRead = stateDir !== null && place !== null && table.core === null;
   const read = isRead ? await readTable(shared, place.folder, stateDir, { server, bucket, partitions, caller }) : null;
   const boot = table.core?.me.boot ?? shared.boot ?? read?.boot ?? null;
@@ -165,7 +166,7 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
 /** Nobody counts on it any more before it is removed. */
 export async function destroyKept(self: Self, bucket: string): Promise<void> {
   const server = clusterProcess(self, bucket);
-  const stateDir = await ClusterServer.call(server, { kind: 'place' }, { self });
+  const { folder: stateDir } = await ClusterServer.call(server, { kind: 'place' }, { self });
   if (!(await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, { self })))
     throw new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
   if (stateDir === null) return;
@@ -174,9 +175,11 @@ export async function destroyKept(self: Self, bucket: string): Promise<void> {
   await openPlaces(self, presentEnv(), stateDir, bucket);
 }
 
+/** Rejects with `state_unusable` while it is gone. */
 async function stateDirOf(server: Pid, bucket: string, caller: Caller): Promise<string> {
-  const place = await ClusterServer.call(server, { kind: 'place' }, caller);
-  if (place !== null) return place;
+  const { folder, lockName } = await ClusterServer.call(server, { kind: 'place' }, caller);
+  if (folder !== null && lockName !== undefined) await assertOurs(folder, lockName, `start bucket ${bucket}`);
+  if (folder !== null) return folder;
   throw new QuorateError(
     'no_state_dir',
     `bucket ${bucket} cannot be kept on disk: this node has no folder for its state; give it a stateDir`,

@@ -27,8 +27,6 @@ const ADDRESS_MAX = 100;
 export interface FolderLock {
   /** Of its socket. */
   readonly name: string;
-  /** False when the folder was removed, or another one is in its place: a disk that is not mounted any more. */
-  isThere(): Promise<boolean>;
   release(): Promise<void>;
 }
 
@@ -76,7 +74,7 @@ async function showSocket(folder: string): Promise<FolderLock> {
     throw error;
   }
   return {
-    ...lentLock(folder, name),
+    name,
     async release() {
       await remove(join(folder, name));
       await new Promise((resolve) => server.close(resolve));
@@ -84,18 +82,12 @@ async function showSocket(folder: string): Promise<FolderLock> {
   };
 }
 
-/** As somebody has it who may look at it, and not give it up. */
-export function lentLock(folder: string, name: string): FolderLock {
-  const isGone = (error: unknown): boolean => hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR');
-  return {
-    name,
-    isThere: () =>
-      access(join(folder, name)).then(
-        () => true,
-        (error: unknown) => !isGone(error),
-      ),
-    release: () => Promise.resolve(),
-  };
+/** False when the folder was removed, or another one is in its place: a disk that is not mounted any more. */
+export function isLockThere(folder: string, name: string): Promise<boolean> {
+  return access(join(folder, name)).then(
+    () => true,
+    (error: unknown) => !hasCode(error, 'ENOENT') && !hasCode(error, 'ENOTDIR'),
+  );
 }
 
 /** One that stays, as in a folder that is read-only now, does not answer. */

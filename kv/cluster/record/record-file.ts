@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { realEnv } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { StateError } from '../../errors.ts';
-import { FolderInUse, lentLock, lockFolder, type FolderLock } from './folder-lock.ts';
+import { FolderInUse, isLockThere, lockFolder, type FolderLock } from './folder-lock.ts';
 import { endsInTime, HANGS } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
@@ -31,12 +31,13 @@ const turns: Map<string, ReturnType<typeof createTurns>> = new Map();
 
 /** Takes the folder as `takeStateFolder` does, unless this program has it under the lock of that name. */
 export async function openRecordFile(stateDir: string, lockName?: string): Promise<RecordStorage> {
-  const lock = lockName === undefined ? await takeStateFolder(stateDir) : lentLock(stateDir, lockName);
+  const lock =
+    lockName === undefined ? await takeStateFolder(stateDir) : { name: lockName, release: () => Promise.resolve() };
   const inTurn = turns.get(stateDir) ?? createTurns();
   turns.set(stateDir, inTurn);
   let last: BootRecord | null = null;
   const save = async (record: BootRecord): Promise<void> => {
-    await assertOurs(stateDir, lock);
+    await assertOurs(stateDir, lock.name, 'save the boot record');
     await saveRecord(stateDir, record);
     last = record;
   };
@@ -47,6 +48,7 @@ export async function openRecordFile(stateDir: string, lockName?: string): Promi
   return {
     place: stateDir,
     folder: stateDir,
+    lockName: lock.name,
     load: () => inTurn(async () => (last = (await loadRecord(stateDir)) ?? (await assertBlank(stateDir)))),
     save: (record) => inTurn(() => save(record)),
     release: () =>
@@ -166,11 +168,11 @@ async function loadRecord(stateDir: string): Promise<BootRecord | null> {
 
 /**
  * What is written where a disk was mounted before is hidden when it is there again: the node would read an older record
- * then, and vote twice.
+ * then, and vote twice. Nor does it say anything that nothing is found there. Rejects with `state_unusable`.
  */
-async function assertOurs(stateDir: string, lock: FolderLock): Promise<void> {
-  if (await lock.isThere()) return;
-  const message = `cannot save the boot record: ${stateDir} is gone, or not the folder that this node began with: bring it back, or start the node again`;
+export async function assertOurs(stateDir: string, lockName: string, to: string): Promise<void> {
+  if (await isLockThere(stateDir, lockName)) return;
+  const message = `cannot ${to}: ${stateDir} is gone, or not the folder that this node began with: bring it back, or start the node again`;
   throw new StateError('state_unusable', message);
 }
 

@@ -10,6 +10,8 @@ export interface RecordStorage {
   readonly place: string;
   /** Where the values of buckets can be kept beside it; null: nowhere. */
   readonly folder: string | null;
+  /** Of the lock in that folder: where it is missing, the folder is not the one with the values. */
+  readonly lockName?: string | undefined;
   /** The record as last saved; null when there is none. */
   load(): Promise<BootRecord | null>;
   /** Resolves when the record would survive a loss of power. Calls must not overlap. */
