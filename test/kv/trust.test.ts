@@ -252,7 +252,7 @@ test('who catches up for a member on disk cannot be ended from another node', (t
     const members = [1, 2, 3].map((n) => ({ name: cluster.name(n), id: String(n), boot: 1 }));
     const config = foundConfig({ cluster: 'others are away', clusterSize: 3, members });
     const missing = { keys: new KeyTable(), isOver: () => false, fetch: () => undefined };
-    const catching = node.spawn((self) => catchUp(self, { bucket: 'PaxosKV', partition: 0 }, config, missing));
+    const catching = node.spawn(catchUp({ bucket: 'PaxosKV', partition: 0 }, config, missing));
     const unguarded = node.spawn((self) => self.receive());
     await stranger.run((self) => [catching, unguarded].forEach((pid) => self.exit(pid, Exit.kill)));
     await eventually(() => !node.isAlive(unguarded));

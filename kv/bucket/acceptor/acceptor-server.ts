@@ -19,7 +19,7 @@ import {
   type RequestOf,
 } from '../../../supervisors/index.ts';
 import { noteClosing } from '../disk/closing.ts';
-import { shielded, type Taken } from '../../server/gate.ts';
+import type { Taken } from '../../server/gate.ts';
 import { isCount, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { AcceptorEngine } from './acceptor-engine.ts';
@@ -131,7 +131,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     const turn = ++this.#catchUps;
     const isOver = (): boolean => self.signal.aborted || table.isBehind || turn !== this.#catchUps;
     const fetch = (key: Key, acceptedAt: Ballot): void => upkeep.fetchLater(key, acceptedAt);
-    self.spawn(shielded((own) => catchUp(own, this.#shared, config, { keys: keys as KeyTable, isOver, fetch })));
+    self.spawn(catchUp(this.#shared, config, { keys: keys as KeyTable, isOver, fetch }));
   }
 
   protected override onCall({ selector, from }: RequestOf<AcceptorCall>, asker: From): CallResult<null, Uint8Array> {

@@ -12,6 +12,7 @@ import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { historyOf } from '../../paxos/change.ts';
 import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
+import { shielded } from '../../server/gate.ts';
 import { ENTRIES_A_TURN, readPart } from '../listing.ts';
 import type { Needs } from '../partition.ts';
 import type { KeyTable } from '../memory/key-table.ts';
@@ -31,8 +32,12 @@ export interface Missing {
   fetch(key: Key, acceptedAt: Ballot): void;
 }
 
-/** Resolves when enough others were looked through: whatever was chosen without this member is at one of them. */
-export async function catchUp(
+/** The process. It ends when enough others were looked through: what was chosen without this member is at one. */
+export function catchUp(of: Needs<'bucket' | 'partition'>, config: Config, missing: Missing): (self: Self) => unknown {
+  return shielded((self) => askEnough(self, of, config, missing));
+}
+
+async function askEnough(
   self: Self,
   { bucket, partition }: Needs<'bucket' | 'partition'>,
   { seats, members }: Config,
