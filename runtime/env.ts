@@ -75,6 +75,11 @@ export const realEnv: Env = {
   endOfTurn: (fn) => void Promise.resolve(fn).then(atNextTick),
 };
 
+/** Resolves after about that many milliseconds; `unref` as for `setTimer`. */
+export function sleep(env: Env, delayMs: number, unref?: boolean): Promise<void> {
+  return new Promise((resolve) => env.setTimer(delayMs, resolve, unref));
+}
+
 /** Runs `fn` again and again, which costs less than a new timer each time. Does not keep the program alive. */
 export function repeat(everyMs: number, fn: () => void): TimerHandle {
   const timer = setInterval(fn, everyMs);

@@ -7,9 +7,11 @@ import { describeValue, textOf } from '../runtime/term/describe-value.ts';
 import { Exit } from '../runtime/term/exit-reason.ts';
 import { nameOf, type Explained, type Explanation } from '../runtime/term/explain.ts';
 import { isTagged, isTuple } from '../runtime/term/tuple.ts';
-import { BAD_RETURN_VALUE, CHILD, FAILED_TO_START_CHILD, START_SPEC, TOO_MANY_RESTARTS } from './atoms.ts';
+import { BAD_RETURN, BAD_RETURN_VALUE, BAD_START_SPEC, CHILD, FAILED_TO_START_CHILD } from './atoms.ts';
+import { START_SPEC, SUPERVISOR_DATA, TOO_MANY_RESTARTS } from './atoms.ts';
 
 const DUPLICATE_CHILD = nameAtom('duplicate_child_name');
+const UNKNOWN_FIELD = nameAtom('unknown_field');
 /** What a class did not implement: `[Class, Callback, Message]`. */
 const CALLBACK = /^handle[A-Z]\w+$/;
 const CALLS: ReadonlySet<unknown> = new Set([nameAtom('gen_server'), nameAtom('gen_statem')]);
@@ -27,12 +29,26 @@ export const explainBehaviour: Explanation = (reason, explain) => {
   if (first === BAD_RETURN_VALUE)
     return `a callback returned ${describeValue(second)}; it has to return what Next makes`;
   if (first === Exit.shutdown && second instanceof Error) return explain(second);
-  if (!isTuple(second)) return undefined;
-  if (first === START_SPEC && second[0] === DUPLICATE_CHILD)
-    return `there are two children with the id ${nameOf(second[1])}`;
+  const refused = explainRefusedInit(first, second);
+  if (refused !== undefined || !isTuple(second)) return refused;
   if (first === Exit.shutdown && second[0] === FAILED_TO_START_CHILD) return explain(second);
   if (second[0] === CHILD) return about(`child ${nameOf(second[2])} did not start`, explain(first));
   if (second.length === 3 && CALLS.has(second[0]) && Array.isArray(second[2]))
     return { ...about(`call of ${nameOf(second[2][0])} failed`, explain(first)), root: reason };
   return undefined;
 };
+
+/** Why a supervisor does not take what its init returned. */
+function explainRefusedInit(tag: unknown, why: unknown): string | undefined {
+  if (tag === BAD_START_SPEC) return "a 'simpleOneForOne' supervisor has exactly one child spec, its template";
+  if (tag === BAD_RETURN && isTuple(why) && why.length === 3)
+    return `a supervisor is given, or its init returns, { children: [...] }, not ${describeValue(why[2])}`;
+  if (tag !== START_SPEC && tag !== SUPERVISOR_DATA) return undefined;
+  if (isTagged(why, DUPLICATE_CHILD, 2)) return `there are two children with the id ${nameOf(why[1])}`;
+  const what = tag === START_SPEC ? 'a child spec is wrong' : 'its flags are wrong';
+  if (isTagged(why, UNKNOWN_FIELD, 2)) return `${what}: ${nameOf(why[1])}`;
+  const [word, ...found] = isTuple(why) ? why : [why];
+  const text = [nameOf(word).replaceAll('_', ' '), ...found.map((part) => describeValue(part))].join(' ');
+  const hint = tag === START_SPEC ? '; Supervisor.checkChildSpecs(children) says which, and what would be right' : '';
+  return `${what}: ${text}${hint}`;
+}

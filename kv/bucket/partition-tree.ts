@@ -2,7 +2,7 @@
  * The processes of one partition of a bucket: learner, acceptor and proposer under a supervisor that holds their table.
  * Partitions of one bucket live on different threads of the node, where there are some.
  */
-import { realEnv, type Env } from '../../runtime/env.ts';
+import { realEnv, sleep, type Env } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -47,8 +47,7 @@ function patient(env: Env, start: (self: Self) => Promise<Pid>): (self: Self) =>
       return pid;
     } catch (error) {
       const why = error instanceof StartError ? error.cause : error;
-      if (hasRun && PASSING.some((code) => hasCode(why, code)))
-        await new Promise<void>((resolve) => env.setTimer(PASSING_MS, resolve));
+      if (hasRun && PASSING.some((code) => hasCode(why, code))) await sleep(env, PASSING_MS);
       throw error;
     }
   };
@@ -165,7 +164,7 @@ async function startSomewhere(self: Self, args: PartitionArgs): Promise<Pid> {
     } catch (error) {
       if (!isThreadGone(error) || realEnv.now() > until) throw error;
     }
-    await new Promise<void>((resolve) => realEnv.setTimer(THREAD_RETRY_MS, resolve));
+    await sleep(realEnv, THREAD_RETRY_MS);
   }
 }
 

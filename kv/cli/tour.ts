@@ -8,7 +8,7 @@ import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Env } from '../../runtime/env.ts';
+import { sleep, type Env } from '../../runtime/env.ts';
 import { CommandError } from './exit-codes.ts';
 import type { Reply } from './reply.ts';
 import { runNodeOnTerminal, TourNode } from './tour-node.ts';
@@ -120,7 +120,7 @@ export class Tour {
       const elapsedMs = this.#env.now() - begin;
       const held = happened === expected;
       if (held || elapsedMs >= withinMs) return { node, code, expected, happened, held, elapsedMs };
-      await new Promise<void>((resolve) => this.#env.setTimer(AGAIN_MS, resolve));
+      await sleep(this.#env, AGAIN_MS);
     }
   }
 

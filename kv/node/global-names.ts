@@ -10,6 +10,7 @@
  * Not promised: a holder that is cut off from the majority loses its name, as every key bound to a pid goes, and is not
  * told; monitor what must not run twice, or lock it.
  */
+import { sleep } from '../../runtime/env.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -120,7 +121,7 @@ async function take(name: unknown, owner: Pid, keeper: Pid): Promise<boolean> {
       deadline = own.env.now() + PATIENCE_MS[await stateOfHolder(own, holder)];
     }
     if (own.env.now() >= deadline) return false;
-    await pause();
+    await sleep(scheduler().env, LOOK_AGAIN_MS);
   }
 }
 
@@ -132,7 +133,8 @@ async function unregister(name: unknown, self: Self): Promise<void> {
   if (keeping === undefined) return;
   self.exit(keeping.keeper, Exit.kill);
   const deadline = scheduler().env.now() + FREED_WITHIN_MS;
-  while (self.pid.equals(await holderOf(name)) && scheduler().env.now() < deadline) await pause();
+  while (self.pid.equals(await holderOf(name)) && scheduler().env.now() < deadline)
+    await sleep(scheduler().env, LOOK_AGAIN_MS);
 }
 
 function remember(self: Self, keeping: Keeping): void {
@@ -145,8 +147,4 @@ function refused(what: string, name: unknown, why: string): StoreError {
   const code = why === 'no_quorum' || why === 'invalid_value' ? why : 'unknown';
   const text = `cannot ${what} the name { global: ${describeValue(name)} }: ${why}`;
   return new StoreError(code, code === 'unknown' ? 'unknown' : 'not-applied', text);
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => scheduler().env.setTimer(LOOK_AGAIN_MS, resolve));
 }

@@ -2,7 +2,7 @@
  * Keeps the store of a node running, from the thread that started the node. A system thread that dies takes the tree
  * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
  */
-import { realEnv, repeat } from '../../runtime/env.ts';
+import { realEnv, repeat, sleep } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { isDown } from '../../runtime/process/message.ts';
@@ -158,7 +158,7 @@ export class StoreKeeper {
         // Node never loads again in a thread what it could not load once, as for want of file handles
         isSpoilt = hasCode(error, 'module_failed');
       }
-      await new Promise<void>((resolve) => realEnv.setTimer(AGAIN_MS, resolve, true));
+      await sleep(realEnv, AGAIN_MS, true);
     }
   }
 

@@ -3,7 +3,7 @@
  * told: under load that takes seconds. Its next life, which may begin at once, waits for that. What is held by a living
  * program is refused only afterwards.
  */
-import type { Env } from '../env.ts';
+import { sleep, type Env } from '../env.ts';
 import { hasCode } from '../errors.ts';
 
 const PATIENCE_MS = 5_000;
@@ -19,7 +19,7 @@ export async function outliveFormer<T>(
   for (;;) {
     const result = await attempt();
     if (!isTaken(result) || env.now() >= giveUpAt) return result;
-    await new Promise<void>((resolve) => env.setTimer(AGAIN_MS, resolve));
+    await sleep(env, AGAIN_MS);
   }
 }
 

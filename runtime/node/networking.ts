@@ -1,5 +1,6 @@
 /** The network of a node, as the thread that started the node sees it: started, and again on a new system thread. */
 import { MessageChannel } from 'node:worker_threads';
+import { sleep } from '../env.ts';
 import { distChannel } from '../channels.ts';
 import { createResolveDirectory } from '../dist/node-directory.ts';
 import { fromPlainError } from '../errors.ts';
@@ -56,7 +57,7 @@ export class Networking {
       } catch (error) {
         const message = `network not restarted: ${String(error)}`;
         distChannel.publish({ node: nodeName.name, peer: nodeName.name, code: 'restart_failed', message });
-        await new Promise<void>((resolve) => env.setTimer(AGAIN_MS, resolve, true));
+        await sleep(env, AGAIN_MS, true);
       }
     }
     return false;

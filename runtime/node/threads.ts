@@ -7,7 +7,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { distChannel } from '../channels.ts';
 import { createSharedTable, clearSharedTable, findRunning } from '../process/table.ts';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
-import { realEnv } from '../env.ts';
+import { realEnv, sleep } from '../env.ts';
 import { fromPlainError, QuorateError } from '../errors.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import type { Atom } from '../term/atom.ts';
@@ -364,7 +364,7 @@ export class Threads {
   async #onLost(thread: number, reason: unknown, error: unknown): Promise<void> {
     if (this.#stopping) return;
     await this.#tellLoss(thread, reason);
-    if (this.#unready.has(thread)) await new Promise<void>((resolve) => realEnv.setTimer(AGAIN_MS, resolve));
+    if (this.#unready.has(thread)) await sleep(realEnv, AGAIN_MS);
     else this.#report(thread, reason, error);
     if (this.#stopping) return;
     this.#unready.add(thread);

@@ -16,7 +16,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
-import { IGNORE } from '../atoms.ts';
+import { IGNORE, SUPERVISOR_DATA } from '../atoms.ts';
 import { BoundedChildren } from './bounded-children.ts';
 import { inProcess, type CallerOptions } from '../start/caller.ts';
 import { classChild, type ChildOptions, type ChildSpec } from '../start/child-spec.ts';
@@ -186,8 +186,6 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
     return Supervisor.stop(supervisor, reason, options);
   }
 }
-
-const SUPERVISOR_DATA: Atom = nameAtom('supervisor_data');
 
 const makeBoundedKeeper: KeeperMaker = ({ flags: given }, createContext) => {
   try {

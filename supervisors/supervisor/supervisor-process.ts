@@ -9,7 +9,17 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { ERROR, EXIT, GEN_CAST, IGNORE, OK, START_SPEC } from '../atoms.ts';
+import {
+  BAD_RETURN,
+  BAD_START_SPEC,
+  ERROR,
+  EXIT,
+  GEN_CAST,
+  IGNORE,
+  OK,
+  START_SPEC,
+  SUPERVISOR_DATA,
+} from '../atoms.ts';
 import { madeSendable } from '../start/can-be-wrapped.ts';
 import type { ChildKeeper, KeeperContext } from './child-keeper.ts';
 import { checkChildSpecs, describeSpec } from '../start/child-spec.ts';
@@ -31,9 +41,6 @@ export const TERMINATE_CHILD: Atom = nameAtom('terminate_child');
 export const DELETE_CHILD: Atom = nameAtom('delete_child');
 export const GET_CHILDSPEC: Atom = nameAtom('get_childspec');
 const TRY_AGAIN_RESTART = nameAtom('try_again_restart');
-const SUPERVISOR_DATA = nameAtom('supervisor_data');
-const BAD_START_SPEC = nameAtom('bad_start_spec');
-const BAD_RETURN = nameAtom('bad_return');
 const INIT = nameAtom('init');
 const UNKNOWN_REQUEST = nameAtom('unknown_request');
 
@@ -66,10 +73,10 @@ export class SupervisorProcess implements ServerCallbacks {
     if (returned === IGNORE) return Next.ignore();
     const given = readInit(returned);
     if (given === undefined) {
-      return Next.fail(tuple2(BAD_RETURN, tuple3(nameAtom(this.face.name), INIT, returned)));
+      return Next.fail(tuple2(BAD_RETURN, tuple3(nameAtom(this.face.name), INIT, madeSendable(returned))));
     }
     const made = this.#makeKeeper(given, (flags) => this.#createContext(flags));
-    if ('failed' in made) return Next.fail(made.failed);
+    if ('failed' in made) return Next.fail(madeSendable(made.failed));
     this.#keeper = made.keeper;
     const failed = await made.keeper.startAll();
     return failed === null ? Next.ok(null) : Next.fail(tuple2(Exit.shutdown, failed));

@@ -133,6 +133,9 @@ test('nodes that are to join others of another name found no cluster of their ow
     const [web] = (await Promise.all(starting)) as [Quorate, Quorate];
     await eventually(() => web.node.nodes().length > 0);
     await assert.rejects(web.waitForQuorum({ timeoutMs: 1000 }), /connected to none of n1@127.0.0.1 yet/);
-    const [first] = await cluster.startSettled(1, 2, 3);
-    assert.equal((await web.waitForQuorum()).cluster, first?.status?.cluster);
+    const first = await cluster.start(1);
+    await eventually(() => /connected to n1@127.0.0.1, where none is founded/.test(web.health().waits.join()));
+    await cluster.startSettled(2, 3);
+    await first.waitForQuorum();
+    assert.equal((await web.waitForQuorum()).cluster, first.status?.cluster);
   }));

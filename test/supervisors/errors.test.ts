@@ -105,3 +105,17 @@ test('a crash is logged once, however many supervisors are above it, also when i
   await Supervisor.stop(tree);
   assert.equal(lines.length, 2, lines.join('\n'));
 });
+
+test('a supervisor that is given something wrong says so in words', async () => {
+  const child = Agent.childSpec(() => 0);
+  const cases: readonly (readonly [given: unknown, words: RegExp])[] = [
+    [{ children: [{ ...child, restart: 'always' }] }, /a child spec is wrong: invalid restart type "always"; .*check/],
+    [{ children: [{ id: 'a' }] }, /a child spec is wrong: missing start/],
+    [{ children: [Failing] }, /a child spec is wrong: invalid child spec .*Failing/],
+    [{ children: [], strategy: 'one' }, /its flags are wrong: invalid strategy "one"$/],
+    [{ children: [], maxRestarts: 3 }, /its flags are wrong: there is no field maxRestarts/],
+    [{ children: [], strategy: 'simpleOneForOne' }, /has exactly one child spec/],
+    [[child], /is given, or its init returns, \{ children: \[...\] \}, not \[/],
+  ];
+  for (const [given, words] of cases) await assert.rejects(Supervisor.startLink(given as never), words);
+});

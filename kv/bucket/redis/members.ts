@@ -3,7 +3,7 @@
  * hears what they answer. Beside that they are looked at now and then, and at once after anything unexpected; what is
  * due then (plan.ts) is done here.
  */
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import { sleep, type Env, type TimerHandle } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
 import { SWEEP_TIMES, type SweepTimes } from '../table.ts';
@@ -136,7 +136,7 @@ export class RedisMembers implements ForeignMembers {
       if (found !== null || this.#isClosed || this.#env.now() > untilMs || this.#proposer?.hasQuorum() !== true)
         return found;
       this.#lookSoon();
-      await new Promise<void>((resolve) => this.#env.setTimer(2 * SOON_MS, resolve));
+      await sleep(this.#env, 2 * SOON_MS);
     }
     return null;
   }

@@ -11,7 +11,7 @@
 import { access, open, readdir, rename, rm } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import { realEnv } from '../../../runtime/env.ts';
+import { realEnv, sleep } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { randomId } from '../random-id.ts';
 
@@ -58,7 +58,7 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
     }
     if (realEnv.now() >= giveUpAt) throw new FolderInUse(other.split('-')[1] ?? '');
     // at random, so that two that saw each other do not meet again
-    await new Promise<void>((resolve) => realEnv.setTimer(AGAIN_MS * (0.5 + realEnv.random()), resolve));
+    await sleep(realEnv, AGAIN_MS * (0.5 + realEnv.random()));
   }
 }
 

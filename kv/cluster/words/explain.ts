@@ -104,6 +104,9 @@ function explainFounding(state: ClusterState): string {
   const here = reachableFounders(state);
   if (!founders.includes(name) || !state.mayFound) {
     const known = founders.includes(name) && state.join.length > 0 ? state.join : founders;
+    const there = known.filter((other) => state.peers.get(other)?.hello != null);
+    if (there.length > 0)
+      return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet`;
     return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet`;
   }
   const needed = quorumSize(clusterSize);

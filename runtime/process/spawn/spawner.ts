@@ -3,7 +3,7 @@
  * thread, or another node. Threads of one node may load any module; for another node only those count that its
  * application registered by name, and an unregistered one is refused with `notsup`, never loaded.
  */
-import type { Env } from '../../env.ts';
+import { sleep, type Env } from '../../env.ts';
 import { QuorateError, toPlainError, type PlainError } from '../../errors.ts';
 import { Atom, atom, nameAtom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
@@ -162,7 +162,7 @@ export class Spawner {
   /** A supervisor whose child died with its thread would use up its restarts in no time. */
   async #whenBack<T>(thread: number, process: ProcessState, result: T): Promise<T> {
     for (let leftMs = AWAY_MS_MAX; leftMs > 0 && process.alive && this.isAway(thread); leftMs -= AWAY_LOOK_MS)
-      await new Promise<void>((resolve) => this.#scheduler.env.setTimer(AWAY_LOOK_MS, resolve));
+      await sleep(this.#scheduler.env, AWAY_LOOK_MS);
     return result;
   }
 
