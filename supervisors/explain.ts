@@ -12,6 +12,7 @@ import { START_SPEC, SUPERVISOR_DATA, TOO_MANY_RESTARTS } from './atoms.ts';
 
 const DUPLICATE_CHILD = nameAtom('duplicate_child_name');
 const UNKNOWN_FIELD = nameAtom('unknown_field');
+const NEXT = 'what Next makes, with nothing after the state but { timeoutMs }, { continue } or { hibernate: true }';
 /** What a class did not implement: `[Class, Callback, Message]`. */
 const CALLBACK = /^handle[A-Z]\w+$/;
 const CALLS: ReadonlySet<unknown> = new Set([nameAtom('gen_server'), nameAtom('gen_statem')]);
@@ -26,8 +27,7 @@ export const explainBehaviour: Explanation = (reason, explain) => {
     return about(`child ${nameOf(reason[1])} did not start`, explain(reason[2]));
   if (!isTuple(reason) || reason.length !== 2) return undefined;
   const [first, second] = reason;
-  if (first === BAD_RETURN_VALUE)
-    return `a callback returned ${describeValue(second)}; it has to return what Next makes`;
+  if (first === BAD_RETURN_VALUE) return `a callback returned ${describeValue(second)}; it has to return ${NEXT}`;
   if (first === Exit.shutdown && second instanceof Error) return explain(second);
   const refused = explainRefusedInit(first, second);
   if (refused !== undefined || !isTuple(second)) return refused;

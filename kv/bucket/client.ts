@@ -13,7 +13,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
 import { UNKNOWN } from '../paxos/decide.ts';
-import { guard } from '../server/gate.ts';
+import { guard, spawnShut } from '../server/gate.ts';
 import {
   ABSENT,
   cancelTerm,
@@ -107,7 +107,7 @@ class StoreClient {
   constructor(scheduler: Scheduler, proposer: Pid) {
     this.#scheduler = scheduler;
     this.proposer = proposer;
-    scheduler.spawn((self) => this.#live(self));
+    spawnShut(scheduler, (self) => this.#live(self));
   }
 
   /** The operation's id. */

@@ -9,7 +9,9 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import type { Ref } from '../../runtime/term/ref.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
+import { pidOf, startAndWait, type Starter } from '../../supervisors/start/start.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
 import { guard, guardSupervisor } from '../server/gate.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
@@ -95,15 +97,21 @@ interface PartitionArgs extends PartitionOptions {
 }
 
 class PartitionSupervisor extends Supervisor<PartitionArgs> {
-  static readonly module: string = import.meta.url;
-  static readonly exported: string = 'PartitionSupervisor';
-
   override init({ env = realEnv, ...options }: PartitionArgs): SupervisorInit {
     return tripleOf(createPartition(options, env));
   }
 }
 
-export { PartitionSupervisor };
+export const PARTITION_MODULE: string = import.meta.url;
+
+/**
+ * Body of that supervisor on any thread. As a class it would wait for its module first, open to other nodes.
+ *
+ * @public
+ */
+export function runPartition(self: Self, args: PartitionArgs, starter: Starter): Promise<void> {
+  return PartitionSupervisor.runIn(self, args, starter, undefined);
+}
 
 interface BucketSettings {
   readonly bucket: string;
@@ -158,9 +166,11 @@ async function waitForNames(self: Self, bucket: string, partition: number): Prom
 /** On the next of the node's threads; a thread that just died is passed over, or waited for. */
 async function startSomewhere(self: Self, args: PartitionArgs): Promise<Pid> {
   const until = realEnv.now() + THREAD_WAIT_MS;
+  const spawn = (starter: Starter): Promise<[Pid, Ref]> =>
+    self.spawnMonitor(PARTITION_MODULE, 'runPartition', [args, starter], { thread: 'roundRobin', link: true });
   for (;;) {
     try {
-      return await PartitionSupervisor.startLink(args, { self, thread: 'roundRobin' });
+      return pidOf(PartitionSupervisor.name, await startAndWait(self, spawn, true));
     } catch (error) {
       if (!isThreadGone(error) || realEnv.now() > until) throw error;
     }

@@ -55,8 +55,10 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
   }
   // a cluster of one that names nobody to join is this node alone, whatever number its name ends in
   const isAlone = clusterSize === 1 && join.length === 0;
-  const founders = options.founders ?? (isAlone ? [nodeName] : defaultFounders(nodeName, clusterSize));
-  if (founders.length !== 1 && founders.length < quorumSize(clusterSize)) {
+  const isJoiner = options.founders === undefined && joinsOthers(nodeName, join);
+  const founders =
+    options.founders ?? (isJoiner ? [...new Set(join)] : isAlone ? [nodeName] : defaultFounders(nodeName, clusterSize));
+  if (!isJoiner && founders.length !== 1 && founders.length < quorumSize(clusterSize)) {
     throw new BadArgumentError(
       `founders [${founders.join(', ')}] cannot found a cluster of ${clusterSize}: give one designated founder, or at least ${quorumSize(clusterSize)}`,
     );
@@ -74,7 +76,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
     join: join.filter((name) => name !== nodeName),
     // the program may go to another folder later
     stateDir: typeof stateDir === 'string' && stateDir !== '' ? resolve(stateDir) : stateDir,
-    mayFound: bootstrap !== 'join' && (options.founders !== undefined || !joinsOthers(nodeName, join)),
+    mayFound: bootstrap !== 'join',
   };
 }
 
@@ -83,7 +85,7 @@ export function isNodeName(name: unknown): name is NodeName {
   return typeof name === 'string' && /^[^@]+@[^@]+$/.test(name);
 }
 
-/** As `web1` that is to join `n1`: it is not meant to found a cluster with `web2` while `n1` is away. */
+/** As `web1` that is to join `n1`: it is no founder, with `web2` or otherwise, and knows only of those. */
 function joinsOthers(nodeName: NodeName, join: readonly NodeName[]): boolean {
   const stemOf = (name: NodeName): string => name.replace(/\d*@.*/, '');
   return join.length > 0 && join.every((name) => stemOf(name) !== stemOf(nodeName));

@@ -17,7 +17,7 @@ import {
 } from './config.ts';
 import { connectedHellos, helloOf, reachableFounders, reachableMembers } from './evidence.ts';
 import { heirs } from './heirs.ts';
-import { isGuest } from './messages/hello.ts';
+import { isFounder, isGuest } from './messages/hello.ts';
 import { CLUSTER_CHAIN, chainOf, isRetired, newestOf, systemMember } from './record/record.ts';
 import { remembered } from './remembered.ts';
 import { requestedStep } from './requests.ts';
@@ -131,7 +131,10 @@ export function ownSeat(state: ClusterState, own: Config): ConfigStep | null {
 export function keptSeats(state: ClusterState): readonly NodeName[] {
   const { configs } = state.record.system;
   if (configs.some((c) => c.forced === true)) return [];
-  return state.settings.founders.filter((name) => !configs.some((c) => memberNamed(c, name) !== undefined));
+  const isOne = state.settings.founders.includes(state.record.name);
+  // who only joins may not know them all
+  const { founders } = (isOne ? undefined : connectedHellos(state).find(isFounder)) ?? state.settings;
+  return founders.filter((name) => !configs.some((c) => memberNamed(c, name) !== undefined));
 }
 
 /** The nodes whose votes decide the plan's register, as far as they are here or connected, and how many are needed. */

@@ -14,7 +14,7 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { castTerm } from '../server/cast.ts';
 import { createTicket } from '../bucket/wire.ts';
 import { aborted, noBucket, noQuorum, stopped, unknownOutcome, type StoreError } from '../errors.ts';
-import { guard } from '../server/gate.ts';
+import { guard, spawnShut } from '../server/gate.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import { pause } from '../operations/run-request.ts';
@@ -138,7 +138,7 @@ class LockClient implements Tidings {
     this.env = scheduler.env;
     this.server = server;
     this.#ids = createTicket(scheduler.env);
-    this.#pid = scheduler.spawn((self) => this.#live(self));
+    this.#pid = spawnShut(scheduler, (self) => this.#live(self));
     this.#process = scheduler.find(this.#pid) as Resident;
   }
 

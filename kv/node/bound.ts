@@ -2,14 +2,14 @@
 import type { LocalNode } from '../../runtime/index.ts';
 import { runAs } from '../../runtime/process/context.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { guard } from '../server/gate.ts';
+import { guard, spawnShut } from '../server/gate.ts';
 
 type Functions = Readonly<Record<string, (...args: never[]) => unknown>>;
 
 /** A process that does nothing but be there until the node stops. */
 export function startCaller(node: LocalNode): Promise<Self> {
   return new Promise((resolve) => {
-    node.spawn((self) => {
+    spawnShut(node, (self) => {
       guard(self, "who calls the store for the program's node");
       resolve(self);
       return new Promise(() => undefined);

@@ -25,7 +25,7 @@ import { createMemoryStorage, type RecordStorage } from '../cluster/record/recor
 import { endsInTime } from '../cluster/record/hang.ts';
 import { defaultStateDir } from '../cluster/record/state-folder.ts';
 import { CLUSTER } from '../server/cast.ts';
-import { guard, guardSupervisor, runShielded } from '../server/gate.ts';
+import { guard, guardSupervisor, runShielded, spawnShut } from '../server/gate.ts';
 import { lockServerSpec } from '../locks/lock-server.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { LOCK_TIMES, type LockTimes } from '../locks/times.ts';
@@ -67,7 +67,7 @@ export async function startClusterRoot(node: LocalNode, tree: TreeOptions, parts
     const module = new URL('./cluster-tree.js', import.meta.url).href;
     const root =
       systemThread === 0
-        ? node.spawn((own) => runClusterRoot(own, starter, tree, parts))
+        ? spawnShut(node, (own) => runClusterRoot(own, starter, tree, parts))
         : await self.spawn(module, 'runClusterRoot', [starter, tree], { thread: systemThread });
     self.monitor(root);
     const isAnswer = (message: unknown): message is readonly unknown[] => Array.isArray(message);

@@ -24,7 +24,7 @@ import { setGlobalRegistry, type NameRegistry } from '../../supervisors/index.ts
 import { stateOfHolder, type HolderState } from '../../supervisors/start/holder.ts';
 import { StoreError } from '../errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
-import { guard } from '../server/gate.ts';
+import { guard, spawnShut } from '../server/gate.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 
 /** Sets up the names in worker threads. */
@@ -89,7 +89,7 @@ function isKnownDead(pid: Pid): boolean {
 function register(name: unknown, self: Self): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const owner = self.pid;
-    const keeper = self.spawn(async (own) => {
+    const keeper = spawnShut(self, async (own) => {
       guard(own, 'the keeper of a global name');
       const isOwnerDown = isDown(own.monitor(owner));
       own.signal.addEventListener('abort', () => reject(refused('register', name, 'its keeper was ended')));

@@ -21,6 +21,7 @@ import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { followCluster, type ClusterEvents } from './cluster.ts';
+import { PARTITION_MODULE } from '../bucket/partition-tree.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import type { TreeOptions } from './cluster-tree.ts';
 import { checkClusterOptions } from '../cluster/options.ts';
@@ -57,7 +58,7 @@ import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
 import { survivalLine } from './survival.ts';
 import { Versions } from '../keys/versions.ts';
-import { runShielded } from '../server/gate.ts';
+import { runShielded, spawnShut } from '../server/gate.ts';
 
 export interface Quorate {
   readonly node: LocalNode;
@@ -166,10 +167,8 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
           metricsText: () => running?.metricsText() ?? Promise.reject(new Error(STARTING.waits[0])),
         });
   try {
-    const node = await LocalNode.start({
-      ...nodeOptions,
-      ...(globalNames ? { preload: [GLOBAL_NAMES_ENTRY, ...(nodeOptions.preload ?? [])] } : {}),
-    });
+    const preload = [...ownModules(globalNames, own), ...(nodeOptions.preload ?? [])];
+    const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
     // simulated nodes live in other worlds than this program's signals
@@ -180,6 +179,12 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     throw error;
   }
   return running;
+}
+
+/** A thread that has failed to load these is replaced: later, as without file handles, it would be spoilt for good. */
+function ownModules(hasGlobalNames: boolean, buckets: TreeOptions['buckets']): string[] {
+  const isSplit = buckets.some(({ partitions = 1 }) => partitions !== 1);
+  return [...(hasGlobalNames ? [GLOBAL_NAMES_ENTRY] : []), ...(isSplit ? [PARTITION_MODULE] : [])];
 }
 
 class RunningQuorate implements Quorate {
@@ -240,8 +245,8 @@ class RunningQuorate implements Quorate {
 
   async start(): Promise<void> {
     if (this.#hasGlobalNames) installGlobalNames();
-    this.node.spawn((self) => followCluster(self, this.#events));
-    this.node.spawn(runAnchor, { name: ANCHOR });
+    spawnShut(this.node, (self) => followCluster(self, this.#events));
+    spawnShut(this.node, runAnchor, { name: ANCHOR });
     await this.#store.start();
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
     if (this.#tree.locks !== null) await runShielded(this.node.scheduler, (self) => startNamesServer(self));
@@ -295,7 +300,7 @@ class RunningQuorate implements Quorate {
   #look(find: Finder): void {
     const onFailed = (why: string): void =>
       tellListeners(this.#events, 'log', 'error', `nodes cannot be looked for: ${why}`);
-    this.node.spawn((self) => keepLooking(self, this.#env ?? realEnv, find, onFailed));
+    spawnShut(this.node, (self) => keepLooking(self, this.#env ?? realEnv, find, onFailed));
   }
 
   #isServing(): boolean {

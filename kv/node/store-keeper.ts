@@ -16,7 +16,7 @@ import type { ClusterStatus } from '../cluster/status.ts';
 import { standInForLocks } from '../locks/deaf.ts';
 import { drainLocks } from '../locks/lock-server.ts';
 import { LOCK_STAND_IN, STOPPING } from '../locks/messages.ts';
-import { guard, runShielded } from '../server/gate.ts';
+import { guard, runShielded, spawnShut } from '../server/gate.ts';
 import { leaveNames } from '../singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
 import { HeldFolder } from './held-folder.ts';
@@ -61,9 +61,9 @@ export class StoreKeeper {
     const names = this.#tree.buckets.map(({ bucket }) => standInName(bucket));
     const { locks } = this.#tree;
     if (node.systemThread !== 0) {
-      this.#standIns = names.map((name) => node.spawn(standIn, { name }));
+      this.#standIns = names.map((name) => spawnShut(node, standIn, { name }));
       if (locks !== null)
-        this.#standIns.push(node.spawn((self) => standInForLocks(self, locks.stopMs), { name: LOCK_STAND_IN }));
+        this.#standIns.push(spawnShut(node, (self) => standInForLocks(self, locks.stopMs), { name: LOCK_STAND_IN }));
     }
     await this.#startRoot(this.#tree);
     node.on('thread', (thread, what) => {
@@ -100,7 +100,7 @@ export class StoreKeeper {
   /** Says so when that part of the store ends. */
   watch(part: Pid): void {
     const isRoot = part === this.#root;
-    this.#node.spawn(async (self) => {
+    spawnShut(this.#node, async (self) => {
       guard(self, 'who watches the store');
       const { reason } = await self.receive(isDown(self.monitor(part)));
       const comesBack = isRoot && mayBeThreadEnd(reason) && this.#node.systemThread !== 0;
@@ -114,7 +114,7 @@ export class StoreKeeper {
     this.#isStopping = true;
     const root = this.#root;
     if (root === null) return;
-    if (!this.#node.isStopping) this.#node.spawn(standIn, { name: STOPPING });
+    if (!this.#node.isStopping) spawnShut(this.#node, standIn, { name: STOPPING });
     const look = repeat(AGAIN_MS, () => this.#endIfStuck());
     try {
       // each waits for answers in a process of its own

@@ -17,7 +17,7 @@ import { PaxosKV } from '../keys/paxos-kv.ts';
 import { Register } from '../keys/register.ts';
 import { onAbort, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import { inCallerOrShielded } from '../server/gate.ts';
+import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { readPlan, type ScheduleOptions } from './options.ts';
@@ -85,7 +85,7 @@ function start(name: string, when: string | number, job: Job, options: ScheduleO
   const ended = new Promise<void>((onEnded) => {
     const begun = new Promise<void>((onAgreed) => {
       const wanted = { name, plan, job, stop, onAgreed };
-      at.spawn((self) => {
+      spawnShut(at, (self) => {
         self.signal.addEventListener('abort', () => (onAgreed(), onEnded()));
         return new Instance(self, at, wanted).live();
       });
@@ -250,7 +250,7 @@ async function changed(
   assertName(of, name);
   for (const [begun, its] of [...beginning]) if (its === name) await begun;
   const nowMs = presentScheduler().env.systemTime();
-  const record = await inCallerOrShielded(of, async (self) => {
+  const record = await inCallerOrShielded(async (self) => {
     const after = await changeRecord(self, name, (before) => before && step(before, nowMs));
     await keepCopy(self, after); // else the instances see to it
     return after;

@@ -4,18 +4,19 @@
  * 1st, 10th, 100th ... time; a call gets an error.
  */
 import { encodeTerm } from '../../runtime/codec/terms.ts';
-import { onlyAsked } from '../../runtime/process/gate.ts';
+import { scheduler } from '../../runtime/node/default.ts';
+import { currentSelf } from '../../runtime/process/context.ts';
+import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import type { ProcessFunction, Self, SpawnOptions } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
-import { isPid } from '../../runtime/term/pid.ts';
+import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { assertSendable } from '../../runtime/term/sendable.ts';
 import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { aliasOf } from '../../supervisors/server/call.ts';
-import { inProcess } from '../../supervisors/start/caller.ts';
 import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { castTo, CLUSTER } from './cast.ts';
 import { GEN_CALL } from '../../runtime/process/message.ts';
@@ -66,14 +67,24 @@ export function shielded<T>(fn: (self: Self) => T): (self: Self) => T {
   };
 }
 
+/** For a process that begins by setting its gate, and has no parent with one. */
+export function spawnShut(
+  at: { spawn(fn: ProcessFunction, options?: SpawnOptions): Pid },
+  fn: ProcessFunction,
+  options?: SpawnOptions,
+): Pid {
+  return shutUntilBegun(at.spawn(fn, options));
+}
+
 /** As `runProcess`, in such a helper. */
 export function runShielded<T>(at: Scheduler, fn: (self: Self) => T | Promise<T>): Promise<T> {
-  return runProcess(at, shielded(fn));
+  return runProcess({ spawn: (run) => spawnShut(at, run) }, shielded(fn));
 }
 
 /** In the calling process; in such a helper where there is none. */
-export function inCallerOrShielded<T>(what: string, fn: (self: Self) => Promise<T>): Promise<T> {
-  return inProcess(undefined, what, {}, (self, outside) => (outside ? shielded(fn) : fn)(self));
+export async function inCallerOrShielded<T>(fn: (self: Self) => Promise<T>): Promise<T> {
+  const self = currentSelf();
+  return self === undefined ? runShielded(scheduler(), fn) : fn(self);
 }
 
 /**

@@ -25,7 +25,7 @@ import { runWhenAsked } from './runner.ts';
 import { AGAIN_MS_MAX, AGAIN_MS_MIN, askRunner, runnerOf, startOn } from './runners.ts';
 import type { Job } from './spec.ts';
 import { Unheard, type Send, type Way } from './unheard.ts';
-import { shielded } from '../server/gate.ts';
+import { shielded, spawnShut } from '../server/gate.ts';
 
 export interface Named extends Job {
   /** Of its lock. */
@@ -139,7 +139,7 @@ function look(at: Scheduler, named: Named, all: Map<Key, Known>, former: Known |
     }
     if (isPresent()) all.delete(named.lockKey);
   };
-  at.spawn(shielded(run));
+  spawnShut(at, shielded(run));
   all.set(named.lockKey, known);
   return known;
 }

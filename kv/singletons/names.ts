@@ -13,7 +13,7 @@ import type { SpecOfServer } from '../../supervisors/index.ts';
 import type { ArgsOf } from '../../supervisors/server/gen-server-types.ts';
 import { inTurn, sendAs } from '../../supervisors/start/names.ts';
 import { KeyMap } from '../key-map.ts';
-import { inCallerOrShielded } from '../server/gate.ts';
+import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import type { Key } from '../paxos/messages.ts';
@@ -141,7 +141,7 @@ export async function whereis(given: ViaName): Promise<Pid> {
  */
 export function lookup(given: ViaName): Promise<Pid | undefined> {
   const named = namedOf('Paxtor.lookup', given);
-  return inCallerOrShielded('Paxtor.lookup', (self) => lookUp(self, named));
+  return inCallerOrShielded((self) => lookUp(self, named));
 }
 
 /**
@@ -159,7 +159,7 @@ export function lookup(given: ViaName): Promise<Pid | undefined> {
  */
 export function move(given: ViaName): Promise<Pid> {
   const named = namedOf('Paxtor.move', given);
-  return inCallerOrShielded('Paxtor.move', (self) => moveAway(self, named));
+  return inCallerOrShielded((self) => moveAway(self, named));
 }
 
 /**
@@ -201,7 +201,7 @@ function standByOnce(at: Scheduler, named: Named): void {
   if (all === undefined) standing.set(at, (all = new KeyMap()));
   if (all.has(named.lockKey)) return;
   all.set(named.lockKey, true);
-  at.spawn((self) => standByForEver(self, named));
+  spawnShut(at, (self) => standByForEver(self, named));
 }
 
 function namedOf(of: string, given: ViaName): Named {

@@ -7,6 +7,7 @@ import { StoreError } from '../errors.ts';
 import { encodeKey, type Checked } from '../key.ts';
 import { readWatchOptions, type WatchOptions } from '../operations/kv-options.ts';
 import { onAbort, presentScheduler } from '../operations/run-request.ts';
+import { spawnShut } from '../server/gate.ts';
 import { EventQueue } from './event-queue.ts';
 import { endOfWatch, Watcher, type WatchEvent, type WatchPlan } from './watcher.ts';
 
@@ -97,7 +98,7 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
       return queue;
     }
     const unlisten = ends.map((one) => onAbort(one, stop));
-    at.spawn(async (self) => {
+    spawnShut(at, async (self) => {
       this.#process = self;
       self.signal.addEventListener('abort', () => {
         queue.end();

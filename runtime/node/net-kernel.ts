@@ -9,6 +9,7 @@ import { ImproperList } from '../term/opaque.ts';
 import { Pid } from '../term/pid.ts';
 import { Ref } from '../term/ref.ts';
 import { isTagged, isTuple, tuple2 } from '../term/tuple.ts';
+import { shutUntilBegun } from '../process/gate.ts';
 import { innerOf } from '../process/inner.ts';
 import { GEN_CALL, isDown } from '../process/message.ts';
 
@@ -33,7 +34,7 @@ export function keepRunning(scheduler: Scheduler, name: Atom, fn: (self: Self) =
       await self.receive(isDown(ref));
     }
   };
-  scheduler.spawn(keep, { implicitSelf: false });
+  shutUntilBegun(scheduler.spawn(keep, { implicitSelf: false }));
 }
 
 async function netKernel(self: Self): Promise<void> {

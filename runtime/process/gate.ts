@@ -21,6 +21,18 @@ export interface Guarded extends Places, Refs, Pick<Ways, 'route'> {
 }
 
 /**
+ * A process sets its gate itself, and may wait long for its first instruction: until then it has this one, if who
+ * started it has a gate or says so. Nobody elsewhere knows of it yet, but by guessing.
+ */
+export const UNTIL_BEGUN: Gate = () => false;
+
+/** For a process that was spawned on this thread just now. */
+export function shutUntilBegun(pid: Pid): Pid {
+  (pid.target as ProcessState).gate = UNTIL_BEGUN;
+  return pid;
+}
+
+/**
  * The gate of a helper, which waits for answers: it hears only nodes on which it monitors a process, as it does the one
  * that it calls. Pids and references are easy to guess.
  */

@@ -27,6 +27,7 @@ export interface InnerSelf extends Self {
   takeNext<T>(match: Matcher<T>): T | null;
   markMail(): MailMark;
   receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number): Promise<T | null>;
+  assertCanReceive(what: string): void;
   discardFirst(remove: Predicate, after: MailMark): void;
   takeAll<T>(match: Matcher<T>, after: MailMark): T[];
   skipMail(): void;

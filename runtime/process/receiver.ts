@@ -7,6 +7,7 @@
 import { BadArgumentError, QuorateError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
+import { Aside } from './aside.ts';
 import { createDeadError } from './exit.ts';
 import { assertReceiveOptions } from './assert-options.ts';
 import type { Outside } from './outside.ts';
@@ -78,6 +79,9 @@ export abstract class Receiver {
   #seen: Mail | null = null;
   /** In the next turn's queue, with messages that nobody has looked at yet. */
   #resuming = false;
+  /** Its receive is for a reply, and makes way for any other. */
+  #isForReply = false;
+  #aside: Aside | null = null;
 
   constructor(scheduler: Turns, pid: Pid) {
     this.scheduler = scheduler;
@@ -86,6 +90,7 @@ export abstract class Receiver {
 
   /** A message arrived. It must be the receiver's own: copied, decoded or immutable. */
   deliver(message: unknown, context?: unknown): void {
+    if (this.#aside?.takes(message) === true) return;
     const wake = this.#wake;
     if (wake === null || this.#resuming) {
       this.#enqueue(message, context);
@@ -191,12 +196,53 @@ export abstract class Receiver {
 
   /** What is set off from now on comes behind this. Unlike `skipMail` it holds through other receives. @internal */
   markMail(): MailMark {
+    this.#holdReceive();
     return this.mailLast;
   }
 
-  /** As `receive(match, { timeoutMs, otherwise: null })`; what came before the mark costs nothing. @internal */
+  /** Who asks something beside a receive gets to wait for the reply, and to tidy up after it, before that one looks. */
+  #holdReceive(): void {
+    if (this.#wake !== null) this.#resumeLater();
+  }
+
+  /**
+   * As `receive(match, { timeoutMs, otherwise: null })` for a reply, also beside another receive (aside.ts); what came
+   * before the mark costs nothing. @internal
+   */
   receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number): Promise<T | null> {
-    return this.#receive(match, { timeoutMs, otherwise: null }, this.#stillThere(mark));
+    return this.#receiveReply(match, timeoutMs, this.#stillThere(mark));
+  }
+
+  #receiveReply<T>(match: Predicate, timeoutMs: number, after: Mail | null): Promise<T> {
+    if (this.#wake !== null) {
+      assertReceiveOptions({ timeoutMs });
+      return new Promise((wake) => this.#waitAside(match, timeoutMs, after, wake as (reply: unknown) => void));
+    }
+    if (this.heldBy !== null && this.alive)
+      return this.released().then(() => this.#receiveReply(match, timeoutMs, null));
+    const promise = this.#receive<T>(match, { timeoutMs, otherwise: null }, after);
+    this.#isForReply = true;
+    return promise;
+  }
+
+  #waitAside(match: Predicate, timeoutMs: number, after: Mail | null, wake: (reply: unknown) => void): void {
+    const reply = this.#take(match, after);
+    if (reply !== NOTHING) return wake(reply);
+    this.#aside ??= new Aside(this.scheduler.timers, () => this.#holdReceive());
+    this.#aside.add(match, timeoutMs, wake);
+  }
+
+  /** For what would be done in vain, since another receive may take its reply. @throws `receive_pending` @internal */
+  assertCanReceive(what: string): void {
+    if (this.#wake !== null && !this.#isForReply) throw createBusyError(what, this.pid);
+  }
+
+  #makeWay(wake: (reply: unknown) => void): void {
+    this.assertCanReceive('receive');
+    const [match, deadline] = [this.#match as Predicate, this.#deadline];
+    const leftMs = deadline === null ? Infinity : Number(this.scheduler.timers.cancel(deadline));
+    this.#settle();
+    this.#waitAside(match, leftMs, this.#seen, wake);
   }
 
   /** All behind the mark that match leave the mailbox, in one pass. @internal */
@@ -219,6 +265,7 @@ export abstract class Receiver {
   /** Nothing reaches it any more; what it waits for never comes. */
   close(): void {
     this.#settle();
+    this.#aside?.close();
     this.mailFirst = null;
     this.mailLast = null;
     this.#seen = null;
@@ -230,6 +277,7 @@ export abstract class Receiver {
    */
   skipMail(): void {
     if (this.#wake === null) this.#seen = this.mailLast;
+    else this.#holdReceive();
   }
 
   /** Resolves when no node holds the process back, and never when the process ends meanwhile. */
@@ -252,7 +300,7 @@ export abstract class Receiver {
 
   #receive<T>(match: Predicate | null, options: AnyReceiveOptions | undefined, after: Mail | null): Promise<T> {
     if (!this.alive) throw createDeadError('receive');
-    if (this.#wake !== null) throw createBusyError(this.pid);
+    if (this.#wake !== null) this.#makeWay(this.#wake);
     // The timeout begins when it goes on.
     if (this.heldBy !== null) return this.released().then(() => this.#receive(match, options, null));
     if (options !== undefined) assertReceiveOptions(options);
@@ -272,9 +320,10 @@ export abstract class Receiver {
    * instead of two: what `read` throws rejects. Looks only at what came after `skipMail`. @internal
    */
   receiveRead<T>(match: Predicate, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T> {
-    const promise = this.#receive<T>(match, { timeoutMs, otherwise: null }, this.#seen);
+    const isAside = this.#wake !== null;
+    const promise = this.#receiveReply<T>(match, timeoutMs, this.#seen);
     const wake = this.#wake;
-    if (wake === null) return promise.then(read);
+    if (wake === null || isAside) return promise.then(read);
     this.#wake = (message) => {
       try {
         wake(message instanceof Promise ? message : read(message));
@@ -290,6 +339,7 @@ export abstract class Receiver {
     const promise = new Promise(capture);
     this.#wake = captured;
     this.#match = match;
+    this.#isForReply = false;
     if (timeoutMs !== undefined && timeoutMs !== Infinity) {
       this.#startDeadline(timeoutMs, options as AnyReceiveOptions);
     }
@@ -315,9 +365,7 @@ function createTimeoutError(pid: Pid, timeoutMs: number): QuorateError {
   });
 }
 
-function createBusyError(pid: Pid): QuorateError {
-  return new QuorateError(
-    'receive_pending',
-    `receive in ${pid.toString()}: it waits in another receive already; a process takes one message at a time, so await each receive`,
-  );
+function createBusyError(what: string, pid: Pid): QuorateError {
+  const remedy = 'await that one first, or give this a process of its own: run(() => ...) of quorate/runtime';
+  return new QuorateError('receive_pending', `${what} in ${pid.toString()}: it waits in a receive already; ${remedy}`);
 }

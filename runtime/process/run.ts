@@ -15,7 +15,7 @@ import type { Self, SpawnOptions } from './self.ts';
  * AsyncLocalStorage is there in `fn`, as in any function that is awaited.
  */
 export function runProcess<T>(
-  scheduler: Scheduler,
+  scheduler: Pick<Scheduler, 'spawn'>,
   fn: (self: Self) => T | Promise<T>,
   options: SpawnOptions = {},
 ): Promise<T> {

@@ -16,6 +16,7 @@ import { assertSpawnOptions } from './assert-options.ts';
 import { isThenable, runAs, runOutside } from './context.ts';
 import { kindOfExit, reportCrash, type ExitKind } from './crash.ts';
 import { reasonOf } from './exit.ts';
+import { UNTIL_BEGUN } from './gate.ts';
 import { holdBack } from './hold.ts';
 import { createNameTable, type NameTable } from './names.ts';
 import { createSolitude, type Outside } from './outside.ts';
@@ -254,6 +255,7 @@ export class Scheduler {
     if (typeof fn !== 'function') throw new BadArgumentError(`spawn: takes a function, not ${typeof fn}`);
     if (options !== NO_OPTIONS) assertSpawnOptions(options);
     const process = this.create(fn);
+    if (parent?.gate != null) process.gate = UNTIL_BEGUN;
     if (options.trapExit === true) process.trapping = true;
     if (options.name !== undefined) {
       try {
@@ -298,6 +300,7 @@ export class Scheduler {
 
   #run(process: Resident): void {
     if (!process.alive) return;
+    if (process.gate === UNTIL_BEGUN) process.gate = null;
     let result: unknown;
     this.#table.showStarting(process);
     try {

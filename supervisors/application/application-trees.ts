@@ -135,9 +135,13 @@ export class ApplicationTrees {
   }
 }
 
-/** Kills a supervisor and what is linked to it: its children, which might trap the exit that they get. */
-async function killTree(self: Self, pid: Pid): Promise<void> {
-  const info = await self.processInfo(pid);
-  self.exit(pid, Exit.kill);
-  for (const child of info?.links ?? []) if (!samePid(child, self.pid)) self.exit(child, Exit.kill);
+/** Kills a supervisor and what is linked to it, all the way down: its children might trap the exit that they get. */
+async function killTree(self: Self, top: Pid): Promise<void> {
+  const found = new Map([[top.key, top]]);
+  for (const pid of found.values()) {
+    const info = pid.nodeAtom === self.nodeAtom ? await self.processInfo(pid) : undefined;
+    if (info?.kind !== 'supervisor') continue;
+    for (const child of info.links) if (!samePid(child, self.pid)) found.set(child.key, child);
+  }
+  for (const pid of found.values()) self.exit(pid, Exit.kill);
 }

@@ -10,6 +10,7 @@
  *
  * Source: OTP 25, pg(3).
  */
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
@@ -167,7 +168,7 @@ export class Pg {
   static async demonitor(ref: Ref, options?: PgOptions): Promise<boolean> {
     const self = requireCaller(options, 'Pg.demonitor', PG);
     const found = (await ask({ ...options, self }, tuple2(nameAtom('demonitor'), ref))) === OK;
-    await flush(self, ref);
+    flush(self, ref);
     return found;
   }
 
@@ -189,8 +190,8 @@ function ask(options: PgOptions | undefined, request: unknown): Promise<unknown>
   return inProcess(options, 'Pg', PG, (self) => callServer(self, options?.scope ?? DEFAULT_SCOPE, request, Infinity));
 }
 
-async function flush(self: Self, ref: Ref): Promise<void> {
+function flush(self: Self, ref: Ref): void {
   const isChange = (message: unknown): message is readonly unknown[] =>
     Array.isArray(message) && message.length === 4 && isRef(message[0]) && message[0].equals(ref);
-  while ((await self.receive(isChange, { timeoutMs: 0, otherwise: null })) !== null);
+  innerOf(self).takeAll(isChange, null);
 }

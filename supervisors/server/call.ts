@@ -192,7 +192,7 @@ function askTarget(
 async function giveUp(self: Self, ref: Ref, target: DirectRef, fail: Fail): Promise<unknown> {
   self.demonitor(ref, { flush: true });
   const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
-  const late = await self.receive(isAnswer, { timeoutMs: 0, otherwise: null });
+  const late = await innerOf(self).receiveAfter(null, isAnswer, 0);
   if (late !== null) return readAnswer(late, target, fail);
   throw fail({ code: 'timeout', why: Exit.timeout });
 }

@@ -20,6 +20,7 @@ export function isAfter(after: unknown): after is After {
 /** The last element of an outcome as OTP has it: a timeout, `{continue, Term}`, `hibernate`. */
 function afterTerms(after: After | undefined): unknown[] {
   if (after === undefined) return [];
+  if (!isAfter(after)) return [after];
   if ('continue' in after) return [tuple2(CONTINUE, after.continue)];
   return ['timeoutMs' in after ? after.timeoutMs : HIBERNATE];
 }

@@ -215,6 +215,7 @@ export async function stopServer(
   timeoutMs: number = Infinity,
 ): Promise<void> {
   const reason = givenReason(given);
+  const mark = innerOf(self).markMail();
   const [helper, monitor] = self.spawnMonitor((own) => {
     // what the caller has sent goes first
     innerOf(own).duty = innerOf(self).sender;
@@ -222,7 +223,7 @@ export async function stopServer(
     if (innerOf(self).gate !== null) innerOf(own).gate = onlyAsked(innerOf(own));
     return askToStop(own, server, reason);
   });
-  const down = await self.receive(isDown(monitor), { timeoutMs, otherwise: null });
+  const down = await innerOf(self).receiveAfter(mark, isDown(monitor), timeoutMs);
   if (down === null) {
     self.demonitor(monitor, { flush: true });
     self.exit(helper, Exit.kill);

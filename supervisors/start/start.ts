@@ -2,12 +2,10 @@
  * Starting a process and waiting until its init is done, as OTP's proc_lib does: the new process acknowledges with what
  * its start is to return. If it ends without, its exit reason is the error; if it takes too long it is killed.
  */
-import { hasCode } from '../../runtime/errors.ts';
 import { hurryTo, innerOf } from '../../runtime/process/inner.ts';
 import { isDown, isExit } from '../../runtime/process/message.ts';
 import type { Placement, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { describeTerm } from '../../runtime/term/describe.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { Ref, sameRef } from '../../runtime/term/ref.ts';
@@ -15,12 +13,16 @@ import { isTagged, isTuple, tuple2, tuple3, type TupleOf } from '../../runtime/t
 import { ERROR, IGNORE, OK, TIMEOUT } from '../atoms.ts';
 import { StartError } from '../errors.ts';
 import type { CallerOptions } from './caller.ts';
+import { madeSendable } from './can-be-wrapped.ts';
 import { claimKept, isKeptName, releaseKept, whereisKept, type ServerName } from './names.ts';
 
 const ACK: Atom = nameAtom('ack');
 const ALREADY_STARTED: Atom = nameAtom('already_started');
 /** The name was taken, and free again when asked who has it. */
 const NAME_REFUSED: Atom = nameAtom('name_refused');
+
+/** Its acknowledgement may come before it is waited for. */
+export const ELSEWHERE = 'a start on another thread or node';
 
 export interface StartOptions extends CallerOptions {
   /**
@@ -142,6 +144,7 @@ export async function startAndWait(
   const mark = inner.markMail();
   const spawned = spawn(tuple3(self.pid, ackRef, parent ?? link) as Starter);
   const [pid, monitor] = isPid(spawned) ? [spawned, self.monitor(spawned)] : await spawned;
+  if (!isPid(spawned)) inner.assertCanReceive(`${ELSEWHERE}, which has begun,`);
   const isDownOfIt = isDown(monitor);
   const isAckOrDown = (message: unknown): message is readonly unknown[] =>
     isDownOfIt(message) || (isTagged(message, ACK, 3) && message[1] instanceof Ref && sameRef(message[1], ackRef));
@@ -165,14 +168,10 @@ export async function startAndWait(
   return failedStart(answer.reason);
 }
 
-/** Tells the starter what its start function is to return. A reason that cannot be sent goes as its description. */
+/** Tells the starter what its start function is to return. What cannot be sent of a reason goes as words. */
 export function acknowledge(self: Self, starter: Starter, result: StartResult): void {
-  try {
-    self.send(starter[0], tuple3(ACK, starter[1], startTerm(result)));
-  } catch (error) {
-    if (result.kind !== 'error' || !hasCode(error, 'not_sendable')) throw error;
-    self.send(starter[0], tuple3(ACK, starter[1], startTerm(failedStart(describeTerm(result.reason)))));
-  }
+  const sendable = result.kind === 'error' ? failedStart(madeSendable(result.reason)) : result;
+  self.send(starter[0], tuple3(ACK, starter[1], startTerm(sendable)));
   hurryTo(self, starter[0]);
 }
 

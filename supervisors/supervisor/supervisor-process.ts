@@ -73,10 +73,10 @@ export class SupervisorProcess implements ServerCallbacks {
     if (returned === IGNORE) return Next.ignore();
     const given = readInit(returned);
     if (given === undefined) {
-      return Next.fail(tuple2(BAD_RETURN, tuple3(nameAtom(this.face.name), INIT, madeSendable(returned))));
+      return Next.fail(tuple2(BAD_RETURN, tuple3(nameAtom(this.face.name), INIT, returned)));
     }
     const made = this.#makeKeeper(given, (flags) => this.#createContext(flags));
-    if ('failed' in made) return Next.fail(madeSendable(made.failed));
+    if ('failed' in made) return Next.fail(made.failed);
     this.#keeper = made.keeper;
     const failed = await made.keeper.startAll();
     return failed === null ? Next.ok(null) : Next.fail(tuple2(Exit.shutdown, failed));

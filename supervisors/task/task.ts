@@ -199,6 +199,7 @@ export class Task<Result = unknown> implements TaskHandle {
     options?: CallerOptions,
   ): Promise<TaskOutcome<Result> | undefined> {
     const self = ownerOf(task, options, 'Task.shutdown');
+    innerOf(self).assertCanReceive('Task.shutdown');
     self.unlink(task.pid);
     const isGone = isDown(self.monitor(task.pid));
     const [signal, asTold] = shutdown === 'brutalKill' ? [Exit.kill, Exit.killed] : [Exit.shutdown, Exit.shutdown];

@@ -129,13 +129,16 @@ test('two of three that are stopped at the same time and come back find every va
 
 test('nodes that are to join others of another name found no cluster of their own meanwhile', () =>
   withInside(async (cluster) => {
-    const starting = [1, 2].map((n) => cluster.start(10 + n, { name: `web${n}@127.0.0.1`, join: [cluster.name(1)] }));
+    const starting = ['web1', 'web2', 'api'].map((name, n) =>
+      cluster.start(10 + n, { name: `${name}@127.0.0.1`, join: [cluster.name(1)] }),
+    );
     const [web] = (await Promise.all(starting)) as [Quorate, Quorate];
-    await eventually(() => web.node.nodes().length > 0);
     await assert.rejects(web.waitForQuorum({ timeoutMs: 1000 }), /connected to none of n1@127.0.0.1 yet/);
     const first = await cluster.start(1);
     await eventually(() => /connected to n1@127.0.0.1, where none is founded/.test(web.health().waits.join()));
-    await cluster.startSettled(2, 3);
+    await (await cluster.start(2)).waitForQuorum();
     await first.waitForQuorum();
+    await eventually(() => /the vacant seat is kept for the founder n3/.test(web.status?.waits.join() ?? ''));
+    assert.doesNotMatch(cluster.log.join(), /other founders/);
     assert.equal((await web.waitForQuorum()).cluster, first.status?.cluster);
   }));

@@ -122,7 +122,7 @@ test('a node whose folder is moved away says so, and goes on when it is back', a
   await fill(node);
   renameSync(stateDir, away);
   await node.ask('put', 'one more', 1);
-  await until(() => /PaxosKV: .*ENOENT.*bring it back or make it anew.*does not vote/.test(node.stderr));
+  await until(() => /PaxosKV: .*is gone.*bring it back.*does not vote/.test(node.stderr));
   renameSync(away, stateDir);
   await until(() => /PaxosKV: its values can be written again/.test(node.stderr));
   await node.kill();

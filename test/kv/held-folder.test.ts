@@ -1,6 +1,6 @@
 /** Buckets that outlive the store's own tree, or have to wait for it, or for file handles. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -96,4 +96,25 @@ const SHORT_OF_HANDLES = `
 
 test('a bucket that cannot restart for want of file handles ends no other, and the node is not ready', async (t) => {
   assert.equal(await runWithFewHandles(t, SHORT_OF_HANDLES), 'true false true kept\n');
+});
+
+test('while the folder is away nothing is written in its place, where no start would find it, nor destroyed', async (t) => {
+  const lines: string[] = [];
+  const options = { threads: 0, storage: 'disk', logger: (_: string, text: string) => lines.push(text) } as const;
+  const [first, , stateDir] = await start(t, options);
+  await first.stop();
+  // the log of the node begins a file with the second write
+  const quorate = await startQuorate({ ...ALONE, ...options, stateDir });
+  try {
+    await quorate.ready();
+    renameSync(stateDir, `${stateDir}-away`);
+    for (const key of [1, 2, 3]) await quorate.kv.put(key, 1, { timeoutMs: 500 });
+    await until(() => lines.some((line) => /PaxosKV: .* is gone.*does not vote/.test(line)));
+    await assert.rejects(Bucket.destroy(bucket), { code: 'state_unusable' });
+    assert.equal(existsSync(stateDir), false);
+  } finally {
+    rmSync(stateDir, { recursive: true, force: true });
+    renameSync(`${stateDir}-away`, stateDir);
+    await quorate.stop();
+  }
 });

@@ -8,6 +8,7 @@ import { Bucket, PaxosKV, Paxtor, Schedule } from '../../kv/index.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { atom, tuple } from '../../runtime/index.ts';
+import { UNTIL_BEGUN } from '../../runtime/process/gate.ts';
 import type { ProcessState } from '../../runtime/process/process-state.ts';
 import { Scheduler } from '../../runtime/process/scheduler.ts';
 import { Agent, GenServer, Supervisor } from '../../supervisors/index.ts';
@@ -22,8 +23,16 @@ function watchOpen(t: TestContext): Set<string> {
     const process = create.call(this, fn);
     const frames = new Error().stack?.split('\n').slice(2) ?? [];
     const starter = frames.find((frame) => frame.includes('/kv/')) ?? '';
-    if (starter !== '' && !starter.includes('/test/'))
-      setImmediate(() => process.alive && process.gate === null && open.add(basename(starter).split('.')[0] ?? ''));
+    if (starter === '' || starter.includes('/test/')) return process;
+    const file = basename(starter).split('.')[0] ?? '';
+    // on a busy thread its first instruction comes turns later
+    let gate = process.gate;
+    let wasOpen = true;
+    const set = (next: typeof gate): void => void ([gate, wasOpen] = [next, wasOpen && next !== UNTIL_BEGUN]);
+    Object.defineProperty(process, 'gate', { get: () => gate, set });
+    setImmediate(
+      () => (gate === null ? process.alive : wasOpen) && open.add(gate === null ? file : `${file} at first`),
+    );
     return process;
   });
   return open;
@@ -56,8 +65,8 @@ test('from its start to its stop the store has no process that is open to the ex
     await Schedule.pause('job');
     for (const quorate of nodes) await quorate.stop();
   });
-  // a job is the application's own, and shows that such a process would be seen
-  assert.deepEqual([...open], ['instance']);
+  // a job is the application's own, as is the start of its bucket: they show that such processes would be seen
+  assert.deepEqual([...open], ['bucket at first', 'instance']);
 });
 
 test('a flood of what cannot be read gets fifty lines, and a minute later the log speaks again', () =>

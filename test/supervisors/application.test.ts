@@ -121,3 +121,17 @@ test('the supervisors of an application are found by the names of their trees', 
   assert.throws(() => application.supervisor('other'), { code: 'not_found', message: /only/ });
   assert.deepEqual(await application.stop(), { cause: 'stop', reason: undefined, killed: [], exitCode: 0 });
 });
+
+test('of a tree that is killed nothing is left, however deep, also when it traps exits', async () => {
+  let signal: AbortSignal | undefined;
+  const stubborn = async (self: Self): Promise<void> => {
+    ({ signal } = self);
+    for (;;) await self.receive();
+  };
+  const below = (child: ChildSpec): ChildSpec => Supervisor.childSpec({ children: [child] });
+  const leaf: ChildSpec = { id: 'leaf', start: (self) => self.spawnLink(stubborn, { trapExit: true }) };
+  const tree = { name: 'deep', stopTimeoutMs: 20, children: [below(below(leaf))] };
+  const application = await Application.start(tree, { signals: [], logger: false });
+  assert.deepEqual((await application.stop()).killed, ['deep']);
+  assert.equal(signal?.aborted, true);
+});

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { inspect } from 'node:util';
 import { after, before, beforeEach, test } from 'node:test';
 import { errorOf, isDown, LocalNode, run, type Logger, type Pid } from '../../runtime/index.ts';
-import { Agent, DynamicSupervisor, GenServer, startable, Supervisor, Task } from '../../supervisors/index.ts';
+import { Agent, DynamicSupervisor, GenServer, Next, startable, Supervisor, Task } from '../../supervisors/index.ts';
 import type { StartOptions } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { type DbError, Failing, failingTask } from './failing.ts';
@@ -118,4 +118,24 @@ test('a supervisor that is given something wrong says so in words', async () => 
     [[child], /is given, or its init returns, \{ children: \[...\] \}, not \[/],
   ];
   for (const [given, words] of cases) await assert.rejects(Supervisor.startLink(given as never), words);
+});
+
+test('a failed start keeps its cause and its words beside what cannot be sent', async () => {
+  const child = { ...Agent.childSpec(() => Promise.reject(new Error('no db'))), id: Failing };
+  await assert.rejects(Supervisor.startLink({ children: [child] }), (error: Error) => {
+    assert.match(error.message, /child .*Failing.* did not start: no db$/);
+    return (error.cause as Error).message === 'no db';
+  });
+});
+
+test('what is wrong after the state in Next is shown as it was given', async () => {
+  for (const [after, words] of [
+    [500, /500\).*nothing after the state but/],
+    [{ timeout: 5 }, /timeout: 5/],
+  ] as const) {
+    class Hasty extends GenServer {
+      override init = () => Next.ok(0, after as never);
+    }
+    await assert.rejects(Hasty.start(), words);
+  }
 });

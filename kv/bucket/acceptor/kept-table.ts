@@ -44,6 +44,31 @@ export interface Place {
   readonly usedUpTo: number;
 }
 
+export interface StateDir {
+  readonly stateDir: string;
+  /** Rejects with `state_unusable` while it is gone: moved, or not mounted. */
+  readonly assertThere: () => Promise<void>;
+}
+
+/**
+ * A file that is made while the state folder is away takes writes for ever, and no start finds it. Nor has one that is
+ * missing then been removed.
+ */
+function onlyWhile(assertThere: () => Promise<void>, folder: Folder): Folder {
+  const rethrow = (error: Error): Promise<never> => assertThere().then(() => Promise.reject(error));
+  return {
+    ...folder,
+    async create(name, isLog) {
+      await assertThere();
+      const file = await folder.create(name, isLog);
+      await assertThere().catch((error: Error) => file.close().then(() => Promise.reject(error)));
+      return file;
+    },
+    open: (name) => folder.open(name).catch(rethrow),
+    patch: (name, patches) => folder.patch(name, patches).catch(rethrow),
+  };
+}
+
 /**
  * Resolves with the places of a bucket's partitions, in which all is found that the log of the node had of
  * them. Rejects with `state_unusable`.
@@ -51,12 +76,18 @@ export interface Place {
 export async function openPlaces(
   self: Self,
   env: Env,
-  stateDir: string,
+  { stateDir, assertThere }: StateDir,
   bucket: string,
 ): Promise<(partition: number) => Place> {
   const folders = (path: string): Folder => {
     const place = join(stateDir, BUCKETS_FOLDER, path);
-    return env.folder?.(place) ?? openFolder(place, () => env.now());
+    return (
+      env.folder?.(place) ??
+      onlyWhile(
+        assertThere,
+        openFolder(place, () => env.now()),
+      )
+    );
   };
   const log = new LogClient(innerOf(self).scheduler, folders, env);
   const left = await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));

@@ -11,6 +11,7 @@ import { StateError } from '../../errors.ts';
 import { presentEnv } from '../../../runtime/node/default.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
+import type { CallOptions } from '../../../supervisors/index.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { assertOurs } from '../../cluster/record/record-file.ts';
@@ -21,7 +22,7 @@ import { castTo, CLUSTER } from '../../server/cast.ts';
 import type { Recovered } from '../disk/recover.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
-import { bucketFolder, findTable, keepBlank, keepTable, openPlaces, type Say } from './kept-table.ts';
+import { bucketFolder, findTable, keepBlank, keepTable, openPlaces, type Say, type StateDir } from './kept-table.ts';
 import type { Partition, BucketStorage } from '../partition.ts';
 
 /**
@@ -46,13 +47,13 @@ export function takeBoot(
       return assertKept(bucket, await ClusterServer.call(server, request, caller));
     };
     if (storage !== 'disk') return (await announce(null)).boot;
-    const stateDir = await stateDirOf(server, bucket, caller);
-    const placeOf = await openPlaces(self, env, stateDir, bucket);
+    const home = await stateDirOf(server, bucket, caller);
+    const placeOf = await openPlaces(self, env, home, bucket);
     const places = Array.from({ length: partitions }, (_, partition) => placeOf(partition));
     // each is read to its end: under its former boot a damaged one would vote with an empty table
     const findings: Finding[] = [];
     for (const { folder } of places) findings.push((await inspect(folder, bucket))[0]);
-    const former = await bootOf(findings, stateDir, { server, bucket, partitions, caller });
+    const former = await bootOf(findings, home, { server, bucket, partitions, caller });
     const me = await announce(former);
     // before any of them votes: afterwards one that is missing was lost
     if (me.boot !== former) for (const place of places) await keepBlank(place, me, env, sayer(self, bucket));
@@ -93,7 +94,8 @@ function sayer(self: Self, bucket: string): Say {
  * against that is looked at before. Rejects with `partitions_differ`, and with `state_damaged` when nobody else has the
  * values, or they are of another record, whose boots have the same numbers.
  */
-async function bootOf(findings: readonly Finding[], stateDir: string, asking: Asking): Promise<number | null> {
+async function bootOf(findings: readonly Finding[], home: StateDir, asking: Asking): Promise<number | null> {
+  const { stateDir } = home;
   const { server, bucket, partitions, caller } = asking;
   const place = bucketFolder(stateDir, bucket);
   const refusal = (why: string): StateError => new StateError('state_damaged', `bucket ${bucket} cannot start: ${why}`);
@@ -109,7 +111,7 @@ async function bootOf(findings: readonly Finding[], stateDir: string, asking: As
   }
   const odd = findings.findIndex(({ member }) => member?.boot !== boot);
   if (odd < 0) return boot;
-  await stateDirOf(server, bucket, caller); // it may have gone while it was read
+  await home.assertThere(); // it may have gone while it was read
   const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
   // what is left of an earlier boot was given up then
   const counts = ({ member, hasKeys, isOfOtherBucket }: Finding): boolean =>
@@ -130,11 +132,11 @@ async function bootOf(findings: readonly Finding[], stateDir: string, asking: As
 async function readTable(
   { boot }: Partition,
   folder: Folder,
-  stateDir: string,
+  home: StateDir,
   asking: Asking,
 ): Promise<{ readonly found: Recovered | null; readonly boot: number | null }> {
   const [finding, found] = await inspect(folder, asking.bucket);
-  if (boot === null) return { found, boot: await bootOf([finding], stateDir, asking) };
+  if (boot === null) return { found, boot: await bootOf([finding], home, asking) };
   if (finding.member?.boot === boot) return { found, boot };
   const text = `${folder.place} has changed while it was read: see to that disk, and start again`;
   throw new StateError('state_unusable', text);
@@ -144,10 +146,10 @@ async function readTable(
 export async function announceTable(shared: Partition, self: Self, server: Pid, caller: Caller): Promise<void> {
   const { bucket, partitions, partition, table, storage, env } = shared;
   const isKept = storage === 'disk';
-  const stateDir = isKept && table.disk === null ? await stateDirOf(server, bucket, caller) : null;
-  const place = stateDir !== null ? (await openPlaces(self, env, stateDir, bucket))(partition) : null;
-  const isRead = stateDir !== null && place !== null && table.core === null;
-  const read = isRead ? await readTable(shared, place.folder, stateDir, { server, bucket, partitions, caller }) : null;
+  const home = isKept && table.disk === null ? await stateDirOf(server, bucket, caller) : null;
+  const place = home !== null ? (await openPlaces(self, env, home, bucket))(partition) : null;
+  const isRead = home !== null && place !== null && table.core === null;
+  const read = isRead ? await readTable(shared, place.folder, home, { server, bucket, partitions, caller }) : null;
   const boot = table.core?.me.boot ?? shared.boot ?? read?.boot ?? null;
   const owner = shared.ownerPid ?? table.holder ?? self.pid;
   const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner } as const;
@@ -166,20 +168,29 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
 /** Nobody counts on it any more before it is removed. */
 export async function destroyKept(self: Self, bucket: string): Promise<void> {
   const server = clusterProcess(self, bucket);
-  const { folder: stateDir } = await ClusterServer.call(server, { kind: 'place' }, { self });
+  const home = await findStateDir(server, `destroy bucket ${bucket}`, { self });
   if (!(await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, { self })))
     throw new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
-  if (stateDir === null) return;
-  await rm(bucketFolder(stateDir, bucket), { recursive: true, force: true, maxRetries: 3 });
+  if (home === null) return;
+  await rm(bucketFolder(home.stateDir, bucket), { recursive: true, force: true, maxRetries: 3 });
   // its last values are in the log of the node too
-  await openPlaces(self, presentEnv(), stateDir, bucket);
+  await openPlaces(self, presentEnv(), home, bucket);
 }
 
-/** Rejects with `state_unusable` while it is gone. */
-async function stateDirOf(server: Pid, bucket: string, caller: Caller): Promise<string> {
-  const { folder, lockName } = await ClusterServer.call(server, { kind: 'place' }, caller);
-  if (folder !== null && lockName !== undefined) await assertOurs(folder, lockName, `start bucket ${bucket}`);
-  if (folder !== null) return folder;
+/** Null: the node has none. Rejects with `state_unusable` while it is gone, which says what it is needed `to` do. */
+async function findStateDir(server: Pid, to: string, caller: CallOptions): Promise<StateDir | null> {
+  const { folder: stateDir, lockName } = await ClusterServer.call(server, { kind: 'place' }, caller);
+  if (stateDir === null) return null;
+  const assertThere = async (what = 'use its files'): Promise<void> => {
+    if (lockName !== undefined) await assertOurs(stateDir, lockName, what);
+  };
+  await assertThere(to);
+  return { stateDir, assertThere };
+}
+
+async function stateDirOf(server: Pid, bucket: string, caller: Caller): Promise<StateDir> {
+  const home = await findStateDir(server, `start bucket ${bucket}`, caller);
+  if (home !== null) return home;
   throw new QuorateError(
     'no_state_dir',
     `bucket ${bucket} cannot be kept on disk: this node has no folder for its state; give it a stateDir`,

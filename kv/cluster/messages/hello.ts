@@ -149,6 +149,19 @@ export function helloFor(own: Hello, theirs: Hello | null): Hello {
   return { ...own, configs, buckets: Object.fromEntries(buckets) };
 }
 
+type Founding = Pick<Hello, 'name' | 'founders'>;
+
+export function isFounder({ name, founders }: Founding): boolean {
+  return founders.includes(name);
+}
+
+/** Who is no founder may know only some of them. */
+function agreeOnFounders(one: Founding, other: Founding): boolean {
+  const fits = (a: Founding, b: Founding): boolean =>
+    !isFounder(a) || b.founders.every((name) => a.founders.includes(name));
+  return isGuest(one) === isGuest(other) && fits(one, other) && fits(other, one);
+}
+
 /**
  * Why two nodes must not work together, or null. Two nodes without a configuration need the same founders and cluster
  * size, because two lists could found two clusters; where one has a configuration that one counts; two configurations
@@ -166,10 +179,8 @@ export function helloRefusal(record: BootRecord, settings: Settings, peer: Hello
     );
   }
   if (own !== null || peer.cluster !== null) return null;
-  const same =
-    peer.clusterSize === settings.clusterSize &&
-    [...peer.founders].sort().join('\n') === [...settings.founders].sort().join('\n');
-  if (same) return null;
+  const me = { name: record.name, founders: settings.founders };
+  if (peer.clusterSize === settings.clusterSize && agreeOnFounders(me, peer)) return null;
   return (
     `${peer.name} was started with other founders: this node has [${settings.founders.join(', ')}] for a cluster of ${settings.clusterSize}, ` +
     `${peer.name} has [${peer.founders.join(', ')}] for a cluster of ${peer.clusterSize}; start both with the same list`
@@ -191,7 +202,7 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
 }
 
 /** A node of a command, which is gone again soon: it knows no founders, and never gets a seat. */
-export function isGuest({ founders }: Settings): boolean {
+export function isGuest({ founders }: Pick<Settings, 'founders'>): boolean {
   return founders.length === 0;
 }
 

@@ -16,6 +16,7 @@ import { isTuple } from '../../term/tuple.ts';
 import { findRegistered, loadExport, loadFunction } from './load-function.ts';
 import type { ModuleLoader, ModuleTable, PlacedFunction } from './load-function.ts';
 import { isOtpOption } from './otp-options.ts';
+import { shutUntilBegun } from '../gate.ts';
 import type { Ways, Refs } from '../home.ts';
 import type { ProcessState, Resident } from '../process-state.ts';
 import type { Relations } from '../relations/relations.ts';
@@ -150,6 +151,7 @@ export class Spawner {
     const fn = await this.loadFunction(module, exported, 'spawn');
     const { process, ref, link, monitor } = wanted;
     const pid = this.#begin(fn, exported, copies, name, (made) => {
+      if (process.gate !== null) shutUntilBegun(made.pid);
       if (link) scheduler.relations.onLink(process.pid, made.pid);
       if (!process.alive) return;
       if (link) scheduler.relations.link(process, made.pid);
@@ -195,10 +197,11 @@ export class Spawner {
 
   /** Somebody on another thread of this node wants a process here. Always answered. */
   async onRequest(signal: SpawnRequestSignal): Promise<void> {
-    const [module, exported, args, name] = signal.args as [string, string, unknown[], Atom | undefined];
+    const [module, exported, args, name, isShut] = signal.args as [string, string, unknown[], Atom?, boolean?];
     try {
       const fn = await this.loadFunction(module, exported, 'spawn');
-      this.#answer(signal, this.#beginRequested(signal, fn, exported, args, name));
+      const pid = this.#beginRequested(signal, fn, exported, args, name);
+      this.#answer(signal, isShut === true ? shutUntilBegun(pid) : pid);
     } catch (error) {
       const plain = toPlainError(error);
       this.#scheduler.outside.explainRefusal(pidThread(signal.from), signal.ref, plain);
