@@ -102,7 +102,7 @@ class PartitionSupervisor extends Supervisor<PartitionArgs> {
   }
 }
 
-export const PARTITION_MODULE: string = import.meta.url;
+export const PARTITION_MODULE: string = new URL('./partition-tree.js', import.meta.url).href;
 
 /**
  * Body of that supervisor on any thread. As a class it would wait for its module first, open to other nodes.

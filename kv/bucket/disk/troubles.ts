@@ -8,7 +8,7 @@ import { remedyOf } from '../../cluster/record/record-file.ts';
 export function whyUnwritable(place: string, error: unknown, bytes: number): string {
   const room = bytes > 0 ? `${Math.ceil(bytes / 1024)} KB` : 'room for another file';
   const needs = isFull(error) ? `it needs ${room} there, ` : '';
-  const gone = 'if that folder is gone, bring it back or make it anew before this node stops; ';
+  const gone = 'if that folder is gone, bring it back before this node stops; ';
   const remedy = hasCode(error, 'ENOENT') ? gone : remedyOf(error);
   return `cannot write to ${place} (${(error as Error).message}): ${needs}${remedy}${TRIED_AGAIN}`;
 }
