@@ -101,7 +101,12 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       record,
       running: new Map([...args.running].map(([name, { bucket }]) => [name, bucket])),
       unannounced: new Set(Object.keys(record.buckets).filter((bucket) => this.#seemsToRun(bucket))),
-      settings: { founders: options.founders, clusterSize: options.clusterSize, locks: args.locks },
+      settings: {
+        founders: options.founders,
+        clusterSize: options.clusterSize,
+        takesAnySize: options.takesAnySize,
+        locks: args.locks,
+      },
       mayFound: options.mayFound,
       join: options.join,
       proposer: Math.floor(env.random() * 2 ** 53),

@@ -35,6 +35,7 @@ export interface CheckedClusterOptions {
   readonly join: readonly NodeName[];
   readonly stateDir: string | null | undefined;
   readonly mayFound: boolean;
+  readonly takesAnySize?: boolean;
 }
 
 type Given = { readonly [Name in keyof ClusterOptions]: ClusterOptions[Name] | undefined };
@@ -77,6 +78,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
     // the program may go to another folder later
     stateDir: typeof stateDir === 'string' && stateDir !== '' ? resolve(stateDir) : stateDir,
     mayFound: bootstrap !== 'join',
+    takesAnySize: isJoiner && options.clusterSize === undefined,
   };
 }
 

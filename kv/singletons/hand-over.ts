@@ -3,6 +3,7 @@
  * runs, whoever that is, and is written under the lock of the name: one that comes too late leaves nothing.
  */
 import { hasCode } from '../../runtime/errors.ts';
+import { isAnswerTo } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
@@ -11,7 +12,6 @@ import { markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import type { Start } from '../../supervisors/index.ts';
-import { isAnswerTo } from '../../supervisors/server/call.ts';
 import { argsAfter, askToHandOver, readHandedOver, type HandedOver } from '../../supervisors/server/hand-over.ts';
 import { loadFunction } from '../../supervisors/start/load.ts';
 import { isRunnable } from '../../supervisors/start/start-class.ts';

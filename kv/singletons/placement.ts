@@ -70,8 +70,7 @@ function byHash(names: readonly string[], key: unknown): string {
 
 async function offersOf(self: Self, nodes: readonly string[], { module, exported }: SentStart): Promise<Offer[]> {
   const request: OfferRequest = { kind: 'offer', module, exported };
-  const { env } = innerOf(self).scheduler;
-  const { replies } = await multiCallFrom(self, nodes.map(nameAtom), NAMES_SERVER, request, OFFER_MS, () => env.now());
+  const { replies } = await multiCallFrom(self, nodes.map(nameAtom), NAMES_SERVER, request, OFFER_MS);
   return replies.flatMap(([node, running]) => (typeof running === 'number' ? [{ node, running }] : []));
 }
 

@@ -5,7 +5,7 @@
  */
 import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
-import { GEN_CALL, isExit } from '../../runtime/process/message.ts';
+import { isAnswerTo, GEN_CALL, isExit } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -13,7 +13,6 @@ import { givenBy, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
-import { isAnswerTo } from '../../supervisors/server/call.ts';
 import { askToHandOver, readHandedOver, type HandedOver } from '../../supervisors/server/hand-over.ts';
 import { startChildProcess } from '../../supervisors/supervisor/start-child.ts';
 import type { Hold, TicketHold } from '../locks/hold.ts';

@@ -3,52 +3,69 @@
  * `Promise.all` of two calls, a call that is not awaited, and one from a timer or a socket's handler are everyday code.
  * A reply is known by a reference that nobody else waits for, so these waits take nothing from each other.
  */
+import type { Ref } from '../term/ref.ts';
+import { answeredBy } from './message.ts';
 import type { Predicate } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
 
-interface Wait {
+export interface Wait {
+  /** Must not throw. */
   readonly match: Predicate;
+  /** Of a request, as `answeredBy` gives it: thousands of these cost a message no more than one. */
+  readonly ref: Ref | null;
+  /** Gets null when the time is up. */
   readonly wake: (reply: unknown) => void;
-  deadline: Timer | null;
 }
 
 export class Aside {
   readonly #timers: TimerQueue;
   readonly #onWake: () => void;
+  readonly #requests: Map<string, Wait> = new Map();
   /** Oldest first, as replies tend to come. */
-  readonly #waits: Set<Wait> = new Set();
+  readonly #others: Set<Wait> = new Set();
+  readonly #deadlines: Map<Wait, Timer | null> = new Map();
 
   constructor(timers: TimerQueue, onWake: () => void) {
     this.#timers = timers;
     this.#onWake = onWake;
   }
 
-  /** `wake` gets null when the time is up. `match` must not throw. */
-  add(match: Predicate, timeoutMs: number, wake: (reply: unknown) => void): void {
-    const wait: Wait = { match, wake, deadline: null };
-    if (timeoutMs !== Infinity) wait.deadline = this.#timers.add(timeoutMs, () => this.#end(wait, null));
-    this.#waits.add(wait);
+  add(wait: Wait): void {
+    if (wait.ref === null || this.#requests.has(wait.ref.key)) this.#others.add(wait);
+    else this.#requests.set(wait.ref.key, wait);
+    this.#deadlines.set(wait, null);
+  }
+
+  /** From now on; unless it is over. */
+  limit(wait: Wait, timeoutMs: number): void {
+    if (timeoutMs === Infinity || !this.#deadlines.has(wait)) return;
+    this.#deadlines.set(
+      wait,
+      this.#timers.add(timeoutMs, () => this.#end(wait, null)),
+    );
   }
 
   /** Whether one of them has waited for it. */
   takes(message: unknown): boolean {
-    for (const wait of this.#waits) {
-      if (!wait.match(message)) continue;
-      this.#end(wait, message);
-      return true;
-    }
+    const asked = this.#requests.size === 0 ? undefined : this.#requests.get(answeredBy(message)?.key ?? '');
+    if (asked !== undefined) return this.#end(asked, message);
+    for (const wait of this.#others) if (wait.match(message)) return this.#end(wait, message);
     return false;
   }
 
+  /** It is not used any more. */
   close(): void {
-    for (const { deadline } of this.#waits) if (deadline !== null) this.#timers.drop(deadline);
-    this.#waits.clear();
+    for (const deadline of this.#deadlines.values()) if (deadline !== null) this.#timers.drop(deadline);
+    this.#deadlines.clear();
   }
 
-  #end(wait: Wait, reply: unknown): void {
-    this.#waits.delete(wait);
-    if (wait.deadline !== null) this.#timers.drop(wait.deadline);
+  #end(wait: Wait, reply: unknown): true {
+    if (!this.#others.delete(wait)) this.#requests.delete(wait.ref?.key ?? '');
+    const deadline = this.#deadlines.get(wait) ?? null;
+    if (deadline !== null) this.#timers.drop(deadline);
+    this.#deadlines.delete(wait);
     this.#onWake();
     wait.wake(reply);
+    return true;
   }
 }

@@ -89,12 +89,14 @@ export function assertReceiveOptions(options: unknown): void {
   // said here again, since this is on the way of every message
   for (const name in options)
     if (name !== 'timeoutMs' && name !== 'otherwise') assertKnown(options, RECEIVE, 'receive');
-  const { timeoutMs } = options as { readonly timeoutMs?: unknown };
-  if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs >= 0)) {
-    throw new BadArgumentError(
-      `receive: timeoutMs must be a number of milliseconds >= 0, not ${typeof timeoutMs} ${String(timeoutMs)}`,
-    );
-  }
+  assertTimeout(options, 'receive');
+}
+
+/** @throws `badarg` */
+export function assertTimeout({ timeoutMs }: { readonly timeoutMs?: unknown }, what: string): void {
+  if (timeoutMs === undefined || (typeof timeoutMs === 'number' && timeoutMs >= 0)) return;
+  const found = `${typeof timeoutMs} ${String(timeoutMs)}`;
+  throw new BadArgumentError(`${what}: timeoutMs must be a number of milliseconds >= 0, not ${found}`);
 }
 
 /** For what is sent later: a destination that is none would be found out when nobody can be told any more. */

@@ -49,7 +49,7 @@ export class ProcessError extends Error {
 
 /** Thrown by every call on the `self` of a process that has ended. */
 export function createDeadError(what: string): QuorateError {
-  return new QuorateError('noproc', `${what}: this process has ended; nothing can be done in its name any more`);
+  return new QuorateError('noproc', `${what}: the calling process has ended; nothing can be done in its name any more`);
 }
 
 /**

@@ -26,12 +26,10 @@ export interface InnerSelf extends Self {
   end(reason: unknown): void;
   takeNext<T>(match: Matcher<T>): T | null;
   markMail(): MailMark;
-  receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number): Promise<T | null>;
-  assertCanReceive(what: string): void;
+  receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number, ref?: Ref): Promise<T | null>;
   discardFirst(remove: Predicate, after: MailMark): void;
   takeAll<T>(match: Matcher<T>, after: MailMark): T[];
-  skipMail(): void;
-  receiveRead<T>(match: Predicate, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T>;
+  receiveRead<T>(mark: MailMark, ref: Ref, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T>;
   monitorForCall(target: Pid): Ref;
   /** What came along with the message that it received last (follower.ts). */
   readonly context: unknown;

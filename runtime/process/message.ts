@@ -4,6 +4,7 @@
  */
 import type { Atom } from '../term/atom.ts';
 import { isAtom, nameAtom } from '../term/atom.ts';
+import { ImproperList } from '../term/opaque.ts';
 import { Pid, samePid } from '../term/pid.ts';
 import { Ref, sameRef } from '../term/ref.ts';
 import { isTagged, Tuple, tuple2, type TupleOf } from '../term/tuple.ts';
@@ -117,4 +118,18 @@ export function isCast(message: unknown): message is Tuple {
 /** `{Pid, Tag}`: where an answer goes. */
 export function isFrom(value: unknown): value is TupleOf<readonly [Pid, unknown]> {
   return value instanceof Tuple && value.length === 2 && value[0] instanceof Pid;
+}
+
+/** `{[alias | Ref], Reply}`, or the DOWN of that monitor. */
+export function isAnswerTo(ref: Ref, message: unknown): message is Tuple {
+  const answered = answeredBy(message);
+  return answered !== null && sameRef(answered, ref);
+}
+
+/** Of the request to which it would be the answer. */
+export function answeredBy(message: unknown): Ref | null {
+  if (!(message instanceof Tuple)) return null;
+  const head = message[0];
+  if (message.length === 2) return head instanceof ImproperList && head.tail instanceof Ref ? head.tail : null;
+  return message.length === 5 && head === DOWN && message[1] instanceof Ref ? message[1] : null;
 }

@@ -7,9 +7,11 @@
 import { BadArgumentError, QuorateError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
-import { Aside } from './aside.ts';
+import type { Ref } from '../term/ref.ts';
+import { Aside, type Wait } from './aside.ts';
 import { createDeadError } from './exit.ts';
 import { assertReceiveOptions } from './assert-options.ts';
+import { isAnswerTo } from './message.ts';
 import type { Outside } from './outside.ts';
 import type { Matcher, Predicate, ReceiveOptions, ReceiveOrOptions } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
@@ -79,8 +81,8 @@ export abstract class Receiver {
   #seen: Mail | null = null;
   /** In the next turn's queue, with messages that nobody has looked at yet. */
   #resuming = false;
-  /** Its receive is for a reply, and makes way for any other. */
-  #isForReply = false;
+  /** Set while its receive is for a reply, and makes way for any other; null: not that to a request. */
+  #replyTo: Ref | null | undefined = undefined;
   #aside: Aside | null = null;
 
   constructor(scheduler: Turns, pid: Pid) {
@@ -103,7 +105,7 @@ export abstract class Receiver {
       wake(message);
     } else {
       this.#enqueue(message, context);
-      this.#resumeLater();
+      this.resumeLater();
     }
   }
 
@@ -115,8 +117,8 @@ export abstract class Receiver {
     this.mailCount += 1;
   }
 
-  /** Its turn is over: what is in its mailbox is looked at in the next one. */
-  #resumeLater(): void {
+  /** Its turn is over: what is in its mailbox is looked at in the next one. @internal */
+  resumeLater(): void {
     if (this.#resuming) return;
     this.#resuming = true;
     this.scheduler.resumeNextTurn(this);
@@ -185,7 +187,7 @@ export abstract class Receiver {
 
   /** The very first message if it is such a one and the process may go on, without a promise; else null. @internal */
   takeNext<T>(match: Matcher<T>): T | null {
-    if (this.mailFirst === null || this.#wake !== null || this.heldBy !== null) return null;
+    if (this.mailFirst === null || this.#wake !== null || this.heldBy !== null || this.#resuming) return null;
     return match(this.mailFirst.message) && this.scheduler.spendTurn() ? (this.#take(null, null) as T) : null;
   }
 
@@ -194,7 +196,7 @@ export abstract class Receiver {
     this.#take(remove, this.#stillThere(after));
   }
 
-  /** What is set off from now on comes behind this. Unlike `skipMail` it holds through other receives. @internal */
+  /** What is set off from now on comes behind this. @internal */
   markMail(): MailMark {
     this.#holdReceive();
     return this.mailLast;
@@ -202,47 +204,42 @@ export abstract class Receiver {
 
   /** Who asks something beside a receive gets to wait for the reply, and to tidy up after it, before that one looks. */
   #holdReceive(): void {
-    if (this.#wake !== null) this.#resumeLater();
+    if (this.#wake !== null) this.resumeLater();
   }
 
   /**
    * As `receive(match, { timeoutMs, otherwise: null })` for a reply, also beside another receive (aside.ts); what came
-   * before the mark costs nothing. @internal
+   * before the mark costs nothing. `ref`: of the request that it answers. @internal
    */
-  receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number): Promise<T | null> {
-    return this.#receiveReply(match, timeoutMs, this.#stillThere(mark));
-  }
-
-  #receiveReply<T>(match: Predicate, timeoutMs: number, after: Mail | null): Promise<T> {
-    if (this.#wake !== null) {
-      assertReceiveOptions({ timeoutMs });
-      return new Promise((wake) => this.#waitAside(match, timeoutMs, after, wake as (reply: unknown) => void));
+  receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number, ref: Ref | null = null): Promise<T | null> {
+    const after = this.#stillThere(mark);
+    if (this.#wake === null && this.heldBy === null) {
+      const promise = this.#receive<T>(match, { timeoutMs, otherwise: null }, after);
+      this.#replyTo = ref;
+      return promise;
     }
-    if (this.heldBy !== null && this.alive)
-      return this.released().then(() => this.#receiveReply(match, timeoutMs, null));
-    const promise = this.#receive<T>(match, { timeoutMs, otherwise: null }, after);
-    this.#isForReply = true;
-    return promise;
+    if (!this.alive) throw createDeadError('receive');
+    assertReceiveOptions({ timeoutMs });
+    const reply = new Promise<unknown>((wake) => this.#waitAside({ match, ref, wake }, timeoutMs, after));
+    return (this.heldBy === null ? reply : this.released().then(() => reply)) as Promise<T | null>;
   }
 
-  #waitAside(match: Predicate, timeoutMs: number, after: Mail | null, wake: (reply: unknown) => void): void {
-    const reply = this.#take(match, after);
-    if (reply !== NOTHING) return wake(reply);
-    this.#aside ??= new Aside(this.scheduler.timers, () => this.#holdReceive());
-    this.#aside.add(match, timeoutMs, wake);
-  }
-
-  /** For what would be done in vain, since another receive may take its reply. @throws `receive_pending` @internal */
-  assertCanReceive(what: string): void {
-    if (this.#wake !== null && !this.#isForReply) throw createBusyError(what, this.pid);
+  #waitAside(wait: Wait, timeoutMs: number, after: Mail | null): void {
+    const reply = this.#take(wait.match, after);
+    if (reply !== NOTHING) return wait.wake(reply);
+    const aside = (this.#aside ??= new Aside(this.scheduler.timers, () => this.#holdReceive()));
+    aside.add(wait);
+    // The timeout begins when it goes on.
+    if (this.heldBy === null) aside.limit(wait, timeoutMs);
+    else void this.released().then(() => aside.limit(wait, timeoutMs));
   }
 
   #makeWay(wake: (reply: unknown) => void): void {
-    this.assertCanReceive('receive');
-    const [match, deadline] = [this.#match as Predicate, this.#deadline];
+    const [match, ref, deadline] = [this.#match as Predicate, this.#replyTo, this.#deadline];
+    if (ref === undefined) throw createBusyError(this.pid);
     const leftMs = deadline === null ? Infinity : Number(this.scheduler.timers.cancel(deadline));
     this.#settle();
-    this.#waitAside(match, leftMs, this.#seen, wake);
+    this.#waitAside({ match, ref, wake }, leftMs, this.#seen);
   }
 
   /** All behind the mark that match leave the mailbox, in one pass. @internal */
@@ -266,18 +263,11 @@ export abstract class Receiver {
   close(): void {
     this.#settle();
     this.#aside?.close();
+    this.#aside = null;
     this.mailFirst = null;
     this.mailLast = null;
     this.#seen = null;
     this.mailCount = 0;
-  }
-
-  /**
-   * What `receiveRead` is called for next comes after all that is here now: a full mailbox costs it nothing. @internal
-   */
-  skipMail(): void {
-    if (this.#wake === null) this.#seen = this.mailLast;
-    else this.#holdReceive();
   }
 
   /** Resolves when no node holds the process back, and never when the process ends meanwhile. */
@@ -305,23 +295,23 @@ export abstract class Receiver {
     if (this.heldBy !== null) return this.released().then(() => this.#receive(match, options, null));
     if (options !== undefined) assertReceiveOptions(options);
     this.#seen = after;
-    if (this.mailFirst !== null && this.scheduler.spendTurn()) {
+    if (this.mailFirst !== null && !this.#resuming && this.scheduler.spendTurn()) {
       const message = this.#take(match, after);
       if (message !== NOTHING) return Promise.resolve(message) as Promise<T>;
       this.#seen = this.mailLast;
     } else if (this.mailFirst !== null) {
-      this.#resumeLater();
+      this.resumeLater();
     }
     return this.#wait(match, options) as Promise<T>;
   }
 
   /**
-   * As `receive(match, { timeoutMs, otherwise: null })` with `read` applied to what it resolves to, in one promise
-   * instead of two: what `read` throws rejects. Looks only at what came after `skipMail`. @internal
+   * As `receiveAfter` for the answer to a request, with `read` applied to what it resolves to, in one promise instead
+   * of two: what `read` throws rejects. @internal
    */
-  receiveRead<T>(match: Predicate, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T> {
+  receiveRead<T>(mark: MailMark, ref: Ref, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T> {
     const isAside = this.#wake !== null;
-    const promise = this.#receiveReply<T>(match, timeoutMs, this.#seen);
+    const promise = this.receiveAfter(mark, (message) => isAnswerTo(ref, message), timeoutMs, ref);
     const wake = this.#wake;
     if (wake === null || isAside) return promise.then(read);
     this.#wake = (message) => {
@@ -339,7 +329,7 @@ export abstract class Receiver {
     const promise = new Promise(capture);
     this.#wake = captured;
     this.#match = match;
-    this.#isForReply = false;
+    this.#replyTo = undefined;
     if (timeoutMs !== undefined && timeoutMs !== Infinity) {
       this.#startDeadline(timeoutMs, options as AnyReceiveOptions);
     }
@@ -365,7 +355,7 @@ function createTimeoutError(pid: Pid, timeoutMs: number): QuorateError {
   });
 }
 
-function createBusyError(what: string, pid: Pid): QuorateError {
+function createBusyError(pid: Pid): QuorateError {
   const remedy = 'await that one first, or give this a process of its own: run(() => ...) of quorate/runtime';
-  return new QuorateError('receive_pending', `${what} in ${pid.toString()}: it waits in a receive already; ${remedy}`);
+  return new QuorateError('receive_pending', `receive in ${pid.toString()}: it waits in another already; ${remedy}`);
 }

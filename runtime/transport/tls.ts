@@ -97,7 +97,11 @@ async function listenTls(
     });
     connection.events = onConnection(connection);
   });
-  server.on('secureConnection', (socket) => accepted.get(endOf(socket))?.onSecure(socket));
+  server.on('secureConnection', (socket) => {
+    // Also one that is refused, or was reset, has errors yet; before 20.20 Node leaves them to end the program.
+    socket.on('error', () => undefined);
+    accepted.get(endOf(socket))?.onSecure(socket);
+  });
   server.on('tlsClientError', (error, socket) => accepted.get(endOf(socket))?.onFailure(error));
   await listenOn(server, address);
   return {

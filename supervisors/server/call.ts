@@ -7,19 +7,21 @@
  * {gen_server, call, Args}}`.
  */
 import type { Env } from '../../runtime/env.ts';
+import { BadArgumentError } from '../../runtime/errors.ts';
 import { follower } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { isAnswerTo } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
+import { describeValue, textOf } from '../../runtime/term/describe-value.ts';
 import { explainReason, nameOf } from '../../runtime/term/explain.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { ImproperList } from '../../runtime/term/opaque.ts';
 import { Pid, pidThread, samePid } from '../../runtime/term/pid.ts';
-import { Ref, sameRef } from '../../runtime/term/ref.ts';
-import { isTuple, Tuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { ALIAS, DOWN, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
+import { Ref } from '../../runtime/term/ref.ts';
+import { isTuple, tuple2, tuple3, type Tuple } from '../../runtime/term/tuple.ts';
+import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
 import { CallError, type CallErrorCode } from '../errors.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
 import {
@@ -176,12 +178,11 @@ function askTarget(
   try {
     if (target === undefined) throw fail({ code: 'noproc', why: Exit.noproc });
     if (target instanceof Pid && samePid(target, self.pid)) throw fail({ code: 'calling_self', why: CALLING_SELF });
+    const mark = innerOf(self).markMail();
     const ref = sendRequestTo(self, target, label, request, true);
     // Not an async function: a call costs one promise.
-    return innerOf(self).receiveRead(
-      (message) => isAnswerTo(ref, message),
-      timeoutMs,
-      (answer) => (answer === null ? giveUp(self, ref, target, fail) : readAnswer(answer as Tuple, target, fail)),
+    return innerOf(self).receiveRead(mark, ref, timeoutMs, (answer) =>
+      answer === null ? giveUp(self, ref, target, fail) : readAnswer(answer as Tuple, target, fail),
     );
   } catch (error) {
     return Promise.reject(error as Error);
@@ -192,7 +193,7 @@ function askTarget(
 async function giveUp(self: Self, ref: Ref, target: DirectRef, fail: Fail): Promise<unknown> {
   self.demonitor(ref, { flush: true });
   const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
-  const late = await innerOf(self).receiveAfter(null, isAnswer, 0);
+  const late = await innerOf(self).receiveAfter(null, isAnswer, 0, ref);
   if (late !== null) return readAnswer(late, target, fail);
   throw fail({ code: 'timeout', why: Exit.timeout });
 }
@@ -203,7 +204,7 @@ async function giveUp(self: Self, ref: Ref, target: DirectRef, fail: Fail): Prom
  */
 export function sendRequestTo(self: Self, target: DirectRef, label: Atom, request: unknown, isAwaited = false): Ref {
   const isDirect = isAwaited && target instanceof Pid;
-  if (isAwaited) innerOf(self).skipMail();
+  if (!isAwaited) innerOf(self).markMail(); // its answer may be waited for beside a receive
   const ref = isDirect ? innerOf(self).monitorForCall(target) : self.monitor(target, MONITOR_WITH_ALIAS);
   const from = tuple2(self.pid, new ImproperList(ALIAS_HEAD, ref));
   try {
@@ -216,20 +217,6 @@ export function sendRequestTo(self: Self, target: DirectRef, label: Atom, reques
     throw error;
   }
   return ref;
-}
-
-/** `{[alias | Ref], Reply}`, or the DOWN of that monitor. */
-export function isAnswerTo(ref: Ref, message: unknown): message is Tuple {
-  const answered = answeredBy(message);
-  return answered !== null && sameRef(answered, ref);
-}
-
-/** Of the request to which it would be the answer. */
-export function answeredBy(message: unknown): Ref | null {
-  if (!(message instanceof Tuple)) return null;
-  const head = message[0];
-  if (message.length === 2) return head instanceof ImproperList && head.tail instanceof Ref ? head.tail : null;
-  return message.length === 5 && head === DOWN && message[1] instanceof Ref ? message[1] : null;
 }
 
 function readAnswer(answer: Tuple, target: DirectRef, fail: (failed: FailedRequest) => Error): unknown {
@@ -253,7 +240,13 @@ function nodeOf(target: DirectRef): unknown {
 export function locate(self: Self, server: DirectRef): DirectRef | undefined {
   if (server instanceof Pid) return server;
   if (typeof server === 'string' || server instanceof Atom) return self.whereis(server);
+  if (!Array.isArray(server)) throw createNoServerError(server);
   return server[1] === self.nodeAtom ? self.whereis(server[0]) : server;
+}
+
+function createNoServerError(given: unknown): BadArgumentError {
+  const found = given instanceof Promise ? 'a promise: await its start' : describeValue(given);
+  return new BadArgumentError(`a server is a pid, a name, { via, name } or { global }, not ${found}`);
 }
 
 /** As `locate`, for names that a registry keeps too. */
@@ -262,15 +255,13 @@ export function resolveServer(self: Self, server: ServerRef): DirectRef | undefi
   return isKeptName(server) ? targetOfKept(self, server) : locate(self, server);
 }
 
+export type Place = 'thread' | 'node' | 'away';
+
 /**
  * Where a server is: on the caller's thread, on another of this node, or `away`, on another node. Who is not there
  * counts as here.
  */
-export async function placeOfServer(self: Self, server: ServerRef): Promise<'thread' | 'node' | 'away'> {
-  return placeOfTarget(self, await resolveServer(self, server));
-}
-
-export function placeOfTarget(self: Self, target: DirectRef | undefined): 'thread' | 'node' | 'away' {
+export function placeOfTarget(self: Self, target: DirectRef | undefined): Place {
   if (!(target instanceof Pid)) return isTuple(target) ? 'away' : 'thread';
   if (target.nodeAtom !== self.nodeAtom) return 'away';
   return pidThread(target) === pidThread(self.pid) ? 'thread' : 'node';
@@ -319,7 +310,7 @@ function describeFailed({ code, why, isUnsent }: FailedRequest, text: string, ti
     case 'noconnection':
       return `got no reply: the connection to ${isTuple(why) ? textOf(why[1]) : 'its node'} was lost, or never made`;
     case 'calling_self':
-      return 'failed: a process cannot wait for itself';
+      return 'failed: a process cannot wait for itself; its timers and sockets are part of it, but not what is in run(() => ...)';
     case 'exit':
       return `failed: ${text}`;
   }

@@ -27,7 +27,6 @@
 import { type OptionNames } from '../../runtime/process/assert-options.ts';
 import { ProcessError } from '../../runtime/process/exit.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Pid } from '../../runtime/term/pid.ts';
 import { Behaviour, type BehaviourClass, type CallOptions, type InstanceOf } from './behaviour.ts';
@@ -246,9 +245,8 @@ export class GenServer<
   ): Promise<MultiCallResult<ReplyTo<Calls<InstanceOf<T>>, Request>>> {
     type Replies = MultiCallResult<ReplyTo<Calls<InstanceOf<T>>, Request>>;
     const ask = (self: Self, _: boolean, sent: unknown): Promise<MultiCallResult> => {
-      const { env } = innerOf(self).scheduler;
       const nodes = nodesOf(self, options.nodes);
-      return multiCallFrom(self, nodes, toAtom(name), sent, options.timeoutMs ?? Infinity, () => env.now());
+      return multiCallFrom(self, nodes, toAtom(name), sent, options.timeoutMs ?? Infinity);
     };
     return inProcess(options, 'GenServer.multiCall', MULTI_CALL, ask, request) as Promise<Replies>;
   }

@@ -5,7 +5,7 @@
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { keepFollowed } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
-import { isDown } from '../../runtime/process/message.ts';
+import { answeredBy, isAnswerTo, isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -15,7 +15,7 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import { GEN_CALL, GEN_CAST } from '../atoms.ts';
 import { holdLane, type GlobalName, type ViaName } from '../start/names.ts';
-import { answeredBy, isAnswerTo, replyTo, resolveServer, sendRequestTo, serverTerm } from './call.ts';
+import { replyTo, resolveServer, sendRequestTo, serverTerm } from './call.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
 
 const GIVE_UP: Atom = nameAtom('$giveUp');
@@ -101,7 +101,7 @@ export async function waitResponseIn<Reply>(
   const { ref } = id;
   if (ref === null) return { kind: 'failed', reason: Exit.noproc, server: id.server };
   const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
-  const answer = await self.receive(isAnswer, { timeoutMs, otherwise: null });
+  const answer = await innerOf(self).receiveAfter(null, isAnswer, timeoutMs, ref);
   return answer === null ? undefined : checkResponse(answer, id);
 }
 
@@ -176,7 +176,7 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     for (const id of this.#unsent) return { id, response: { kind: 'failed', reason: Exit.noproc, server: id.server } };
     const idOf = (message: unknown): RequestId<Reply> | undefined => this.#byRef.get(answeredBy(message)?.key ?? '');
     const isAny = (message: unknown): message is Tuple => idOf(message) !== undefined;
-    const answer = await self.receive(isAny, { timeoutMs, otherwise: null });
+    const answer = await innerOf(self).receiveAfter(null, isAny, timeoutMs);
     const id = idOf(answer);
     return id && { id, response: checkResponse(answer, id) as Response<Reply> };
   }
@@ -192,7 +192,7 @@ export interface MultiCallResult<Reply = unknown> {
  * Calls the server of that name on each node. All are asked at once and share the time.
  *
  * ```ts
- * const { bad } = await multiCallFrom(self, [atom('n2@127.0.0.1')], atom('counter'), 'get', 1000, Date.now);
+ * const { bad } = await multiCallFrom(self, [atom('n2@127.0.0.1')], atom('counter'), 'get', 1000);
  * ```
  */
 export async function multiCallFrom(
@@ -201,15 +201,13 @@ export async function multiCallFrom(
   name: Atom,
   request: unknown,
   timeoutMs: number,
-  now: () => number,
 ): Promise<MultiCallResult> {
-  const endsAt = now() + timeoutMs;
-  const asked = nodes.map((node) => ({ node, id: sendRequestFrom(self, tuple2(name, node), request) }));
+  const ids = nodes.map((node) => sendRequestFrom(self, tuple2(name, node), request));
+  const responses = await Promise.all(ids.map((id) => receiveResponseIn(self, id, timeoutMs)));
   const replies: [string, unknown][] = [];
   const bad: string[] = [];
-  for (const { node, id } of asked) {
-    const left = timeoutMs === Infinity ? Infinity : Math.max(0, endsAt - now());
-    const response = await receiveResponseIn(self, id, left);
+  for (const [index, node] of nodes.entries()) {
+    const response = responses[index];
     if (response?.kind === 'reply') replies.push([node.name, response.reply]);
     else bad.push(node.name);
   }

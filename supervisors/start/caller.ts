@@ -5,7 +5,7 @@
  */
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { scheduler } from '../../runtime/node/default.ts';
-import { assertKnown, type OptionNames } from '../../runtime/process/assert-options.ts';
+import { assertKnown, assertTimeout, type OptionNames } from '../../runtime/process/assert-options.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { keepFollowed } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -36,7 +36,7 @@ export function inProcess<T>(
   message?: unknown,
 ): Promise<T> {
   try {
-    if (options !== undefined) assertKnown(options, names, what);
+    if (options !== undefined) assertGiven(options, names, what);
     const self = options?.self ?? currentSelf();
     if (self !== undefined) return fn(self, false, message);
     const copy = copyTerm(message);
@@ -52,7 +52,7 @@ export function requireCaller(
   what: string,
   names: OptionNames = CALLER_OPTIONS,
 ): Self {
-  if (options !== undefined) assertKnown(options, names, what);
+  if (options !== undefined) assertGiven(options, names, what);
   const self = options?.self ?? currentSelf();
   if (self !== undefined) return self;
   throw new BadArgumentError(`${what} must be called in a process: spawn one, or give its self`);
@@ -71,11 +71,17 @@ export function withCaller<T>(
   fn: (self: Self, message: T) => void,
   names: OptionNames = CALLER_OPTIONS,
 ): void {
-  if (options !== undefined) assertKnown(options, names, what);
+  if (options !== undefined) assertGiven(options, names, what);
   const self = options?.self ?? currentSelf();
   if (self !== undefined) return fn(self, message);
   const copy = copyTerm(message) as T;
   scheduler().spawn(keepFollowed((own) => fn(standIn(own), copy)));
+}
+
+/** Before anything is sent. */
+function assertGiven(options: object, names: OptionNames, what: string): void {
+  assertKnown(options, names, what);
+  assertTimeout(options, what);
 }
 
 /** All code of a thread that has no process is one sender. */

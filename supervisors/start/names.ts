@@ -96,7 +96,9 @@ function refuseGlobal(name: unknown): never {
 
 /** Whether a reference or name is kept by a registry. */
 export function isKeptName(ref: DirectRef | ViaName | GlobalName): ref is ViaName | GlobalName {
-  return !(ref instanceof Pid) && !(ref instanceof Atom) && typeof ref === 'object' && !Array.isArray(ref);
+  return (
+    !(ref instanceof Pid) && typeof ref === 'object' && (ref as unknown) !== null && ('via' in ref || 'global' in ref)
+  );
 }
 
 function registryOf(ref: ViaName | GlobalName): NameRegistry {

@@ -14,7 +14,7 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { stateOfHolder } from './holder.ts';
 import { loadFunction, type ModuleStart } from './load.ts';
 import { isKeptName, packName, unpackName, type ServerName } from './names.ts';
-import { alreadyStarted, ELSEWHERE, holderOf, isStarter, pidOf, startAndWait } from './start.ts';
+import { alreadyStarted, holderOf, isStarter, pidOf, startAndWait } from './start.ts';
 import type { AwaitStartOptions, Starter, StartOptions, StartResult } from './start.ts';
 
 /** What all behaviours have in common: they can be run in a process that was made for them. */
@@ -63,7 +63,6 @@ export async function startClass(
     const isThere = holder !== undefined && (await stateOfHolder(innerOf(self).scheduler, holder)) === 'there';
     if (isThere) return alreadyStarted(holder);
   }
-  if (node !== null || thread !== undefined) innerOf(self).assertCanReceive(ELSEWHERE);
   if (node !== null) {
     const { name: own, exported = own } = behaviour;
     const start = (starter: Starter): Promise<[Pid, Ref]> =>

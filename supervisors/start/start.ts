@@ -21,9 +21,6 @@ const ALREADY_STARTED: Atom = nameAtom('already_started');
 /** The name was taken, and free again when asked who has it. */
 const NAME_REFUSED: Atom = nameAtom('name_refused');
 
-/** Its acknowledgement may come before it is waited for. */
-export const ELSEWHERE = 'a start on another thread or node';
-
 export interface StartOptions extends CallerOptions {
   /**
    * Registered before init runs, on this node, with a registry (`{ via, name }`) or in the cluster (`{ global }`). A
@@ -144,7 +141,6 @@ export async function startAndWait(
   const mark = inner.markMail();
   const spawned = spawn(tuple3(self.pid, ackRef, parent ?? link) as Starter);
   const [pid, monitor] = isPid(spawned) ? [spawned, self.monitor(spawned)] : await spawned;
-  if (!isPid(spawned)) inner.assertCanReceive(`${ELSEWHERE}, which has begun,`);
   const isDownOfIt = isDown(monitor);
   const isAckOrDown = (message: unknown): message is readonly unknown[] =>
     isDownOfIt(message) || (isTagged(message, ACK, 3) && message[1] instanceof Ref && sameRef(message[1], ackRef));

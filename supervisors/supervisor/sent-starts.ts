@@ -9,7 +9,7 @@ import { copyTerm } from '../../runtime/term/copy.ts';
 import { hasForeign, isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import { NodeLocal } from '../../runtime/term/node-local.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
-import { placeOfServer } from '../server/call.ts';
+import { callServer, placeOfTarget, resolveServer, type Place } from '../server/call.ts';
 import { placeOf, type ChildSpec, type ClassStart, type Start } from '../start/child-spec.ts';
 import type { ServerRef } from '../server/gen-server-types.ts';
 import { packName } from '../start/names.ts';
@@ -18,9 +18,17 @@ import { moduleOf } from '../start/start-class.ts';
 /** Around a specification of this node whose arguments are from another: a copy does not tell. */
 const FOREIGN_ARGS: Atom = nameAtom('$foreign_args');
 
+export const START_CHILD: Atom = nameAtom('start_child');
+
+/** Where it is known whom to ask this leaves at once: what the process sends next must not overtake it. */
+export async function askToStart(self: Self, to: ServerRef, pack: (place: Place) => unknown): Promise<unknown> {
+  const found = resolveServer(self, to);
+  const place = placeOfTarget(self, found instanceof Promise ? await found : found);
+  return callServer(self, to, tuple2(START_CHILD, pack(place)), Infinity);
+}
+
 /** @throws `badarg` for a function that would have to leave its thread */
-export async function packSpec(self: Self, to: ServerRef, spec: ChildSpec): Promise<unknown> {
-  const place = await placeOfServer(self, to);
+export function packSpec(place: Place, spec: ChildSpec): unknown {
   const { start } = spec;
   if (place === 'thread' && isCode(start)) {
     const rest: object = { ...spec, start: undefined };
@@ -37,8 +45,8 @@ export async function packSpec(self: Self, to: ServerRef, spec: ChildSpec): Prom
 }
 
 /** The arguments of one more child of a `simpleOneForOne`. */
-export async function packArguments(self: Self, to: ServerRef, args: readonly unknown[]): Promise<unknown> {
-  return (await placeOfServer(self, to)) === 'away' || hasForeign(args) ? args : new NodeLocal(copyTerm(args));
+export function packArguments(place: Place, args: readonly unknown[]): unknown {
+  return place === 'away' || hasForeign(args) ? args : new NodeLocal(copyTerm(args));
 }
 
 /** What was packed. Anything else may come from anywhere: it is data, which cannot name a module to load. */

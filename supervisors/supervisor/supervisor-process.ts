@@ -28,14 +28,13 @@ import { ChildSpecError } from '../errors.ts';
 import { Next, type CallResult, type CastResult, type InitResult } from '../server/gen-server-types.ts';
 import { RestartWindow } from './restart-intensity.ts';
 import { reportChild } from './report.ts';
-import { unpack } from './sent-starts.ts';
+import { START_CHILD, unpack } from './sent-starts.ts';
 import type { ServerCallbacks } from '../server/server-process.ts';
 import { StaticChildren } from './static-children.ts';
 import { checkFlags, type CheckedFlags } from './supervisor-flags.ts';
 
 export const WHICH_CHILDREN: Atom = nameAtom('which_children');
 export const COUNT_CHILDREN: Atom = nameAtom('count_children');
-export const START_CHILD: Atom = nameAtom('start_child');
 export const RESTART_CHILD: Atom = nameAtom('restart_child');
 export const TERMINATE_CHILD: Atom = nameAtom('terminate_child');
 export const DELETE_CHILD: Atom = nameAtom('delete_child');

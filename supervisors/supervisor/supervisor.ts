@@ -33,7 +33,7 @@ import {
 import { SupervisorError } from '../errors.ts';
 import type { MaybePromise, ServerRef } from '../server/gen-server-types.ts';
 import type { ServerName } from '../start/names.ts';
-import { packArguments, packSpec } from './sent-starts.ts';
+import { askToStart, packArguments, packSpec } from './sent-starts.ts';
 import { runServer } from '../server/server-process.ts';
 import { startClass, type RunnableClass } from '../start/start-class.ts';
 import { pidOf, START_OPTIONS, type Starter, type StartOptions } from '../start/start.ts';
@@ -42,7 +42,6 @@ import {
   DELETE_CHILD,
   GET_CHILDSPEC,
   RESTART_CHILD,
-  START_CHILD,
   SupervisorProcess,
   TERMINATE_CHILD,
   WHICH_CHILDREN,
@@ -148,8 +147,7 @@ export class Supervisor<Args = SupervisorInit> {
   static startChild(supervisor: ServerRef, spec: ChildSpec, options?: CallerOptions): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.startChild', CALLER_OPTIONS, async (self) => {
       checkChildSpecs([spec], null);
-      const sent = await packSpec(self, supervisor, spec);
-      return readPid('startChild', await ask(self, supervisor, tuple2(START_CHILD, sent)));
+      return readPid('startChild', await askToStart(self, supervisor, (place) => packSpec(place, spec)));
     });
   }
 
@@ -169,10 +167,7 @@ export class Supervisor<Args = SupervisorInit> {
     options?: CallerOptions,
   ): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.startDynamicChild', CALLER_OPTIONS, async (self) =>
-      readPid(
-        'startDynamicChild',
-        await ask(self, supervisor, tuple2(START_CHILD, await packArguments(self, supervisor, args))),
-      ),
+      readPid('startDynamicChild', await askToStart(self, supervisor, (place) => packArguments(place, args))),
     );
   }
 

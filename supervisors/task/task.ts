@@ -199,18 +199,19 @@ export class Task<Result = unknown> implements TaskHandle {
     options?: CallerOptions,
   ): Promise<TaskOutcome<Result> | undefined> {
     const self = ownerOf(task, options, 'Task.shutdown');
-    innerOf(self).assertCanReceive('Task.shutdown');
+    const inner = innerOf(self);
+    const mark = inner.markMail();
     self.unlink(task.pid);
     const isGone = isDown(self.monitor(task.pid));
     const [signal, asTold] = shutdown === 'brutalKill' ? [Exit.kill, Exit.killed] : [Exit.shutdown, Exit.shutdown];
     self.exit(task.pid, signal);
     const timeoutMs = typeof shutdown === 'number' ? shutdown : Infinity;
-    let down = await self.receive(isGone, { timeoutMs, otherwise: null });
+    let down = await inner.receiveAfter(mark, isGone, timeoutMs);
     if (down === null) {
       self.exit(task.pid, Exit.kill);
-      down = await self.receive(isGone);
+      down = await inner.receiveAfter(mark, isGone, Infinity);
     }
-    const outcome = (await receiveOutcome(self, task, 0)) ?? { kind: 'exit', reason: down.reason };
+    const outcome = (await receiveOutcome(self, task, 0)) ?? { kind: 'exit', reason: down?.reason };
     self.demonitor(task.ref, { flush: true });
     return outcome.kind === 'exit' && outcome.reason === asTold ? undefined : outcome;
   }
@@ -329,7 +330,7 @@ async function receiveOutcome<Result>(
   timeoutMs: number,
 ): Promise<TaskOutcome<Result> | undefined> {
   const isResult = (message: unknown): message is readonly unknown[] => isResultOf(task.ref, message);
-  const message = await self.receive(isResult, { timeoutMs, otherwise: null });
+  const message = await innerOf(self).receiveAfter(null, isResult, timeoutMs);
   return message === null ? undefined : readOutcome(task, message);
 }
 

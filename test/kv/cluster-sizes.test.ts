@@ -142,3 +142,13 @@ test('nodes that are to join others of another name found no cluster of their ow
     assert.doesNotMatch(cluster.log.join(), /other founders/);
     assert.equal((await web.waitForQuorum()).cluster, first.status?.cluster);
   }));
+
+test('a node that only joins need know neither the size nor which of its names are founders', () =>
+  withInside(async (cluster) => {
+    const founders = [cluster.name(1)];
+    const join = [...founders, 'api@127.0.0.1'];
+    const first = await cluster.start(1, { clusterSize: 2, founders });
+    const web = await cluster.start(11, { name: 'web1@127.0.0.1', join, clusterSize: undefined as never });
+    await Promise.all([first.waitForQuorum(), web.waitForQuorum()]);
+    assert.doesNotMatch(cluster.log.join(), /other founders|was started with clusterSize/);
+  }));

@@ -5,7 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { AcceptorDisk } from '../../kv/bucket/disk/acceptor-disk.ts';
+import { ClusterServer } from '../../kv/cluster/cluster-server.ts';
 import { Bucket, startQuorate, waitForBucket, type Quorate, type QuorateOptions } from '../../kv/index.ts';
+import { Supervisor } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { runWithFewHandles } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
@@ -68,6 +70,25 @@ for (const thread of [1, 2]) {
     assert.doesNotMatch(quorate.health().waits.join(), /is being started/);
   });
 }
+
+test('a folder that goes away when its files have been read is not taken for one without files', async (t) => {
+  const [quorate, , stateDir] = await start(t, { threads: 0 });
+  const options = { bucket, storage: 'disk' } as const;
+  const first = await Bucket.startLink(options);
+  await quorate.kv.put('key', 'first', { bucket, noQuorum: 'retry' });
+  await Supervisor.stop(first);
+  const call = ClusterServer.call.bind(ClusterServer) as (...args: unknown[]) => unknown;
+  const asked = t.mock.method(ClusterServer, 'call', (...args: unknown[]) => {
+    if ((args[1] as { kind: string }).kind === 'isOwn') renameSync(stateDir, `${stateDir}-away`);
+    return call(...args);
+  });
+  const outcome = await Bucket.startLink(options).then(String, String);
+  asked.mock.restore();
+  renameSync(`${stateDir}-away`, stateDir);
+  assert.match(outcome, /is gone/);
+  await Bucket.startLink(options);
+  assert.deepEqual(await quorate.kv.put('key', 'second', { bucket, noQuorum: 'retry' }), { ok: true, value: 'first' });
+});
 
 const SHORT_OF_HANDLES = `
   import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';

@@ -373,8 +373,8 @@ test(
     const given = { cause: { module: 'theirs' } };
     markForeign(new Error('', given));
     const spec = { id: 1, start: { module: 'own', exported: 'f', args: [given.cause] } };
-    const { start } = unpack(copyTerm(await packSpec(self, self.pid, spec))) as typeof spec;
-    const [argument] = unpack(copyTerm(await packArguments(self, self.pid, [given.cause]))) as unknown[];
+    const { start } = unpack(copyTerm(packSpec('thread', spec))) as typeof spec;
+    const [argument] = unpack(copyTerm(packArguments('thread', [given.cause]))) as unknown[];
     assert.deepEqual([start, start.args[0], argument].map(isForeign), [false, true, true]);
     markForeign([a('worker'), self.pid]);
     assert.equal(hasForeign({ id: a('worker'), args: [self.pid] }), false);

@@ -55,15 +55,15 @@ test(
     for (let i = 0; i < 1000; i++) self.send(self.pid, i);
     const process = innerOf(self);
     let seen = 0;
-    const isAnswer = (message: unknown): boolean => {
+    const isAnswer = (message: unknown): message is string => {
       seen += 1;
       return message === 'answer';
     };
     for (let i = 0; i < 3; i++) {
-      process.skipMail();
+      const mark = process.markMail();
       if (i < 2) self.send(self.pid, 'answer');
       else self.sendAfter(1, self.pid, 'answer');
-      assert.equal(await process.receiveRead(isAnswer, 10_000, String), 'answer');
+      assert.equal(await process.receiveAfter(mark, isAnswer, 10_000), 'answer');
     }
     assert.equal(seen, 3);
     for (let i = 0; i < 1000; i++) assert.equal(await self.receive(), i);

@@ -3,10 +3,12 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { AsyncResource } from 'node:async_hooks';
 import { test } from 'node:test';
-import { atom, Exit, isDown, type Self } from '../../runtime/index.ts';
+import { atom, Exit, isDown, isPid, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
-import { Agent, GenServer, Next, replyTo, type Call, type From } from '../../supervisors/index.ts';
+import type { Receiver } from '../../runtime/process/receiver.ts';
+import { Agent, GenServer, Next, replyTo, Supervisor, Task, type Call, type From } from '../../supervisors/index.ts';
 import { createTestNode } from './kit.ts';
+import { assertLinear } from './linear.ts';
 import { PlacedCounter } from './placed-counter.ts';
 
 const node = createTestNode();
@@ -19,8 +21,8 @@ class Gatherer extends GenServer<(readonly [From, number])[], Call<number, numbe
     return Next.ok([]);
   }
   override handleCall(request: number, from: From, calls: (readonly [From, number])[]) {
-    if (calls.unshift([from, request]) < this.#count) return Next.noreply(calls);
-    for (const [caller, asked] of calls) replyTo(this.self, caller, asked * 2);
+    if (calls.push([from, request]) < this.#count) return Next.noreply(calls);
+    for (const [caller, asked] of calls.reverse()) replyTo(this.self, caller, asked * 2);
     return Next.noreply([]);
   }
 }
@@ -31,6 +33,7 @@ async function besideReceive<T>(fn: (self: Self) => Promise<T>): Promise<readonl
   const got: unknown[] = [];
   void node
     .run(async (self) => {
+      self.trapExit(false);
       setImmediate(AsyncResource.bind(() => events.emit('begun', fn(self))));
       for (;;) got.push(await self.receive());
     })
@@ -49,6 +52,14 @@ test('calls that a process makes at once are all answered, in whatever order', (
     assert.deepEqual(self.processInfo().messages, ['mail']);
     assert.deepEqual(self.processInfo().monitors, []);
   }));
+
+test('twice as many of them take twice as long, also when the last is answered first', () =>
+  assertLinear(5000, (count) =>
+    node.run(async () => {
+      const server = await Gatherer.startLink(count);
+      await Promise.all(Array.from({ length: count }, (_, n) => GenServer.call(server, n, { timeoutMs: Infinity })));
+    }),
+  ));
 
 test('a call that is not awaited makes way for a receive, and keeps its deadline', () =>
   node.run(async (self) => {
@@ -80,14 +91,62 @@ test('beside a receive calls, starts and stops end as they do elsewhere, and it 
   assert.deepEqual([codes, got], [[1, 'noproc', 'timeout', 'start_failed', 'timeout'], []]);
 });
 
-test('what cannot go beside a receive is refused before it has any effect', async () => {
-  await besideReceive(async (self) => {
-    const name = atom('not started');
-    await assert.rejects(PlacedCounter.start(0, { thread: 0, name }), { code: 'receive_pending', message: /run\(/ });
-    await new Promise(setImmediate);
-    assert.equal(self.whereis(name), undefined);
+test('so do calls to many nodes, requests, tasks, and starts that load their module', async () => {
+  const [results, got] = await besideReceive(async (self) => {
+    const server = await Gatherer.start(1, { name: 'doubles' });
+    const many = () => GenServer.multiCall('doubles', 1, { nodes: [self.node, self.node] });
+    const begun = [
+      Promise.all([many(), many()]).then((all) => all.map(({ replies }) => replies.length)),
+      GenServer.receiveResponse(GenServer.sendRequest(server, 2)),
+      Task.await(Task.async(() => 'done')),
+      PlacedCounter.start(0, { thread: 0 }).then(isPid),
+    ];
+    return Promise.all(begun);
   });
+  assert.deepEqual([results, got], [[[2, 2], { kind: 'reply', reply: 4 }, 'done', true], []]);
 });
+
+test('a receive that a slow node has held back does not take the reply to a call that came later', (t) =>
+  node.run(async (self) => {
+    const server = await Gatherer.startLink(1);
+    const events = new EventEmitter();
+    t.mock.method(innerOf(self).scheduler.outside, 'drained', () => once(events, 'drained'));
+    (self as unknown as Receiver).heldBy = new Set([atom('slow@host')]);
+    const [mail, call] = [self.receive(), GenServer.call(server, 1)];
+    await new Promise(setImmediate);
+    self.send(self.pid, 'mail');
+    events.emit('drained');
+    assert.deepEqual([await mail, await call], ['mail', 2]);
+  }));
+
+test('what a process asks of a supervisor at once is done in that order', () =>
+  node.run(async () => {
+    const tree = await Supervisor.startLink({ children: [] });
+    const child = Agent.childSpec(() => 0, { id: 'a' });
+    await Promise.all([Supervisor.startChild(tree, child), Supervisor.terminateChild(tree, 'a')]);
+  }));
+
+test('a wrong timeout, or what is no server, is refused before anything is sent', () =>
+  node.run(async (self) => {
+    const agent = await Agent.startLink(() => 0);
+    const wrong = { timeoutMs: '5000' as never };
+    await assert.rejects(
+      Agent.update(agent, () => 1, wrong),
+      { code: 'badarg', message: /^Agent: timeoutMs/ },
+    );
+    await assert.rejects(Agent.stop(agent, Exit.normal, wrong), { code: 'badarg' });
+    await assert.rejects(
+      Agent.start(() => 0, { ...wrong, name: 'early' }),
+      { code: 'badarg' },
+    );
+    assert.deepEqual([await Agent.get(agent, (state) => state), self.whereis('early')], [0, undefined]);
+    await assert.rejects(GenServer.call(Promise.resolve(agent) as unknown as Pid, 1), {
+      code: 'badarg',
+      message: /await/,
+    });
+    for (const none of [undefined, null, { name: 'early' }])
+      await assert.rejects(GenServer.call(none as unknown as Pid, 1), { code: 'badarg', message: /a server is a pid/ });
+  }));
 
 test('a process that ends while it waits for several replies leaves no timer', (t) =>
   node.run(async (self) => {

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { connect as connectTls, type ConnectionOptions } from 'node:tls';
+import { connect as connectTls, Server, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { hasCode } from '../../runtime/errors.ts';
 import {
   atom,
@@ -183,6 +183,23 @@ test('a client without a certificate is refused before the distribution hears of
   await until(() => b.refused.length > 0, 'the refusal');
   assert.equal(b.refused[0]?.code, 'tls_no_certificate');
   assert.equal(Buffer.concat(bytes).length, 0);
+});
+
+test('what goes wrong with a connection after it was refused ends no program', options, async (t) => {
+  const { node: pem } = makeCertificates(t);
+  const accepted: TLSSocket[] = [];
+  const emit = Reflect.get(Server.prototype, 'emit') as (this: Server, ...event: unknown[]) => boolean;
+  t.mock.method(Server.prototype, 'emit', function (this: Server, ...event: unknown[]) {
+    // as before Node 20.20, which has no listener of its own then
+    if (event[0] === 'secureConnection') accepted.push((event[1] as TLSSocket).removeAllListeners('error'));
+    return emit.apply(this, event);
+  });
+  const b = await start(t, B, { tls: pem, threads: 0, epmd: { port: await freePort() } });
+  await introduce(b.node.port as number, { ca: pem.ca });
+  assert.deepEqual(
+    accepted.map((socket) => socket.emit('error', new Error('bad record mac'))),
+    [true],
+  );
 });
 
 /** Says what a node would say first, and hangs up when there is an answer and a session. */

@@ -64,6 +64,12 @@ function onlyWhile(assertThere: () => Promise<void>, folder: Folder): Folder {
       await assertThere().catch((error: Error) => file.close().then(() => Promise.reject(error)));
       return file;
     },
+    async list() {
+      const names = await folder.list();
+      if (names.length > 0) return names;
+      await assertThere();
+      return folder.list(); // it may have come back just now
+    },
     open: (name) => folder.open(name).catch(rethrow),
     patch: (name, patches) => folder.patch(name, patches).catch(rethrow),
   };

@@ -4,6 +4,7 @@
  * changes in one step and takes no room. Nobody waits for it: it may be behind, and is never ahead.
  */
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import { hasCode } from '../../../runtime/errors.ts';
 import type { Folder } from '../../../runtime/files.ts';
 
 /** A log, and how many of its batches count. */
@@ -27,6 +28,11 @@ export function marksOf(names: readonly string[]): LogEnd[] {
 
 function nameOf({ log, batches }: LogEnd): string {
   return `synced-${log}-${batches}`;
+}
+
+function noneIfAway(error: unknown): readonly string[] {
+  if (hasCode(error, 'state_unusable')) return [];
+  throw error;
 }
 
 export class Mark {
@@ -75,7 +81,7 @@ export class Mark {
     const name = nameOf(this.#end);
     if (name === this.#name) return;
     await this.#write();
-    const names = await this.#folder.list();
+    const names = await this.#folder.list().catch(noneIfAway);
     this.#onSeen(names);
     for (const former of marksOf(names).map(nameOf)) if (former !== name) await this.#folder.rename(former, name);
     this.#name = name;

@@ -78,6 +78,8 @@ export function mergedOf({ partitions, merged }: RunningBucket): number {
 export interface Settings {
   readonly founders: readonly NodeName[];
   readonly clusterSize: number;
+  /** It only joins, and was given no size. */
+  readonly takesAnySize?: boolean | undefined;
   /** Where locks are kept, and how long after the last word of its members somebody may still believe in one. */
   readonly locks?: { readonly bucket: string; readonly takeoverMs: number } | undefined;
 }
@@ -149,21 +151,22 @@ export function helloFor(own: Hello, theirs: Hello | null): Hello {
   return { ...own, configs, buckets: Object.fromEntries(buckets) };
 }
 
-type Founding = Pick<Hello, 'name' | 'founders'>;
+type Founding = Pick<Hello, 'name' | 'founders' | 'clusterSize'>;
 
 export function isFounder({ name, founders }: Founding): boolean {
   return founders.includes(name);
 }
 
-/** Who is no founder may know only some of them. */
-function agreeOnFounders(one: Founding, other: Founding): boolean {
-  const fits = (a: Founding, b: Founding): boolean =>
-    !isFounder(a) || b.founders.every((name) => a.founders.includes(name));
-  return isGuest(one) === isGuest(other) && fits(one, other) && fits(other, one);
+/** Who is no founder may know only one of them, and need not know the size. */
+function agreeOnFounding(one: Founding, other: Founding): boolean {
+  const common = one.founders.filter((name) => other.founders.includes(name)).length;
+  if (isFounder(one) && isFounder(other))
+    return one.clusterSize === other.clusterSize && common === one.founders.length && common === other.founders.length;
+  return common > 0 || (!isFounder(one) && !isFounder(other) && isGuest(one) === isGuest(other));
 }
 
 /**
- * Why two nodes must not work together, or null. Two nodes without a configuration need the same founders and cluster
+ * Why two nodes must not work together, or null. Two founders without a configuration need the same founders and cluster
  * size, because two lists could found two clusters; where one has a configuration that one counts; two configurations
  * must be of one cluster.
  */
@@ -179,8 +182,7 @@ export function helloRefusal(record: BootRecord, settings: Settings, peer: Hello
     );
   }
   if (own !== null || peer.cluster !== null) return null;
-  const me = { name: record.name, founders: settings.founders };
-  if (peer.clusterSize === settings.clusterSize && agreeOnFounders(me, peer)) return null;
+  if (agreeOnFounding({ ...settings, name: record.name }, peer)) return null;
   return (
     `${peer.name} was started with other founders: this node has [${settings.founders.join(', ')}] for a cluster of ${settings.clusterSize}, ` +
     `${peer.name} has [${peer.founders.join(', ')}] for a cluster of ${peer.clusterSize}; start both with the same list`
@@ -193,7 +195,7 @@ export function helloRefusal(record: BootRecord, settings: Settings, peer: Hello
  */
 export function sizeDifference(record: BootRecord, settings: Settings): string | null {
   const own = newestOf(record.system);
-  if (own === null || own.seats === settings.clusterSize) return null;
+  if (own === null || own.seats === settings.clusterSize || settings.takesAnySize === true) return null;
   const { clusterSize } = settings;
   return (
     `this node was started with clusterSize ${clusterSize}, but the cluster it belongs to has agreed on ${own.seats}, and that counts: to change ` +
@@ -202,7 +204,7 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
 }
 
 /** A node of a command, which is gone again soon: it knows no founders, and never gets a seat. */
-export function isGuest({ founders }: Pick<Settings, 'founders'>): boolean {
+export function isGuest({ founders }: Settings): boolean {
   return founders.length === 0;
 }
 

@@ -103,7 +103,7 @@ function explainFounding(state: ClusterState): string {
   const { name } = state.record;
   const here = reachableFounders(state);
   if (!founders.includes(name) || !state.mayFound) {
-    const known = founders.includes(name) && state.join.length > 0 ? state.join : founders;
+    const known = state.join.length > 0 ? state.join : founders;
     const there = known.filter((other) => state.peers.get(other)?.hello != null);
     if (there.length > 0)
       return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet`;

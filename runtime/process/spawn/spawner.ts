@@ -98,6 +98,8 @@ export class Spawner {
     return new Promise((resolve, reject) => {
       const what = `${module} ${exported}`;
       const settle = (result: Pid | Atom, error?: QuorateError): void => {
+        // who has asked hears of the pid before a receive beside him gets mail from it
+        process.resumeLater();
         if (result instanceof Pid) resolve({ pid: result, ref });
         else reject(error ?? createSpawnError(what, result));
       };

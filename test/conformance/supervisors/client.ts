@@ -50,7 +50,6 @@ export class Client {
   readonly #log: Log;
   readonly #name: string;
   readonly #servers: Readonly<Record<string, Table>>;
-  readonly #now: () => number;
   #starts = 0;
   readonly #requests = new Map<string, RequestId>();
   readonly #collections = new Map<string, RequestCollection>();
@@ -61,12 +60,10 @@ export class Client {
     name: string,
     trapExit: boolean,
     servers: Readonly<Record<string, Table>>,
-    now: () => number,
   ) {
     this.#log = log;
     this.#name = name;
     this.#servers = servers;
-    this.#now = now;
     const isExpected = (message: unknown): boolean =>
       [...this.#requests.values()].some((id) => checkResponse(message, id) !== undefined);
     this.actor = createActor(
@@ -159,7 +156,7 @@ export class Client {
     const name = nameAtom(step['name'] as string);
     const request = this.#term(step['msg']);
     const timeoutMs = timeoutOf(step) ?? Infinity;
-    const { replies, bad } = await multiCallFrom(self, nodes, name, request, timeoutMs, this.#now);
+    const { replies, bad } = await multiCallFrom(self, nodes, name, request, timeoutMs);
     return tuple(
       replies.map(([node, reply]) => tuple(nameAtom(node), reply)),
       bad.map(nameAtom),

@@ -61,7 +61,7 @@ class World {
     if (known !== undefined) return known;
     const trapExit = this.#scenario.clients?.[name]?.trap_exit ?? name === 'main';
     const { servers } = this.#scenario;
-    const made = new Client(this.#scheduler, this.#log, name, trapExit, servers, () => this.#stage.env.now());
+    const made = new Client(this.#scheduler, this.#log, name, trapExit, servers);
     this.#clients.set(name, made);
     return made;
   }

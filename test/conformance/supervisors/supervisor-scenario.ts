@@ -7,7 +7,7 @@ import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
 import { callServer, ChildSpecError, GenServer, resume, Supervisor, suspend } from '../../../supervisors/index.ts';
 import type { AutoShutdown } from '../../../supervisors/start/child-spec.ts';
-import { packSpec } from '../../../supervisors/supervisor/sent-starts.ts';
+import { askToStart, packSpec } from '../../../supervisors/supervisor/sent-starts.ts';
 import { startTerm } from '../../../supervisors/start/start.ts';
 import { createActor, resultOf, type Actor } from './actor.ts';
 import { sleep } from './child.ts';
@@ -165,8 +165,7 @@ class World {
       case 'start_child':
         return async () => {
           const spec = specOf(step['spec'] as TreeJson, this.#log, this.#log);
-          const sent = await packSpec(self, this.#supervisor(step), spec);
-          return callServer(self, this.#supervisor(step), tuple(atom('start_child'), sent), Infinity);
+          return askToStart(self, this.#supervisor(step), (place) => packSpec(place, spec));
         };
       case 'check_childspecs':
         return () => this.#check(step);
