@@ -18,7 +18,7 @@ export async function createBoundedServer(onRequest: RequestListener): Promise<S
     onRequest(request, response);
   });
   server.on('connection', (socket: Socket) => {
-    open.add(socket);
+    open.add(socket.unref());
     socket.once('close', () => open.delete(socket));
     const [longestSilent = socket] = open;
     if (open.size > CONNECTIONS_MAX) open.delete(longestSilent.destroy());

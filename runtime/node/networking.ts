@@ -8,6 +8,7 @@ import type { Atom } from '../term/atom.ts';
 import { moved, type NetworkOptions, type NodeControl } from '../thread/control.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
 import { tcpTransport } from '../transport/tcp.ts';
+import { readPems, type TlsOptions } from '../transport/tls.ts';
 import { networkOptions } from './network-options.ts';
 import { exposeResolver, openDirectory } from './open-directory.ts';
 import type { NodeOptions } from './options.ts';
@@ -30,6 +31,7 @@ export class Networking {
   readonly #node: NodeParts;
   readonly #cookies = new Map<Atom, string | null>();
   #own: StartedNetwork | null = null;
+  #tls: TlsOptions | null = null;
   /** A later restart, and the stop, end the attempts of one before. */
   #turn = 0;
 
@@ -40,7 +42,11 @@ export class Networking {
   async start(): Promise<void> {
     const { thread, threads } = this.#node;
     const { nodeName, creation } = thread.scheduler;
-    const options = networkOptions({ nodeName: nodeName.name, creation }, this.#node.options);
+    const given = networkOptions({ nodeName: nodeName.name, creation }, this.#node.options);
+    // the program may have left its folder since, or given up its rights
+    if (given.tls !== null)
+      this.#tls = await readPems(given.tls).catch((error: Error) => this.#tls ?? Promise.reject(error));
+    const options = { ...given, tls: this.#tls };
     this.port = await (threads === null ? this.#startHere(options) : this.#startThere(threads, options));
     await Promise.all(Array.from(this.#cookies, ([node, cookie]) => thread.setCookie(node, cookie)));
   }

@@ -3,7 +3,8 @@
  * `Promise.all` of two calls, a call that is not awaited, and one from a timer or a socket's handler are everyday code.
  * A reply is known by a reference that nobody else waits for, so these waits take nothing from each other.
  */
-import type { Ref } from '../term/ref.ts';
+import { Ref } from '../term/ref.ts';
+import { isTuple } from '../term/tuple.ts';
 import { answeredBy } from './message.ts';
 import type { Predicate } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
@@ -11,10 +12,16 @@ import type { Timer, TimerQueue } from './timers.ts';
 export interface Wait {
   /** Must not throw. */
   readonly match: Predicate;
-  /** Of a request, as `answeredBy` gives it: thousands of these cost a message no more than one. */
+  /** Of a request or a task: thousands of these cost a message no more than one. */
   readonly ref: Ref | null;
+  /** For many replies: takes one, and says whether to wait for more. Must not throw. */
+  readonly goesOn?: Predicate;
   /** Gets null when the time is up. */
   readonly wake: (reply: unknown) => void;
+}
+
+function refIn(message: unknown): Ref | null {
+  return isTuple(message) && message[0] instanceof Ref ? message[0] : answeredBy(message);
 }
 
 export class Aside {
@@ -28,6 +35,10 @@ export class Aside {
   constructor(timers: TimerQueue, onWake: () => void) {
     this.#timers = timers;
     this.#onWake = onWake;
+  }
+
+  get size(): number {
+    return this.#deadlines.size;
   }
 
   add(wait: Wait): void {
@@ -47,9 +58,10 @@ export class Aside {
 
   /** Whether one of them has waited for it. */
   takes(message: unknown): boolean {
-    const asked = this.#requests.size === 0 ? undefined : this.#requests.get(answeredBy(message)?.key ?? '');
-    if (asked !== undefined) return this.#end(asked, message);
-    for (const wait of this.#others) if (wait.match(message)) return this.#end(wait, message);
+    const asked = this.#requests.size === 0 ? undefined : this.#requests.get(refIn(message)?.key ?? '');
+    if (asked?.match(message) === true) return this.#end(asked, message);
+    for (const wait of this.#others)
+      if (wait.match(message)) return wait.goesOn?.(message) === true || this.#end(wait, message);
     return false;
   }
 

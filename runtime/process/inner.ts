@@ -27,6 +27,8 @@ export interface InnerSelf extends Self {
   takeNext<T>(match: Matcher<T>): T | null;
   markMail(): MailMark;
   receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number, ref?: Ref): Promise<T | null>;
+  receiveWhile(match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown>;
+  readonly waiting: boolean;
   discardFirst(remove: Predicate, after: MailMark): void;
   takeAll<T>(match: Matcher<T>, after: MailMark): T[];
   receiveRead<T>(mark: MailMark, ref: Ref, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T>;

@@ -150,7 +150,7 @@ export abstract class Receiver {
       wake(Promise.reject(thrown));
       return;
     }
-    if (message === NOTHING) return;
+    if (message === NOTHING) return void (this.#seen = this.mailLast);
     this.#settle();
     wake(message);
   }
@@ -182,7 +182,7 @@ export abstract class Receiver {
   }
 
   get waiting(): boolean {
-    return this.#wake !== null;
+    return this.#wake !== null || (this.#aside?.size ?? 0) > 0;
   }
 
   /** The very first message if it is such a one and the process may go on, without a promise; else null. @internal */
@@ -218,10 +218,19 @@ export abstract class Receiver {
       this.#replyTo = ref;
       return promise;
     }
+    return this.#receiveAside({ match, ref }, timeoutMs, after) as Promise<T | null>;
+  }
+
+  /** Gives `goesOn` the replies that come from now on, until it says no or the time is up. @internal */
+  receiveWhile(match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown> {
+    return this.#receiveAside({ match, ref: null, goesOn }, timeoutMs, this.mailLast);
+  }
+
+  #receiveAside(wait: Omit<Wait, 'wake'>, timeoutMs: number, after: Mail | null): Promise<unknown> {
     if (!this.alive) throw createDeadError('receive');
     assertReceiveOptions({ timeoutMs });
-    const reply = new Promise<unknown>((wake) => this.#waitAside({ match, ref, wake }, timeoutMs, after));
-    return (this.heldBy === null ? reply : this.released().then(() => reply)) as Promise<T | null>;
+    const reply = new Promise((wake) => this.#waitAside({ ...wait, wake }, timeoutMs, after));
+    return this.heldBy === null ? reply : this.released().then(() => reply);
   }
 
   #waitAside(wait: Wait, timeoutMs: number, after: Mail | null): void {

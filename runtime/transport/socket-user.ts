@@ -2,9 +2,12 @@
  * Whose program is at the other end of a TCP connection within this machine, as Linux tells it: each socket stands in a
  * table of the kernel with its user. Elsewhere nobody knows.
  */
-import { readFile } from 'node:fs/promises';
+import { readFile as readFileThen } from 'node:fs';
 import type { Socket } from 'node:net';
+import { promisify } from 'node:util';
 
+/** That of `fs/promises` ends at the first short read in Node 20.12, and /proc gives a page at a time. */
+const readFile = promisify(readFileThen);
 const TABLES: readonly string[] = ['/proc/net/tcp', '/proc/net/tcp6'];
 
 let reading: Promise<string> | null = null;

@@ -35,13 +35,11 @@ const NO_PEER_CERTIFICATE = 'tls_no_certificate';
 
 /** @throws `bad_certificate` for a file that cannot be read, PEM that is none, or a key that does not fit. */
 export async function createTlsTransport(options: TlsOptions): Promise<Transport> {
-  const pems = {
-    cert: await readPem('cert', options.cert),
-    key: await readPem('key', options.key),
-    ca: await readPem('ca', options.ca),
-  };
+  const { cert, key, ca } = await readPems(options);
   const secure: SecureContextOptions = {
-    ...pems,
+    cert,
+    key,
+    ca,
     minVersion: 'TLSv1.2',
     ...(options.passphrase === undefined ? {} : { passphrase: options.passphrase }),
   };
@@ -56,6 +54,12 @@ export async function createTlsTransport(options: TlsOptions): Promise<Transport
     listen: (address, onConnection) => listenTls(secure, address, onConnection),
     dial: (address, events) => dialTls(secure, address, events, options.verifyHost ?? true),
   };
+}
+
+/** The same with texts in the place of paths. Rejects with `bad_certificate`. */
+export async function readPems(options: TlsOptions): Promise<TlsOptions> {
+  const { cert, key, ca } = options;
+  return { ...options, cert: await readPem('cert', cert), key: await readPem('key', key), ca: await readPem('ca', ca) };
 }
 
 const PEM = '-----BEGIN ';

@@ -15,6 +15,7 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import { GEN_CALL, GEN_CAST } from '../atoms.ts';
 import { holdLane, type GlobalName, type ViaName } from '../start/names.ts';
+import { receiveAnswer } from './answer.ts';
 import { replyTo, resolveServer, sendRequestTo, serverTerm } from './call.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
 
@@ -101,7 +102,7 @@ export async function waitResponseIn<Reply>(
   const { ref } = id;
   if (ref === null) return { kind: 'failed', reason: Exit.noproc, server: id.server };
   const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
-  const answer = await innerOf(self).receiveAfter(null, isAnswer, timeoutMs, ref);
+  const answer = await receiveAnswer(self, ref, isAnswer, timeoutMs);
   return answer === null ? undefined : checkResponse(answer, id);
 }
 
@@ -176,7 +177,8 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     for (const id of this.#unsent) return { id, response: { kind: 'failed', reason: Exit.noproc, server: id.server } };
     const idOf = (message: unknown): RequestId<Reply> | undefined => this.#byRef.get(answeredBy(message)?.key ?? '');
     const isAny = (message: unknown): message is Tuple => idOf(message) !== undefined;
-    const answer = await innerOf(self).receiveAfter(null, isAny, timeoutMs);
+    // not beside another receive, which would take what comes between two of these
+    const answer = await self.receive(isAny, { timeoutMs, otherwise: null });
     const id = idOf(answer);
     return id && { id, response: checkResponse(answer, id) as Response<Reply> };
   }

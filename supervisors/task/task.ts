@@ -12,8 +12,8 @@
  *
  * Source: Elixir 1.14, Task.
  */
-import { assertKnown, type OptionNames } from '../../runtime/process/assert-options.ts';
-import { BadArgumentError, hasCode } from '../../runtime/errors.ts';
+import { assertKnown, assertTimeout, type OptionNames } from '../../runtime/process/assert-options.ts';
+import { BadArgumentError } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -24,7 +24,7 @@ import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { createExitError, timeoutTerm } from '../server/call.ts';
 import { CALL_OPTIONS, CALLER_OPTIONS, type CallerOptions, requireCaller } from '../start/caller.ts';
-import { gatherer } from '../start/gather.ts';
+import { isOutstanding, receiveAnswer } from '../server/answer.ts';
 import type { ModuleStart } from '../start/load.ts';
 import type { ChildOptions, ChildSpec, StartPlace } from '../start/child-spec.ts';
 import type { CallError } from '../errors.ts';
@@ -136,23 +136,19 @@ export class Task<Result = unknown> implements TaskHandle {
     options: TaskOptions = {},
   ): Promise<Results> {
     const { timeoutMs = TASK_TIMEOUT_MS } = options;
-    const values = new Map<Task, unknown>();
-    const valueOf = (task: Task, outcome: TaskOutcome<unknown> | undefined): unknown => {
-      if (outcome?.kind === 'ok') return outcome.value;
-      throw createTaskError('await', task, outcome?.reason, timeoutMs);
-    };
-    const take = (task: Task, outcome: TaskOutcome<unknown>): unknown => values.set(task, valueOf(task, outcome));
-    try {
-      await receiveEach(tasks, options, 'Task.awaitMany', take);
-      return (tasks as readonly Task[]).map((task) =>
-        values.has(task) ? values.get(task) : valueOf(task, undefined),
-      ) as unknown as Results;
-    } catch (error) {
-      const open = (tasks as readonly Task[]).filter((task) => !values.has(task));
-      if (hasCode(error, 'timeout') || hasCode(error, 'exit'))
-        dropResults(requireCaller(options, 'Task.awaitMany', CALL_OPTIONS), open);
-      throw error;
-    }
+    const outcomes = await receiveEach(
+      tasks as readonly Task[],
+      options,
+      'Task.awaitMany',
+      ({ kind }) => kind === 'ok',
+    );
+    const open = (tasks as readonly Task[]).filter((task) => outcomes.get(task)?.kind !== 'ok');
+    const failed = open.find((task) => outcomes.has(task)) ?? open[0];
+    const outcomeOf = (task: Task): { value?: unknown; reason?: unknown } => outcomes.get(task) ?? {};
+    if (failed === undefined)
+      return (tasks as readonly Task[]).map((task) => outcomeOf(task).value) as unknown as Results;
+    dropResults(requireCaller(options, 'Task.awaitMany', CALL_OPTIONS), open);
+    throw createTaskError('await', failed, outcomeOf(failed).reason, timeoutMs);
   }
 
   /**
@@ -179,8 +175,7 @@ export class Task<Result = unknown> implements TaskHandle {
     tasks: readonly Task<Result>[],
     options: TaskOptions = {},
   ): Promise<(TaskOutcome<Result> | undefined)[]> {
-    const outcomes = new Map<Task<Result>, TaskOutcome<Result>>();
-    await receiveEach(tasks, options, 'Task.yieldMany', (task, outcome) => outcomes.set(task, outcome));
+    const outcomes = await receiveEach(tasks, options, 'Task.yieldMany', () => true);
     return tasks.map((task) => outcomes.get(task));
   }
 
@@ -199,19 +194,21 @@ export class Task<Result = unknown> implements TaskHandle {
     options?: CallerOptions,
   ): Promise<TaskOutcome<Result> | undefined> {
     const self = ownerOf(task, options, 'Task.shutdown');
+    const timeoutMs = shutdown === 'infinity' || shutdown === 'brutalKill' ? Infinity : shutdown;
+    assertTimeout({ timeoutMs }, 'Task.shutdown');
     const inner = innerOf(self);
+    const result = receiveOutcome(self, task, isOutstanding(self, task.ref) ? Infinity : 0);
     const mark = inner.markMail();
     self.unlink(task.pid);
     const isGone = isDown(self.monitor(task.pid));
     const [signal, asTold] = shutdown === 'brutalKill' ? [Exit.kill, Exit.killed] : [Exit.shutdown, Exit.shutdown];
     self.exit(task.pid, signal);
-    const timeoutMs = typeof shutdown === 'number' ? shutdown : Infinity;
     let down = await inner.receiveAfter(mark, isGone, timeoutMs);
     if (down === null) {
       self.exit(task.pid, Exit.kill);
       down = await inner.receiveAfter(mark, isGone, Infinity);
     }
-    const outcome = (await receiveOutcome(self, task, 0)) ?? { kind: 'exit', reason: down?.reason };
+    const outcome = (await result) ?? { kind: 'exit', reason: down?.reason };
     self.demonitor(task.ref, { flush: true });
     return outcome.kind === 'exit' && outcome.reason === asTold ? undefined : outcome;
   }
@@ -318,6 +315,7 @@ export function awaitable<Result>(self: Self, pid: Pid): Task<Result> {
 
 function ownerOf(task: Task, options: CallerOptions | undefined, what: string, names?: OptionNames): Self {
   const self = requireCaller(options, what, names);
+  if (task instanceof Promise) throw new BadArgumentError(`${what}: takes a task, not a promise: await its start`);
   if (samePid(self.pid, task.owner)) return self;
   throw new BadArgumentError(
     `${what}: the task is of ${task.owner.toString()}, which alone gets its result, not of ${self.pid.toString()}`,
@@ -330,7 +328,7 @@ async function receiveOutcome<Result>(
   timeoutMs: number,
 ): Promise<TaskOutcome<Result> | undefined> {
   const isResult = (message: unknown): message is readonly unknown[] => isResultOf(task.ref, message);
-  const message = await innerOf(self).receiveAfter(null, isResult, timeoutMs);
+  const message = await receiveAnswer(self, task.ref, isResult, timeoutMs);
   return message === null ? undefined : readOutcome(task, message);
 }
 
@@ -339,22 +337,24 @@ async function receiveEach<Result>(
   tasks: readonly Task<Result>[],
   options: TaskOptions,
   what: string,
-  take: (task: Task<Result>, outcome: TaskOutcome<Result>) => unknown,
-): Promise<void> {
+  goesOnAfter: (outcome: TaskOutcome<Result>) => boolean,
+): Promise<Map<Task<Result>, TaskOutcome<Result>>> {
+  const outcomes = new Map<Task<Result>, TaskOutcome<Result>>();
   const [self] = tasks.map((task) => ownerOf(task, options, what, CALL_OPTIONS));
-  if (self === undefined) return;
-  const left = countdown(options.timeoutMs ?? TASK_TIMEOUT_MS);
+  if (self === undefined) return outcomes;
   const awaited = new Map(tasks.map((task) => [task.ref.key as string | undefined, task]));
-  const isAwaited = (message: unknown): message is readonly unknown[] => awaited.has(refOfResult(message)?.key);
-  const next = gatherer(self, isAwaited);
-  while (awaited.size > 0) {
-    const messages = await next(left());
-    if (messages.length === 0) return;
-    for (const message of messages) {
-      const task = awaited.get(refOfResult(message)?.key);
-      if (task !== undefined && awaited.delete(task.ref.key)) take(task, readOutcome(task, message));
-    }
-  }
+  const isAwaited = (message: unknown): message is unknown => awaited.has(refOfResult(message)?.key);
+  const goesOn = (message: unknown): boolean => {
+    const task = awaited.get(refOfResult(message)?.key);
+    if (task === undefined) return true;
+    const outcome = readOutcome<Result>(task, message as readonly unknown[]);
+    awaited.delete(task.ref.key);
+    outcomes.set(task, outcome);
+    return goesOnAfter(outcome) && awaited.size > 0;
+  };
+  if (innerOf(self).takeAll(isAwaited, null).every(goesOn))
+    await innerOf(self).receiveWhile(isAwaited, goesOn, options.timeoutMs ?? TASK_TIMEOUT_MS);
+  return outcomes;
 }
 
 /** Those that have come, and those that are to come. */
@@ -377,11 +377,4 @@ function createTaskError(fn: string, task: Task, why: unknown, timeoutMs: number
   const reason = tuple2(found, tuple3(TASK, nameAtom(fn), [task.pid, timeoutTerm(timeoutMs)]));
   const code = timedOut ? 'timeout' : 'exit';
   return createExitError({ code, why: found }, reason, `task ${task.pid.toString()}`, timeoutMs);
-}
-
-/** What is left of so many milliseconds, each time it is asked. */
-function countdown(timeoutMs: number): () => number {
-  const { env } = scheduler();
-  const endsAt = env.now() + timeoutMs;
-  return () => Math.max(0, endsAt - env.now());
 }

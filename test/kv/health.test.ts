@@ -1,5 +1,6 @@
 /** What orchestrators and Prometheus are told by a node. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
@@ -188,3 +189,17 @@ test('a port that is taken refuses the start, and says which', () =>
     const options = { name: 'n2@127.0.0.1', cookie: 'secret', health: { port, host: '127.0.0.1' } };
     await assert.rejects(startQuorate(options), { code: 'port_in_use', message: new RegExp(`:${port} `) });
   }));
+
+test('a connection that says nothing does not keep the program alive', async (t) => {
+  const sockets = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'TCPSocketWrap').length;
+  const port = await freePort();
+  const server = await serveHealth(
+    { port, host: '127.0.0.1' },
+    { health: () => STARTING, metricsText: () => Promise.resolve('') },
+  );
+  const before = sockets();
+  const silent = connect(port, '127.0.0.1').unref();
+  t.after(() => void (silent.destroy(), server.close()));
+  await Promise.all([once(server, 'connection'), once(silent, 'connect')]);
+  assert.ok(sockets() <= before);
+});

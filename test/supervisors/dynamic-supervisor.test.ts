@@ -145,9 +145,9 @@ test('at its end every child has its own shutdown time, and all have it at once'
 test('options are checked at once, with the field that is wrong', () =>
   node.run(async () => {
     const start = (init: DynamicSupervisorInit): Promise<Pid> => DynamicSupervisor.startLink(init);
-    await assert.rejects(start({ maxChildren: -1 }), /invalid_max_children/);
-    await assert.rejects(start({ strategy: 'oneForAll' } as DynamicSupervisorInit), /invalid_strategy/);
-    await assert.rejects(start({ extraArguments: 'a' } as unknown as DynamicSupervisorInit), /invalid_extra_arguments/);
+    await assert.rejects(start({ maxChildren: -1 }), /invalid max children -1/);
+    await assert.rejects(start({ strategy: 'oneForAll' } as DynamicSupervisorInit), /invalid strategy/);
+    await assert.rejects(start({ extraArguments: 'a' } as unknown as DynamicSupervisorInit), /invalid extra arguments/);
     const bad = DynamicSupervisor.startChild('nobody', { id: 1, restart: 'always' } as unknown as ChildSpec);
     await assert.rejects(bad, { code: 'bad_child_spec' });
   }));

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { AsyncResource } from 'node:async_hooks';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { atom, Exit, isDown, isPid, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Receiver } from '../../runtime/process/receiver.ts';
@@ -106,6 +107,24 @@ test('so do calls to many nodes, requests, tasks, and starts that load their mod
   assert.deepEqual([results, got], [[[2, 2], { kind: 'reply', reply: 4 }, 'done', true], []]);
 });
 
+test('so do many tasks, and one that has a result when it is shut down', async () => {
+  const [results, got] = await besideReceive(async () => {
+    const many = await Task.awaitMany([1, 2, 3].map((n) => Task.async(() => n)));
+    const slow = Task.async((own) => (own.trapExit(true), own.receive().then(() => 'partial')));
+    return [many, (await Task.yield(slow, { timeoutMs: 1 })) ?? (await Task.shutdown(slow))];
+  });
+  assert.deepEqual([results, got], [[[1, 2, 3], { kind: 'ok', value: 'partial' }], []]);
+});
+
+test('who awaits an answer that the receive has taken already is told so, and does not hang', async () => {
+  const [, got] = await besideReceive(async () => {
+    const request = GenServer.sendRequest(await Gatherer.start(1), 1);
+    await nextTurn();
+    await assert.rejects(GenServer.receiveResponse(request), { code: 'receive_pending', message: /Promise.all/ });
+  });
+  assert.equal(got.length, 1);
+});
+
 test('a receive that a slow node has held back does not take the reply to a call that came later', (t) =>
   node.run(async (self) => {
     const server = await Gatherer.startLink(1);
@@ -113,7 +132,7 @@ test('a receive that a slow node has held back does not take the reply to a call
     t.mock.method(innerOf(self).scheduler.outside, 'drained', () => once(events, 'drained'));
     (self as unknown as Receiver).heldBy = new Set([atom('slow@host')]);
     const [mail, call] = [self.receive(), GenServer.call(server, 1)];
-    await new Promise(setImmediate);
+    await nextTurn();
     self.send(self.pid, 'mail');
     events.emit('drained');
     assert.deepEqual([await mail, await call], ['mail', 2]);
@@ -140,6 +159,9 @@ test('a wrong timeout, or what is no server, is refused before anything is sent'
       { code: 'badarg' },
     );
     assert.deepEqual([await Agent.get(agent, (state) => state), self.whereis('early')], [0, undefined]);
+    const task = Task.async(() => 1);
+    await assert.rejects(Task.shutdown(task, { timeoutMs: 1 } as never), { code: 'badarg' });
+    await assert.rejects(Task.await(Promise.resolve(task) as never), { code: 'badarg', message: /await its start/ });
     await assert.rejects(GenServer.call(Promise.resolve(agent) as unknown as Pid, 1), {
       code: 'badarg',
       message: /await/,
@@ -154,7 +176,7 @@ test('a process that ends while it waits for several replies leaves no timer', (
     const added = t.mock.method(innerOf(self).scheduler.timers, 'add');
     const running = (): number => added.mock.calls.filter(({ result }) => result?.fire !== null).length;
     const [caller, ref] = self.spawnMonitor(() => Promise.all([1, 2, 3].map((n) => GenServer.call(never, n))));
-    await new Promise(setImmediate);
+    await nextTurn();
     assert.equal(running(), 3);
     self.exit(caller, Exit.kill);
     await self.receive(isDown(ref));

@@ -1,6 +1,6 @@
 /** Distribution over TLS: between our nodes, with OTP's, and with those who have no right to it. */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { devNull } from 'node:os';
 import { join } from 'node:path';
@@ -201,6 +201,21 @@ test('what goes wrong with a connection after it was refused ends no program', o
     [true],
   );
 });
+
+test(
+  'a system thread is replaced also when the files of the certificate cannot be read any more',
+  options,
+  async (t) => {
+    const { node: pem, nodePaths } = makeCertificates(t);
+    const epmd = { port: await freePort() };
+    const [a, b] = [await start(t, A, { tls: pem, epmd }), await start(t, B, { tls: nodePaths, threads: 1, epmd })];
+    assert.equal(await a.node.connect(B), true);
+    rmSync(nodePaths.key);
+    b.node.killThread(1);
+    await until(() => a.node.nodes().length === 0);
+    await until(() => a.node.connect(B));
+  },
+);
 
 /** Says what a node would say first, and hangs up when there is an answer and a session. */
 async function introduce(port: number, more: ConnectionOptions) {
