@@ -11,7 +11,7 @@ import { sendFollowed } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { RemoteName, Self } from '../../runtime/process/self.ts';
-import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';

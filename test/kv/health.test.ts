@@ -1,6 +1,5 @@
 /** What orchestrators and Prometheus are told by a node. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
@@ -8,6 +7,7 @@ import { metricsText } from '../../kv/node/metric-families.ts';
 import { STARTING } from '../../kv/node/health.ts';
 import { serveHealth } from '../../kv/node/health-server.ts';
 import { freePort } from '../kit/ports.ts';
+import { startProgram } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { assertAnswer } from '../kit/answers.ts';
 import { settled, withInside } from './kit/cluster-inside.ts';
@@ -191,15 +191,14 @@ test('a port that is taken refuses the start, and says which', () =>
   }));
 
 test('a connection that says nothing does not keep the program alive', async (t) => {
-  const sockets = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'TCPSocketWrap').length;
-  const port = await freePort();
-  const server = await serveHealth(
-    { port, host: '127.0.0.1' },
-    { health: () => STARTING, metricsText: () => Promise.resolve('') },
-  );
-  const before = sockets();
-  const silent = connect(port, '127.0.0.1').unref();
-  t.after(() => void (silent.destroy(), server.close()));
-  await Promise.all([once(server, 'connection'), once(silent, 'connect')]);
-  assert.ok(sockets() <= before);
+  const text = `
+    import { connect } from 'node:net';
+    import { serveHealth } from '${new URL('../../kv/node/health-server.js', import.meta.url).href}';
+    const server = await serveHealth({ port: 0, host: '127.0.0.1' }, {});
+    const silent = connect(server.address().port, '127.0.0.1');
+    server.once('connection', () => (silent.unref(), server.close()));
+    setTimeout(() => console.log('kept alive') ?? process.exit(), 20_000).unref();
+  `;
+  const program = startProgram(t, process.execPath, ['--input-type=module', '-e', text]);
+  assert.deepEqual([await program.ended(), program.output()], [0, '']);
 });

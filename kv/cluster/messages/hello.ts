@@ -166,7 +166,7 @@ function agreeOnFounding(one: Founding, other: Founding): boolean {
 }
 
 /**
- * Why two nodes must not work together, or null. Two founders without a configuration need the same founders and cluster
+ * Why two nodes must not work together, or null. Two founders without a configuration need the same list and cluster
  * size, because two lists could found two clusters; where one has a configuration that one counts; two configurations
  * must be of one cluster.
  */
