@@ -8,6 +8,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { samePid, type Pid } from '../../runtime/term/pid.ts';
+import { placeOfTarget } from '../server/call.ts';
 import type { ChildSpec } from '../start/child-spec.ts';
 import type { ServerName } from '../start/names.ts';
 import { startClass } from '../start/start-class.ts';
@@ -135,11 +136,12 @@ export class ApplicationTrees {
   }
 }
 
-/** Kills a supervisor and what is linked to it, all the way down: its children might trap the exit that they get. */
+/** Kills a supervisor and what is linked to it, down through those of this thread: a child might trap its exit. */
 async function killTree(self: Self, top: Pid): Promise<void> {
   const found = new Map([[top.key, top]]);
   for (const pid of found.values()) {
-    const info = pid.nodeAtom === self.nodeAtom ? await self.processInfo(pid) : undefined;
+    // another thread may be what does not answer
+    const info = placeOfTarget(self, pid) === 'thread' ? await self.processInfo(pid) : undefined;
     if (info?.kind !== 'supervisor') continue;
     for (const child of info.links) if (!samePid(child, self.pid)) found.set(child.key, child);
   }

@@ -162,7 +162,10 @@ function agreeOnFounding(one: Founding, other: Founding): boolean {
   const common = one.founders.filter((name) => other.founders.includes(name)).length;
   if (isFounder(one) && isFounder(other))
     return one.clusterSize === other.clusterSize && common === one.founders.length && common === other.founders.length;
-  return common > 0 || (!isFounder(one) && !isFounder(other) && isGuest(one) === isGuest(other));
+  const [founder, rest] = isFounder(one) ? [one, other] : [other, one];
+  if (!isFounder(founder)) return isGuest(one) === isGuest(other);
+  // or it would wait for a vote that is never given
+  return common > 0 && !founder.founders.includes(rest.name);
 }
 
 /**
