@@ -28,6 +28,7 @@ export interface InnerSelf extends Self {
   markMail(): MailMark;
   receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number, ref?: Ref): Promise<T | null>;
   receiveWhile(match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown>;
+  offer(reply: unknown): void;
   readonly waiting: boolean;
   discardFirst(remove: Predicate, after: MailMark): void;
   takeAll<T>(match: Matcher<T>, after: MailMark): T[];

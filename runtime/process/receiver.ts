@@ -226,6 +226,15 @@ export abstract class Receiver {
     return this.#receiveAside({ match, ref: null, goesOn }, timeoutMs, this.mailLast);
   }
 
+  /** For who waits for just that reply, if anybody does; it is no mail. @internal */
+  offer(reply: unknown): void {
+    if (this.#aside?.takes(reply) === true) return;
+    const wake = this.#wake;
+    if (wake === null || this.#replyTo === undefined || !this.#accepts(reply)) return;
+    this.#settle();
+    wake(reply);
+  }
+
   #receiveAside(wait: Omit<Wait, 'wake'>, timeoutMs: number, after: Mail | null): Promise<unknown> {
     if (!this.alive) throw createDeadError('receive');
     assertReceiveOptions({ timeoutMs });

@@ -21,10 +21,10 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import { samePid, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { isDown } from '../../runtime/process/message.ts';
 import { createExitError, timeoutTerm } from '../server/call.ts';
 import { CALL_OPTIONS, CALLER_OPTIONS, type CallerOptions, requireCaller } from '../start/caller.ts';
-import { isOutstanding, receiveAnswer } from '../server/answer.ts';
+import { createTakenError, hasCome, receiveAnswer } from '../server/answer.ts';
+import { endTask } from './end-task.ts';
 import type { ModuleStart } from '../start/load.ts';
 import type { ChildOptions, ChildSpec, StartPlace } from '../start/child-spec.ts';
 import type { CallError } from '../errors.ts';
@@ -196,20 +196,8 @@ export class Task<Result = unknown> implements TaskHandle {
     const self = ownerOf(task, options, 'Task.shutdown');
     const timeoutMs = shutdown === 'infinity' || shutdown === 'brutalKill' ? Infinity : shutdown;
     assertTimeout({ timeoutMs }, 'Task.shutdown');
-    const inner = innerOf(self);
-    const result = receiveOutcome(self, task, isOutstanding(self, task.ref) ? Infinity : 0);
-    const mark = inner.markMail();
-    self.unlink(task.pid);
-    const isGone = isDown(self.monitor(task.pid));
     const [signal, asTold] = shutdown === 'brutalKill' ? [Exit.kill, Exit.killed] : [Exit.shutdown, Exit.shutdown];
-    self.exit(task.pid, signal);
-    let down = await inner.receiveAfter(mark, isGone, timeoutMs);
-    if (down === null) {
-      self.exit(task.pid, Exit.kill);
-      down = await inner.receiveAfter(mark, isGone, Infinity);
-    }
-    const outcome = (await result) ?? { kind: 'exit', reason: down?.reason };
-    self.demonitor(task.ref, { flush: true });
+    const outcome = await endTask<Result>(self, task, signal, timeoutMs);
     return outcome.kind === 'exit' && outcome.reason === asTold ? undefined : outcome;
   }
 
@@ -352,8 +340,10 @@ async function receiveEach<Result>(
     outcomes.set(task, outcome);
     return goesOnAfter(outcome) && awaited.size > 0;
   };
-  if (innerOf(self).takeAll(isAwaited, null).every(goesOn))
-    await innerOf(self).receiveWhile(isAwaited, goesOn, options.timeoutMs ?? TASK_TIMEOUT_MS);
+  if (!innerOf(self).takeAll(isAwaited, null).every(goesOn)) return outcomes;
+  const { timeoutMs = TASK_TIMEOUT_MS } = options;
+  if ([...awaited.values()].some(({ ref }) => hasCome(self, ref, timeoutMs))) throw createTakenError();
+  await innerOf(self).receiveWhile(isAwaited, goesOn, timeoutMs);
   return outcomes;
 }
 

@@ -116,13 +116,29 @@ test('so do many tasks, and one that has a result when it is shut down', async (
   assert.deepEqual([results, got], [[[1, 2, 3], { kind: 'ok', value: 'partial' }], []]);
 });
 
+test('a task that is being awaited can be shut down, also twice, and all who wait hear of it', async () => {
+  const forever = { timeoutMs: Infinity };
+  const cancel = async (): Promise<void> => {
+    for (const wait of [(task: Task) => Task.await(task, forever), (task: Task) => Task.awaitMany([task], forever)]) {
+      const task = Task.async((own) => own.receive());
+      const told = assert.rejects(wait(task), { code: 'exit', message: /shutdown/ });
+      const [first] = await Promise.all([Task.shutdown(task), Task.shutdown(task), told]);
+      assert.equal(first, undefined);
+    }
+  };
+  await node.run(cancel);
+  assert.deepEqual((await besideReceive(cancel))[1], []);
+});
+
 test('who awaits an answer that the receive has taken already is told so, and does not hang', async () => {
   const [, got] = await besideReceive(async () => {
     const request = GenServer.sendRequest(await Gatherer.start(1), 1);
+    const task = Task.async(() => 1);
     await nextTurn();
+    await assert.rejects(Task.awaitMany([task]), { code: 'receive_pending' });
     await assert.rejects(GenServer.receiveResponse(request), { code: 'receive_pending', message: /Promise.all/ });
   });
-  assert.equal(got.length, 1);
+  assert.equal(got.length, 2);
 });
 
 test('a receive that a slow node has held back does not take the reply to a call that came later', (t) =>
