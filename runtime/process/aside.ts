@@ -1,19 +1,19 @@
 /**
  * Replies that a process waits for beside its receive. On the BEAM a process does one thing at a time; in JavaScript
  * `Promise.all` of two calls, a call that is not awaited, and one from a timer or a socket's handler are everyday code.
- * A reply is known by a reference that nobody else waits for, so these waits take nothing from each other.
+ * A reply is known by its reference, so thousands of waits cost a message no more than one; all who wait for it get it.
  */
+import { ImproperList } from '../term/opaque.ts';
 import { Ref } from '../term/ref.ts';
 import { isTuple } from '../term/tuple.ts';
-import { answeredBy } from './message.ts';
 import type { Predicate } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
 
 export interface Wait {
+  /** What it waits for is a tuple that has one of these first, also as `[alias | Ref]`, or else second. */
+  readonly refs: readonly Ref[];
   /** Must not throw. */
   readonly match: Predicate;
-  /** Of a request or a task: thousands of these cost a message no more than one. */
-  readonly ref: Ref | null;
   /** For many replies: takes one, and says whether to wait for more. Must not throw. */
   readonly goesOn?: Predicate;
   /** Gets null when the time is up. */
@@ -21,15 +21,15 @@ export interface Wait {
 }
 
 function refIn(message: unknown): Ref | null {
-  return isTuple(message) && message[0] instanceof Ref ? message[0] : answeredBy(message);
+  if (!isTuple(message)) return null;
+  const first = message[0] instanceof ImproperList ? message[0].tail : message[0];
+  return first instanceof Ref ? first : message[1] instanceof Ref ? message[1] : null;
 }
 
 export class Aside {
   readonly #timers: TimerQueue;
   readonly #onWake: () => void;
-  readonly #requests: Map<string, Wait> = new Map();
-  /** Oldest first, as replies tend to come. */
-  readonly #others: Set<Wait> = new Set();
+  readonly #byRef: Map<string, Set<Wait>> = new Map();
   readonly #deadlines: Map<Wait, Timer | null> = new Map();
 
   constructor(timers: TimerQueue, onWake: () => void) {
@@ -37,13 +37,12 @@ export class Aside {
     this.#onWake = onWake;
   }
 
-  get size(): number {
-    return this.#deadlines.size;
+  get isEmpty(): boolean {
+    return this.#deadlines.size === 0;
   }
 
   add(wait: Wait): void {
-    if (wait.ref === null || this.#requests.has(wait.ref.key)) this.#others.add(wait);
-    else this.#requests.set(wait.ref.key, wait);
+    for (const { key } of wait.refs) this.#byRef.set(key, (this.#byRef.get(key) ?? new Set<Wait>()).add(wait));
     this.#deadlines.set(wait, null);
   }
 
@@ -56,13 +55,13 @@ export class Aside {
     );
   }
 
-  /** Whether one of them has waited for it. */
+  /** Whether any of them has waited for it. */
   takes(message: unknown): boolean {
-    const asked = this.#requests.size === 0 ? undefined : this.#requests.get(refIn(message)?.key ?? '');
-    if (asked?.match(message) === true) return this.#end(asked, message);
-    for (const wait of this.#others)
-      if (wait.match(message)) return wait.goesOn?.(message) === true || this.#end(wait, message);
-    return false;
+    const waits = this.#byRef.get(refIn(message)?.key ?? '');
+    if (waits === undefined) return false;
+    const takers = [...waits].filter(({ match }) => match(message));
+    for (const wait of takers) if (wait.goesOn?.(message) !== true) this.#end(wait, message);
+    return takers.length > 0;
   }
 
   /** It is not used any more. */
@@ -71,13 +70,15 @@ export class Aside {
     this.#deadlines.clear();
   }
 
-  #end(wait: Wait, reply: unknown): true {
-    if (!this.#others.delete(wait)) this.#requests.delete(wait.ref?.key ?? '');
+  #end(wait: Wait, reply: unknown): void {
+    for (const { key } of wait.refs) {
+      const waits = this.#byRef.get(key);
+      if (waits?.delete(wait) === true && waits.size === 0) this.#byRef.delete(key);
+    }
     const deadline = this.#deadlines.get(wait) ?? null;
     if (deadline !== null) this.#timers.drop(deadline);
     this.#deadlines.delete(wait);
     this.#onWake();
     wait.wake(reply);
-    return true;
   }
 }

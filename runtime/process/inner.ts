@@ -25,12 +25,12 @@ export interface InnerSelf extends Self {
   /** Ends the process with that reason, whatever it does, and whether it traps exits or not. */
   end(reason: unknown): void;
   takeNext<T>(match: Matcher<T>): T | null;
-  markMail(): MailMark;
-  receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number, ref?: Ref): Promise<T | null>;
-  receiveWhile(match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown>;
+  expectReply(): MailMark;
+  receiveReply<T>(mark: MailMark, refs: readonly Ref[], match: Matcher<T>, timeoutMs: number): Promise<T | null>;
+  receiveWhile(refs: readonly Ref[], match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown>;
   offer(reply: unknown): void;
   readonly waiting: boolean;
-  discardFirst(remove: Predicate, after: MailMark): void;
+  takeFirst<T>(match: Matcher<T>, after: MailMark): T | null;
   takeAll<T>(match: Matcher<T>, after: MailMark): T[];
   receiveRead<T>(mark: MailMark, ref: Ref, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T>;
   monitorForCall(target: Pid): Ref;

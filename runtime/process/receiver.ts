@@ -81,8 +81,9 @@ export abstract class Receiver {
   #seen: Mail | null = null;
   /** In the next turn's queue, with messages that nobody has looked at yet. */
   #resuming = false;
-  /** Set while its receive is for a reply, and makes way for any other; null: not that to a request. */
-  #replyTo: Ref | null | undefined = undefined;
+  /** Set while its receive is for a reply: the quick way, for a wait that is the only one. Any other moves it aside. */
+  #replyTo: readonly Ref[] | null = null;
+  /** Null while nothing is waited for there. */
   #aside: Aside | null = null;
 
   constructor(scheduler: Turns, pid: Pid) {
@@ -182,7 +183,7 @@ export abstract class Receiver {
   }
 
   get waiting(): boolean {
-    return this.#wake !== null || (this.#aside?.size ?? 0) > 0;
+    return this.#wake !== null || this.#aside !== null;
   }
 
   /** The very first message if it is such a one and the process may go on, without a promise; else null. @internal */
@@ -191,77 +192,78 @@ export abstract class Receiver {
     return match(this.mailFirst.message) && this.scheduler.spendTurn() ? (this.#take(null, null) as T) : null;
   }
 
-  /** The first message that `remove` accepts leaves the mailbox. */
-  discardFirst(remove: Predicate, after: MailMark = null): void {
-    this.#take(remove, this.#stillThere(after));
-  }
-
-  /** What is set off from now on comes behind this. @internal */
-  markMail(): MailMark {
-    this.#holdReceive();
-    return this.mailLast;
-  }
-
-  /** Who asks something beside a receive gets to wait for the reply, and to tidy up after it, before that one looks. */
-  #holdReceive(): void {
-    if (this.#wake !== null) this.resumeLater();
+  /** The first that matches leaves the mailbox; null when there is none. @internal */
+  takeFirst<T>(match: Matcher<T> | Predicate, after: MailMark = null): T | null {
+    this.#makeWay();
+    const message = this.#take(match, this.#stillThere(after));
+    return message === NOTHING ? null : (message as T);
   }
 
   /**
-   * As `receive(match, { timeoutMs, otherwise: null })` for a reply, also beside another receive (aside.ts); what came
-   * before the mark costs nothing. `ref`: of the request that it answers. @internal
+   * Before something is asked: its reply comes behind the mark, and a receive beside looks at no mail in this turn, so
+   * that who asks gets to wait for the reply first. @internal
    */
-  receiveAfter<T>(mark: MailMark, match: Matcher<T>, timeoutMs: number, ref: Ref | null = null): Promise<T | null> {
-    const after = this.#stillThere(mark);
-    if (this.#wake === null && this.heldBy === null) {
-      const promise = this.#receive<T>(match, { timeoutMs, otherwise: null }, after);
-      this.#replyTo = ref;
-      return promise;
-    }
-    return this.#receiveAside({ match, ref }, timeoutMs, after) as Promise<T | null>;
+  expectReply(): MailMark {
+    if (this.#wake !== null) this.resumeLater();
+    return this.mailLast;
+  }
+
+  /**
+   * As `receive(match, { timeoutMs, otherwise: null })` for a reply that has one of `refs`, also beside another receive
+   * (aside.ts); what came before the mark costs nothing. @internal
+   */
+  receiveReply<T>(mark: MailMark, refs: readonly Ref[], match: Matcher<T>, timeoutMs: number): Promise<T | null> {
+    if (this.waiting || this.heldBy !== null)
+      return this.#receiveAside({ refs, match }, timeoutMs, mark) as Promise<T | null>;
+    const promise = this.#receive<T>(match, { timeoutMs, otherwise: null }, this.#stillThere(mark));
+    this.#replyTo = refs;
+    return promise;
   }
 
   /** Gives `goesOn` the replies that come from now on, until it says no or the time is up. @internal */
-  receiveWhile(match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown> {
-    return this.#receiveAside({ match, ref: null, goesOn }, timeoutMs, this.mailLast);
+  receiveWhile(refs: readonly Ref[], match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown> {
+    return this.#receiveAside({ refs, match, goesOn }, timeoutMs, this.mailLast);
   }
 
-  /** For who waits for just that reply, if anybody does; it is no mail. @internal */
+  /** For all who wait for just that reply; it is no mail. @internal */
   offer(reply: unknown): void {
-    if (this.#aside?.takes(reply) === true) return;
-    const wake = this.#wake;
-    if (wake === null || this.#replyTo === undefined || !this.#accepts(reply)) return;
-    this.#settle();
-    wake(reply);
+    this.#makeWay();
+    this.#aside?.takes(reply);
   }
 
-  #receiveAside(wait: Omit<Wait, 'wake'>, timeoutMs: number, after: Mail | null): Promise<unknown> {
+  #receiveAside(wait: Omit<Wait, 'wake'>, timeoutMs: number, mark: MailMark): Promise<unknown> {
     if (!this.alive) throw createDeadError('receive');
     assertReceiveOptions({ timeoutMs });
-    const reply = new Promise((wake) => this.#waitAside({ ...wait, wake }, timeoutMs, after));
+    this.#makeWay();
+    const reply = new Promise((wake) => this.#waitAside({ ...wait, wake }, timeoutMs, this.#stillThere(mark)));
     return this.heldBy === null ? reply : this.released().then(() => reply);
   }
 
   #waitAside(wait: Wait, timeoutMs: number, after: Mail | null): void {
     const reply = this.#take(wait.match, after);
     if (reply !== NOTHING) return wait.wake(reply);
-    const aside = (this.#aside ??= new Aside(this.scheduler.timers, () => this.#holdReceive()));
+    const aside = (this.#aside ??= new Aside(this.scheduler.timers, () => {
+      if (this.#aside?.isEmpty === true) this.#aside = null;
+      this.expectReply(); // who is woken tidies up before the receive looks
+    }));
     aside.add(wait);
     // The timeout begins when it goes on.
     if (this.heldBy === null) aside.limit(wait, timeoutMs);
     else void this.released().then(() => aside.limit(wait, timeoutMs));
   }
 
-  #makeWay(wake: (reply: unknown) => void): void {
-    const [match, ref, deadline] = [this.#match as Predicate, this.#replyTo, this.#deadline];
-    if (ref === undefined) throw createBusyError(this.pid);
-    const leftMs = deadline === null ? Infinity : Number(this.scheduler.timers.cancel(deadline));
+  /** Where the receive is for a reply: that has it now, or goes on waiting aside. */
+  #makeWay(): void {
+    if (this.#wake === null || this.#replyTo === null) return;
+    const wait = { refs: this.#replyTo, match: this.#match as Predicate, wake: this.#wake };
+    const leftMs = this.#deadline === null ? Infinity : Number(this.scheduler.timers.cancel(this.#deadline));
     this.#settle();
-    this.#waitAside({ match, ref, wake }, leftMs, this.#seen);
+    this.#waitAside(wait, leftMs, this.#seen);
   }
 
   /** All behind the mark that match leave the mailbox, in one pass. @internal */
   takeAll<T>(match: Matcher<T>, after: MailMark): T[] {
+    this.#makeWay();
     const taken: T[] = [];
     let before = this.#stillThere(after);
     for (;;) {
@@ -308,7 +310,8 @@ export abstract class Receiver {
 
   #receive<T>(match: Predicate | null, options: AnyReceiveOptions | undefined, after: Mail | null): Promise<T> {
     if (!this.alive) throw createDeadError('receive');
-    if (this.#wake !== null) this.#makeWay(this.#wake);
+    this.#makeWay();
+    if (this.#wake !== null) throw createBusyError(this.pid);
     // The timeout begins when it goes on.
     if (this.heldBy !== null) return this.released().then(() => this.#receive(match, options, null));
     if (options !== undefined) assertReceiveOptions(options);
@@ -324,12 +327,12 @@ export abstract class Receiver {
   }
 
   /**
-   * As `receiveAfter` for the answer to a request, with `read` applied to what it resolves to, in one promise instead
+   * As `receiveReply` for the answer to a request, with `read` applied to what it resolves to, in one promise instead
    * of two: what `read` throws rejects. @internal
    */
   receiveRead<T>(mark: MailMark, ref: Ref, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T> {
-    const isAside = this.#wake !== null;
-    const promise = this.receiveAfter(mark, (message) => isAnswerTo(ref, message), timeoutMs, ref);
+    const isAside = this.waiting;
+    const promise = this.receiveReply(mark, [ref], (message) => isAnswerTo(ref, message), timeoutMs);
     const wake = this.#wake;
     if (wake === null || isAside) return promise.then(read);
     this.#wake = (message) => {
@@ -347,7 +350,7 @@ export abstract class Receiver {
     const promise = new Promise(capture);
     this.#wake = captured;
     this.#match = match;
-    this.#replyTo = undefined;
+    this.#replyTo = null;
     if (timeoutMs !== undefined && timeoutMs !== Infinity) {
       this.#startDeadline(timeoutMs, options as AnyReceiveOptions);
     }

@@ -11,6 +11,7 @@ import { BadArgumentError } from '../../runtime/errors.ts';
 import { follower } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isAnswerTo } from '../../runtime/process/message.ts';
+import type { MailMark } from '../../runtime/process/receiver.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Atom, nameAtom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -178,11 +179,11 @@ function askTarget(
   try {
     if (target === undefined) throw fail({ code: 'noproc', why: Exit.noproc });
     if (target instanceof Pid && samePid(target, self.pid)) throw fail({ code: 'calling_self', why: CALLING_SELF });
-    const mark = innerOf(self).markMail();
+    const mark = innerOf(self).expectReply();
     const ref = sendRequestTo(self, target, label, request, true);
     // Not an async function: a call costs one promise.
     return innerOf(self).receiveRead(mark, ref, timeoutMs, (answer) =>
-      answer === null ? giveUp(self, ref, target, fail) : readAnswer(answer as Tuple, target, fail),
+      answer === null ? giveUp(self, ref, mark, target, fail) : readAnswer(answer as Tuple, target, fail),
     );
   } catch (error) {
     return Promise.reject(error as Error);
@@ -190,10 +191,10 @@ function askTarget(
 }
 
 /** The time is up. The reply may have arrived between the deadline and the end of the alias. */
-async function giveUp(self: Self, ref: Ref, target: DirectRef, fail: Fail): Promise<unknown> {
+function giveUp(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: Fail): unknown {
   self.demonitor(ref, { flush: true });
   const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
-  const late = await innerOf(self).receiveAfter(null, isAnswer, 0, ref);
+  const late = innerOf(self).takeFirst(isAnswer, mark);
   if (late !== null) return readAnswer(late, target, fail);
   throw fail({ code: 'timeout', why: Exit.timeout });
 }
@@ -204,7 +205,7 @@ async function giveUp(self: Self, ref: Ref, target: DirectRef, fail: Fail): Prom
  */
 export function sendRequestTo(self: Self, target: DirectRef, label: Atom, request: unknown, isAwaited = false): Ref {
   const isDirect = isAwaited && target instanceof Pid;
-  if (!isAwaited) innerOf(self).markMail(); // its answer may be waited for beside a receive
+  if (!isAwaited) innerOf(self).expectReply();
   const ref = isDirect ? innerOf(self).monitorForCall(target) : self.monitor(target, MONITOR_WITH_ALIAS);
   const from = tuple2(self.pid, new ImproperList(ALIAS_HEAD, ref));
   try {

@@ -15,7 +15,7 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import { GEN_CALL, GEN_CAST } from '../atoms.ts';
 import { holdLane, type GlobalName, type ViaName } from '../start/names.ts';
-import { receiveAnswer } from './answer.ts';
+import { abandon, receiveAnswer } from './answer.ts';
 import { replyTo, resolveServer, sendRequestTo, serverTerm } from './call.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
 
@@ -75,8 +75,8 @@ async function relayRequest(
 }
 
 /** Its reply never shows. */
-function giveUp(self: Self, { ref, relay }: RequestId): void {
-  if (ref !== null) self.demonitor(ref, { flush: true });
+function giveUp(self: Self, { ref, relay, server }: RequestId): void {
+  if (ref !== null && !abandon(self, ref, server)) self.demonitor(ref, { flush: true });
   if (relay !== undefined) self.send(relay, GIVE_UP);
 }
 

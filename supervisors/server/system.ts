@@ -7,6 +7,7 @@ import { QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { onlyAsked } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { isKeptName } from '../start/names.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -22,6 +23,7 @@ import {
   createExitError,
   describeServer,
   requestReply,
+  locate,
   resolveServer,
   serverTerm,
   timeoutTerm,
@@ -215,7 +217,8 @@ export async function stopServer(
   timeoutMs: number = Infinity,
 ): Promise<void> {
   const reason = givenReason(given);
-  const mark = innerOf(self).markMail();
+  if (!isKeptName(server)) locate(self, server); // what is no server is refused here, not in the helper
+  const mark = innerOf(self).expectReply();
   const [helper, monitor] = self.spawnMonitor((own) => {
     // what the caller has sent goes first
     innerOf(own).duty = innerOf(self).sender;
@@ -223,7 +226,7 @@ export async function stopServer(
     if (innerOf(self).gate !== null) innerOf(own).gate = onlyAsked(innerOf(own));
     return askToStop(own, server, reason);
   });
-  const down = await innerOf(self).receiveAfter(mark, isDown(monitor), timeoutMs);
+  const down = await innerOf(self).receiveReply(mark, [monitor], isDown(monitor), timeoutMs);
   if (down === null) {
     self.demonitor(monitor, { flush: true });
     self.exit(helper, Exit.kill);

@@ -138,17 +138,17 @@ export async function startAndWait(
   const { timeoutMs = Infinity, parent, onMonitor } = options;
   const ackRef = self.makeRef();
   const inner = innerOf(self);
-  const mark = inner.markMail();
+  const mark = inner.expectReply();
   const spawned = spawn(tuple3(self.pid, ackRef, parent ?? link) as Starter);
   const [pid, monitor] = isPid(spawned) ? [spawned, self.monitor(spawned)] : await spawned;
   const isDownOfIt = isDown(monitor);
   const isAckOrDown = (message: unknown): message is readonly unknown[] =>
     isDownOfIt(message) || (isTagged(message, ACK, 3) && message[1] instanceof Ref && sameRef(message[1], ackRef));
-  const answer = await inner.receiveAfter(mark, isAckOrDown, timeoutMs);
+  const answer = await inner.receiveReply(mark, [ackRef, monitor], isAckOrDown, timeoutMs);
   if (answer === null) {
     if (link) self.unlink(pid);
     self.exit(pid, Exit.kill);
-    await inner.receiveAfter(mark, isDownOfIt, Infinity);
+    await inner.receiveReply(mark, [monitor], isDownOfIt, Infinity);
     // what it said too late, and an end of its own that came before the unlink
     inner.takeAll((message): message is unknown => isAckOrDown(message) || isExit(pid)(message), mark);
     return failedStart(TIMEOUT);
@@ -156,11 +156,11 @@ export async function startAndWait(
   if (!isDownOfIt(answer)) {
     const result = readStartTerm(answer[2]);
     if (onMonitor !== undefined && result.kind === 'ok') onMonitor(monitor);
-    else if (!self.demonitor(monitor, { info: true })) inner.discardFirst(isDownOfIt, mark);
+    else if (!self.demonitor(monitor, { info: true })) inner.takeFirst(isDownOfIt, mark);
     return result;
   }
   // It ended before it could say anything: its EXIT is answered by the result, as in proc_lib.
-  if (link) await inner.receiveAfter(mark, isExit(pid), 0);
+  if (link) inner.takeFirst(isExit(pid), mark);
   return failedStart(answer.reason);
 }
 

@@ -12,7 +12,7 @@ import { tuple2 } from '../../runtime/term/tuple.ts';
 import { EXIT } from '../atoms.ts';
 import { placeOf, type ClassStart, type Shutdown, type Start } from '../start/child-spec.ts';
 import { StartError } from '../errors.ts';
-import { gatherer } from '../start/gather.ts';
+import { killUnlessDown } from '../start/end.ts';
 import { loadFunction } from '../start/load.ts';
 import { unpackName } from '../start/names.ts';
 import { isRunnable, startClass } from '../start/start-class.ts';
@@ -87,18 +87,14 @@ export function exitsOf(self: Self, pids: readonly Pid[]): TakeExit {
  */
 export async function endChild(self: Self, pid: Pid, shutdown: Shutdown, takeExit?: TakeExit): Promise<unknown> {
   const inner = innerOf(self);
-  const mark = inner.markMail();
-  const isGone = isDown(self.monitor(pid));
+  const mark = inner.expectReply();
+  const monitor = self.monitor(pid);
   self.exit(pid, shutdown === 'brutalKill' ? Exit.kill : Exit.shutdown);
-  let down = await inner.receiveAfter(mark, isGone, typeof shutdown === 'number' ? shutdown : Infinity);
-  if (down === null) {
-    self.exit(pid, Exit.kill);
-    down = (await inner.receiveAfter(mark, isGone, Infinity)) as Down;
-  }
+  const down = await killUnlessDown(self, pid, monitor, mark, typeof shutdown === 'number' ? shutdown : Infinity);
   self.unlink(pid);
   // A child that had ended before is seen in its EXIT only, which may be older than the mark.
   const wasGone = down.reason === Exit.noproc || down.reason === Exit.noconnection;
-  const exit = wasGone && takeExit ? takeExit(pid) : await inner.receiveAfter(wasGone ? null : mark, isExit(pid), 0);
+  const exit = wasGone && takeExit ? takeExit(pid) : inner.takeFirst(isExit(pid), wasGone ? null : mark);
   return exit !== null && down.reason === Exit.noproc ? exit.reason : down.reason;
 }
 
@@ -111,33 +107,32 @@ export async function endChildren(
   children: readonly { readonly pid: Pid; readonly shutdown: Shutdown }[],
   now: () => number,
 ): Promise<ReadonlyMap<string, unknown>> {
+  const inner = innerOf(self);
+  let mark = inner.expectReply();
   const startedAt = now();
   const waiting = children.map(({ pid, shutdown }) => {
     self.exit(pid, shutdown === 'brutalKill' ? Exit.kill : Exit.shutdown);
     const endsAt = typeof shutdown === 'number' ? startedAt + shutdown : Infinity;
-    return { pid, monitor: self.monitor(pid).key, endsAt };
+    return { pid, monitor: self.monitor(pid), endsAt };
   });
-  const running = new Map(waiting.map(({ monitor, pid }) => [monitor, pid.key]));
+  const watched = new Map(waiting.map(({ monitor, pid }) => [monitor.key, pid.key]));
   const reasons = new Map<string, unknown>();
   const [isAnyDown, isAnyExit] = [isDown(), isExit()];
-  const nextGone = gatherer(self, (message): message is Down => isAnyDown(message) && running.has(message.ref.key));
+  const isWatched = (message: unknown): message is Down => isAnyDown(message) && watched.has(message.ref.key);
   // Who has the least time is waited for first, so that nobody's time passes unseen.
   waiting.sort((a, b) => (a.endsAt === b.endsAt ? 0 : a.endsAt - b.endsAt));
-  for (const child of waiting) {
-    while (running.has(child.monitor)) {
-      const gone = await nextGone(Math.max(0, child.endsAt - now()));
-      for (const { ref, reason } of gone) {
-        reasons.set(running.get(ref.key) as string, reason);
-        running.delete(ref.key);
-      }
-      if (gone.length > 0) continue;
-      self.exit(child.pid, Exit.kill);
-      child.endsAt = Infinity;
+  for (const { pid, monitor, endsAt } of waiting) {
+    if (!reasons.has(pid.key)) {
+      const down = await killUnlessDown(self, pid, monitor, mark, Math.max(0, endsAt - now()));
+      // with all that came meanwhile: else each would be searched among all
+      for (const { ref, reason } of [down, ...inner.takeAll(isWatched, mark)])
+        reasons.set(watched.get(ref.key) as string, reason);
+      mark = inner.expectReply();
     }
-    self.unlink(child.pid);
+    self.unlink(pid);
   }
   const isOfThem = (message: unknown): message is ExitMessage => isAnyExit(message) && reasons.has(message.pid.key);
-  for (const { pid, reason } of innerOf(self).takeAll(isOfThem, null))
+  for (const { pid, reason } of inner.takeAll(isOfThem, null))
     if (reasons.get(pid.key) === Exit.noproc) reasons.set(pid.key, reason);
   return reasons;
 }

@@ -8,7 +8,8 @@
  *
  * A task is linked to the process that started it, its owner, and only the owner can await it. The result is a message
  * `{Ref, Result}`, which `Task.await` takes from the mailbox: a server that starts tasks sees it in `handleInfo`
- * instead (`Task.readResult`). After a timeout or a shutdown no late result arrives.
+ * instead (`Task.readResult`). After a timeout or a shutdown no late result arrives. It is given once, to all who
+ * wait for it then; when one of them gives it up, the others get an `exit` with the reason `abandoned`.
  *
  * Source: Elixir 1.14, Task.
  */
@@ -23,7 +24,7 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { createExitError, timeoutTerm } from '../server/call.ts';
 import { CALL_OPTIONS, CALLER_OPTIONS, type CallerOptions, requireCaller } from '../start/caller.ts';
-import { createTakenError, hasCome, receiveAnswer } from '../server/answer.ts';
+import { abandon, createTakenError, isOpen, isToldOfLoss, receiveAnswer } from '../server/answer.ts';
 import { endTask } from './end-task.ts';
 import type { ModuleStart } from '../start/load.ts';
 import type { ChildOptions, ChildSpec, StartPlace } from '../start/child-spec.ts';
@@ -211,7 +212,7 @@ export class Task<Result = unknown> implements TaskHandle {
   static ignore(task: Task, options?: CallerOptions): void {
     const self = ownerOf(task, options, 'Task.ignore');
     self.unlink(task.pid);
-    if (!self.demonitor(task.ref, { info: true })) innerOf(self).discardFirst((one) => isResultOf(task.ref, one), null);
+    if (!abandon(self, task.ref, task.pid)) innerOf(self).takeFirst((one) => isResultOf(task.ref, one), null);
   }
 
   /**
@@ -340,24 +341,36 @@ async function receiveEach<Result>(
     outcomes.set(task, outcome);
     return goesOnAfter(outcome) && awaited.size > 0;
   };
-  if (!innerOf(self).takeAll(isAwaited, null).every(goesOn)) return outcomes;
   const { timeoutMs = TASK_TIMEOUT_MS } = options;
-  if ([...awaited.values()].some(({ ref }) => hasCome(self, ref, timeoutMs))) throw createTakenError();
-  await innerOf(self).receiveWhile(isAwaited, goesOn, timeoutMs);
+  if (isToldOfLoss(self, timeoutMs)) assertNoneTaken(self, tasks);
+  if (!innerOf(self).takeAll(isAwaited, null).every(goesOn)) return outcomes;
+  await innerOf(self).receiveWhile(
+    tasks.map(({ ref }) => ref),
+    isAwaited,
+    goesOn,
+    timeoutMs,
+  );
   return outcomes;
+}
+
+/** Takes nothing: the other results can still be awaited. */
+function assertNoneTaken(self: Self, tasks: readonly Task[]): void {
+  const missing = new Set(tasks.filter(({ ref }) => !isOpen(self, ref)).map(({ ref }) => ref.key));
+  const passOver = (message: unknown): message is never => (missing.delete(refOfResult(message)?.key ?? ''), false);
+  if (missing.size > 0) innerOf(self).takeFirst(passOver, null);
+  if (missing.size > 0) throw createTakenError();
 }
 
 /** Those that have come, and those that are to come. */
 function dropResults(self: Self, tasks: readonly Task[]): void {
   const refs = new Set<string | undefined>(tasks.map(({ ref }) => ref.key));
-  for (const { ref } of tasks) self.demonitor(ref);
+  for (const { ref, pid } of tasks) abandon(self, ref, pid);
   innerOf(self).takeAll((message): message is unknown => refs.has(refOfResult(message)?.key), null);
 }
 
 /** The time is up. A result that came between the deadline and the end of the alias still counts. */
 async function giveUp<Result>(self: Self, task: Task<Result>): Promise<TaskOutcome<Result> | undefined> {
-  self.demonitor(task.ref, { flush: true });
-  return receiveOutcome(self, task, 0);
+  return abandon(self, task.ref, task.pid) ? undefined : receiveOutcome(self, task, 0);
 }
 
 /** `{Why, {Task, Function, [Pid, Timeout]}}`; `why` undefined: the time is up. */

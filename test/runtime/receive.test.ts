@@ -60,10 +60,10 @@ test(
       return message === 'answer';
     };
     for (let i = 0; i < 3; i++) {
-      const mark = process.markMail();
+      const mark = process.expectReply();
       if (i < 2) self.send(self.pid, 'answer');
       else self.sendAfter(1, self.pid, 'answer');
-      assert.equal(await process.receiveAfter(mark, isAnswer, 10_000), 'answer');
+      assert.equal(await process.receiveReply(mark, [], isAnswer, 10_000), 'answer');
     }
     assert.equal(seen, 3);
     for (let i = 0; i < 1000; i++) assert.equal(await self.receive(), i);

@@ -150,9 +150,9 @@ test('what comes behind a mark is found, also when the mail at the mark has been
     const inner = innerOf(self);
     const isNumber = (message: unknown): message is number => typeof message === 'number';
     for (const message of [1, 'last']) self.send(self.pid, message);
-    const mark = inner.markMail();
+    const mark = inner.expectReply();
     for (const message of [2, 'other', 3, 4]) self.send(self.pid, message);
-    assert.equal(await inner.receiveAfter(mark, isNumber, 0), 2);
+    assert.equal(await inner.receiveReply(mark, [], isNumber, 0), 2);
     await self.receive((message) => message === 'last');
     assert.deepEqual(inner.takeAll(isNumber, mark), [1, 3, 4]);
     assert.deepEqual(self.processInfo().messages, ['other']);

@@ -9,7 +9,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Receiver } from '../../runtime/process/receiver.ts';
 import { Agent, GenServer, Next, replyTo, Supervisor, Task, type Call, type From } from '../../supervisors/index.ts';
 import { createTestNode } from './kit.ts';
-import { assertLinear } from './linear.ts';
+import { assertLinear, assertLinearFar } from './linear.ts';
 import { PlacedCounter } from './placed-counter.ts';
 
 const node = createTestNode();
@@ -130,6 +130,62 @@ test('a task that is being awaited can be shut down, also twice, and all who wai
   assert.deepEqual((await besideReceive(cancel))[1], []);
 });
 
+test('all who wait for one task hear how it ends, or that it was given up', async () => {
+  const forever = { timeoutMs: Infinity };
+  const waits = [
+    (task: Task) => Task.await(task, forever),
+    (task: Task) => Task.awaitMany([task], forever).then(([value]) => value),
+    (task: Task) => Task.yield(task, forever).then((end) => (end?.kind === 'ok' ? end.value : end?.reason)),
+  ];
+  const ends: (readonly [unknown, (task: Task, self: Self) => unknown])[] = [
+    ['result', (task, self) => self.send(task.pid, 'result')],
+    [Exit.shutdown, (task) => Task.shutdown(task)],
+    [atom('abandoned'), (task) => Task.ignore(task)],
+    [atom('abandoned'), (task) => assert.rejects(Task.await(task, { timeoutMs: 1 }), { code: 'timeout' })],
+    [atom('abandoned'), (task) => assert.rejects(Task.awaitMany([task], { timeoutMs: 1 }), { code: 'timeout' })],
+  ];
+  const tryAll = async (self: Self): Promise<void> => {
+    self.trapExit(false);
+    for (const [expected, end] of ends)
+      for (const some of waits.flatMap((one) => [[one], ...waits.map((other) => [one, other])])) {
+        const task = Task.async((own) => own.receive());
+        const heard = some.map((wait) => wait(task).catch(({ why }: { why: unknown }) => why));
+        await end(task, self);
+        for (const one of heard) assert.equal(await one, expected);
+      }
+    assert.deepEqual(self.processInfo().messages, []);
+  };
+  await node.run(tryAll);
+  assert.deepEqual((await besideReceive(tryAll))[1], []);
+});
+
+test('so do all who wait for a request that one of them gives up', () =>
+  node.run(async () => {
+    const server = await Gatherer.startLink(9);
+    const request = GenServer.sendRequest(server, 1);
+    const heard = [Infinity, 1].map((timeoutMs) => GenServer.receiveResponse(request, { timeoutMs }));
+    assert.deepEqual(await Promise.all(heard), [{ kind: 'failed', reason: atom('abandoned'), server }, undefined]);
+  }));
+
+test('nobody waits for ever for a result that he has had, and the results of other tasks are kept then', () =>
+  node.run(async () => {
+    const [kept, had] = [Task.async(() => 1), Task.async(() => 2)];
+    await Task.await(had);
+    await assert.rejects(Task.await(had, { timeoutMs: Infinity }), { code: 'receive_pending' });
+    await assert.rejects(Task.awaitMany([kept, had], { timeoutMs: Infinity }), { code: 'receive_pending' });
+    assert.equal(await Task.await(kept), 1);
+  }));
+
+test('starts side by side cost as much as there are, also when the last is done first', () =>
+  assertLinearFar(2000, (count) =>
+    node.run(async () => {
+      const server = await Gatherer.startLink(count);
+      const init = () => GenServer.call(server, 1, { timeoutMs: Infinity });
+      const agents = await Promise.all(Array.from({ length: count }, () => Agent.start(init)));
+      await Promise.all(agents.map((agent) => Agent.stop(agent)));
+    }),
+  ));
+
 test('who awaits an answer that the receive has taken already is told so, and does not hang', async () => {
   const [, got] = await besideReceive(async () => {
     const request = GenServer.sendRequest(await Gatherer.start(1), 1);
@@ -182,6 +238,7 @@ test('a wrong timeout, or what is no server, is refused before anything is sent'
       code: 'badarg',
       message: /await/,
     });
+    await assert.rejects(GenServer.stop(Promise.resolve(agent) as unknown as Pid), { code: 'badarg' });
     for (const none of [undefined, null, { name: 'early' }])
       await assert.rejects(GenServer.call(none as unknown as Pid, 1), { code: 'badarg', message: /a server is a pid/ });
   }));

@@ -231,7 +231,7 @@ export class Relations {
         this.#aliases.drop(self, this.#scheduler.countOf(ref));
       this.#unwatch(self, held);
     }
-    if (options.flush === true && !found) self.discardFirst(isDownOf(ref));
+    if (options.flush === true && !found) self.takeFirst(isDownOf(ref));
     return options.info === true ? found : true;
   }
 
