@@ -15,11 +15,11 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { assertSendable } from '../../runtime/term/sendable.ts';
 import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { EXIT, GEN_CALL, GEN_CAST, SYSTEM } from '../../supervisors/atoms.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { aliasOf } from '../../supervisors/server/call.ts';
 import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { castTo, CLUSTER } from './cast.ts';
-import { GEN_CALL } from '../../runtime/process/message.ts';
 
 // also while they are free, as between two starts
 reserveNames(/^\$|^(Paxtor|Quorate)\.|\.(Acceptor|Proposer|Learner|StandIn)(\.\d+)?$/);
@@ -50,10 +50,15 @@ export function guard(self: Self, what: string, { calls = NOTHING, messages = NO
       const isCaller = isAnswerable(caller);
       if (isCaller && calls(message[2])) return true;
       if (isCaller) replyTo(self, caller as unknown as From, REFUSED);
-    } else if (messages(message, from.name)) return true;
+    } else if (!isForEveryServer(message) && messages(message, from.name)) return true;
     refused.add(from.name);
     return false;
   };
+}
+
+/** These a server answers or obeys before its callbacks see them, whatever else they look like. */
+function isForEveryServer(message: unknown): boolean {
+  return isTagged(message, GEN_CAST, 3) || isTagged(message, SYSTEM, 3) || isTagged(message, EXIT, 3);
 }
 
 /**

@@ -106,8 +106,6 @@ function writeSet(writer: ValueWriter, set: ReadonlySet<unknown>, left: number):
   }
   order?.sort();
   writer.u8(Tag.NIL);
-  // as a key it could not be read again: 1 and 1n are written alike
-  if (writer.canonical && hasEqualKeys(new Map(Array.from(set, (item) => [item, null])))) throw REFUSED;
 }
 
 /** Its own fields are there only when it has some, as a map and seventh element. */

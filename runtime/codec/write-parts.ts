@@ -108,19 +108,39 @@ export class PairOrder {
     (this.#pairs.at(-1) as { keyEnd: number }).keyEnd = this.#writer.position;
   }
 
+  /** Refuses keys that are written alike, as 1 and 1n are: they could not be read again. */
   sort(): void {
-    const first = this.#pairs[0];
-    if (first === undefined) return;
-    const source = Buffer.from(this.#writer.copy(first.start));
-    const pieces = this.#pairs.map(({ start, keyEnd }, i) => {
-      const end = this.#pairs[i + 1]?.start ?? this.#writer.position;
-      const piece = source.subarray(start - first.start, end - first.start);
-      return { piece, key: keyEnd === 0 ? piece : piece.subarray(0, keyEnd - start) };
+    if (this.#pairs.length < 2) return;
+    const { buffer, position } = this.#writer;
+    const pieces = this.#pairs.map(({ start, keyEnd }, i): Piece => {
+      const end = this.#pairs[i + 1]?.start ?? position;
+      return { start, end, key: buffer.subarray(start, keyEnd === 0 ? end : keyEnd) };
     });
-    pieces.sort((a, b) => Buffer.compare(a.key, b.key));
-    this.#writer.position = first.start;
-    for (const { piece } of pieces) this.#writer.bytes(piece);
+    const { start } = pieces[0] as Piece;
+    pieces.sort(byKey);
+    if (pieces.some((piece, i) => i > 0 && byKey(pieces[i - 1] as Piece, piece) === 0)) throw REFUSED;
+    arrange(buffer, start, pieces);
   }
+}
+
+interface Piece {
+  readonly start: number;
+  readonly end: number;
+  readonly key: Uint8Array;
+}
+
+const byKey = (a: Piece, b: Piece): number => Buffer.compare(a.key, b.key);
+
+/** In that order, from `at` on. The largest is moved in place: it may be nested, and moved again at each level. */
+function arrange(buffer: Uint8Array, at: number, pieces: readonly Piece[]): void {
+  const largest = pieces.reduce((a, b) => (b.end - b.start > a.end - a.start ? b : a));
+  const copyOf = (some: readonly Piece[]): Uint8Array =>
+    Buffer.concat(some.map(({ start, end }) => buffer.subarray(start, end)));
+  const index = pieces.indexOf(largest);
+  const [before, after] = [copyOf(pieces.slice(0, index)), copyOf(pieces.slice(index + 1))];
+  buffer.copyWithin(at + before.length, largest.start, largest.end);
+  buffer.set(before, at);
+  buffer.set(after, at + before.length + largest.end - largest.start);
 }
 
 export function writeAtom(writer: ByteWriter, atom: Atom): void {

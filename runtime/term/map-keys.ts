@@ -4,6 +4,7 @@
  *
  * `termKey` gives terms that are equal there (`=:=`) the same string, and different ones different strings.
  */
+import { createHash } from 'node:crypto';
 import { Atom } from './atom.ts';
 import { errorFields } from './error-fields.ts';
 import { kindOf, typedArrayName, type TypedArray } from './kind.ts';
@@ -27,13 +28,17 @@ export const KEY_DEPTH_MAX = 66;
 
 /** The engine hashes a longer text by its length alone. */
 export const HASHED_CHARACTERS_MAX = 16_383;
+const CHARACTERS_MAX = 1024;
 
 /** True when two keys of the map would be one key at a BEAM node. */
 export function hasEqualKeys(map: ReadonlyMap<unknown, unknown>): boolean {
   if (map.size < 2 || !hasObjectKey(map)) return false;
-  const keys = Array.from(map.keys(), termKey);
-  if (keys.every(({ length }) => length <= HASHED_CHARACTERS_MAX)) return new Set(keys).size < map.size;
-  return keys.sort().some((key, i) => key === keys[i + 1]);
+  return new Set(Array.from(map.keys(), termKey)).size < map.size;
+}
+
+/** A long text as its digest: long ones in one Map cost their square, and nested ones their size at each level. */
+export function shortened(key: string): string {
+  return key.length <= CHARACTERS_MAX ? key : `#${createHash('sha256').update(key, 'utf16le').digest('hex')}`;
 }
 
 /** Strings, numbers and atoms are equal there only if they are here. */
@@ -66,6 +71,10 @@ function isAtomValue(key: unknown): boolean {
 
 /** Recursive: only for sendable terms. */
 export function termKey(value: unknown): string {
+  return shortened(wholeKey(value));
+}
+
+function wholeKey(value: unknown): string {
   switch (typeof value) {
     case 'number':
       return numberKey(value);
@@ -142,7 +151,7 @@ function objectKey(value: object): string {
     case 'object':
       return pairsKey(
         'm(',
-        Object.entries(value).map(([key, item]) => [textKey(key), item]),
+        Object.entries(value).map(([key, item]) => [termKey(key), item]),
       );
     case 'struct':
       return pairsKey(

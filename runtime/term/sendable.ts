@@ -19,6 +19,9 @@ export const DEPTH_MAX = 1100;
 /** From this depth on a value is looked through for cycles, and its levels are counted, before it is walked further. */
 export const DEPTH_BEFORE_CHECK = 32;
 
+/** Characters of a key in a path. */
+const KEY_SHOWN_MAX = 300;
+
 const JS_ATOM = nameAtom('$js');
 
 /** Classes of terms: of these names, one that is not known is of another copy of this library. */
@@ -164,12 +167,12 @@ function* entriesOf(map: ReadonlyMap<unknown, unknown>): Generator<Child, void> 
 }
 
 function fieldStep(key: string): string {
-  return /^[A-Za-z_$][\w$]*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
+  return key.length <= KEY_SHOWN_MAX && /^[A-Za-z_$][\w$]*$/.test(key) ? `.${key}` : `[${mapKeyText(key)}]`;
 }
 
 function mapKeyText(key: unknown): string {
   return typeof key === 'string'
-    ? JSON.stringify(key)
+    ? JSON.stringify(key.length > KEY_SHOWN_MAX ? `${key.slice(0, KEY_SHOWN_MAX)}...` : key)
     : typeof key === 'bigint'
       ? `${describeTerm(key, 100)}n`
       : String(key);

@@ -6,7 +6,8 @@
  * which tells him that nothing was done. Casts whose senders wait to hear of them are among `Casts` as far as they fit.
  */
 import { encodeTerm } from '../../runtime/codec/terms.ts';
-import { createDown, DOWN, isCast } from '../../runtime/process/message.ts';
+import { createDown, DOWN, isCast, isFrom } from '../../runtime/process/message.ts';
+import { reasonOf } from '../../runtime/process/exit.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -65,10 +66,17 @@ export function readHandOver(request: unknown): HandOver | null {
   return { idleMs: request[1], leaveMs: typeof request[2] === 'number' ? request[2] : null };
 }
 
-/** Calls `onLate` when the process is still there after that time. */
+/** Calls `onLate` when the process is still there after that time. What that throws ends only the process. */
 export function limitEnd(self: Self, leaveMs: number | null, onLate: () => void): void {
   if (leaveMs === null) return;
-  const timer = innerOf(self).scheduler.env.setTimer(leaveMs, onLate, true);
+  const onTime = (): void => {
+    try {
+      onLate();
+    } catch (thrown) {
+      innerOf(self).end(reasonOf(thrown));
+    }
+  };
+  const timer = innerOf(self).scheduler.env.setTimer(leaveMs, onTime, true);
   self.signal.addEventListener('abort', () => timer.cancel());
 }
 
@@ -122,7 +130,8 @@ export function endHandedOver(self: Self, from: From, handed: unknown, reason: A
     .filter(isKept)
     .map((cast) => takeCast(self, cast));
   replyTo(self, from, tuple3(HANDED_OVER, handed, casts));
-  for (const message of messages) if (isTagged(message, GEN_CALL, 3)) refuse(self, message[1] as From);
+  for (const message of messages)
+    if (isTagged(message, GEN_CALL, 3) && isFrom(message[1])) refuse(self, message[1] as From);
   innerOf(self).end(reason);
 }
 

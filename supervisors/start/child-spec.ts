@@ -10,7 +10,6 @@ import { equalTerms } from '../../runtime/term/equal.ts';
 import { termKey } from '../../runtime/term/map-keys.ts';
 import { kindOf } from '../../runtime/term/kind.ts';
 import { canBeWrapped } from './can-be-wrapped.ts';
-import { shortened } from './canonical-id.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
 import { isStruct, struct } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -199,7 +198,7 @@ export function checkChildSpecs(given: readonly unknown[], autoShutdown: AutoShu
   const ids = new Set<string>();
   for (const one of given) {
     const spec = checkChildSpec(one, autoShutdown);
-    const key = shortened(termKey(spec.id));
+    const key = termKey(spec.id);
     // ids that cannot be sent share their key
     if (ids.has(key) && checked.some((other) => equalTerms(other.id, spec.id))) {
       throw specError('id', spec.id, 'unique in its supervisor', tagged('duplicate_child_name', spec.id), spec.id);

@@ -7,7 +7,6 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { kindOf } from '../../runtime/term/kind.ts';
 import { termKey } from '../../runtime/term/map-keys.ts';
-import { shortened } from '../start/canonical-id.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { CHILD, ERROR, FAILED_TO_START_CHILD, OK, TOO_MANY_RESTARTS } from '../atoms.ts';
@@ -267,7 +266,7 @@ export class StaticChildren implements ChildKeeper {
 /** What cannot be sent, such as a function, is equal only to itself. */
 function keyOf(id: unknown): unknown {
   if (typeof id === 'function' || typeof id === 'symbol') return id;
-  return typeof id === 'object' && id !== null && kindOf(id) === 'refused' ? id : shortened(termKey(id));
+  return typeof id === 'object' && id !== null && kindOf(id) === 'refused' ? id : termKey(id);
 }
 
 /** `{ok, Pid}`, `{ok, Pid, Info}`, `{ok, undefined}` for ignore, `{error, Reason}`. */

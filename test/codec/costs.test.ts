@@ -17,24 +17,13 @@ import { describeTerm } from '../../runtime/term/describe.ts';
 import { isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import { KEY_DEPTH_MAX } from '../../runtime/term/map-keys.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
+import { costOf } from '../kit/cost.ts';
 import { heapKept } from '../kit/heap.ts';
 import { unlessThorough } from '../kit/thorough.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 const size32 = (size: number): Buffer => hex(size.toString(16).padStart(8, '0'));
 const isBad = (error: unknown): boolean => hasCode(error, 'bad_frame');
-
-/** Milliseconds of processor, not of the clock, which others on the machine hold up; the least of some rounds. */
-function costOf(run: () => void): number {
-  let least = Infinity;
-  for (let i = 0; i < 4; i++) {
-    const before = process.cpuUsage();
-    run();
-    const { user, system } = process.cpuUsage(before);
-    least = Math.min(least, (user + system) / 1000);
-  }
-  return least;
-}
 
 /** Sixteen times as much takes sixteen times as long, and not 256 times; half of that, in powers, is allowed. */
 function assertLinear(t: { diagnostic(text: string): void }, sizes: number, run: (size: number) => () => void): void {

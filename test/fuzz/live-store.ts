@@ -124,7 +124,17 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
 
 const WRONG: readonly unknown[] = [
   ...[null, true, 0, -1, 1.5, 2 ** 40, 2 ** 53, 10n ** 30n, '', 'x', 'x'.repeat(300), '__proto__', [], {}, [1, 2, 3]],
-  ...[a('x'), a('$js'), peer, tuple(), tuple(1, 2), new Map([[1, 2]]), new Uint8Array(3), new Error('x')],
+  ...[
+    a('x'),
+    a('$js'),
+    a('$gen_cast'),
+    peer,
+    tuple(),
+    tuple(1, 2),
+    new Map([[1, 2]]),
+    new Uint8Array(3),
+    new Error('x'),
+  ],
   // no text and no number can be made of these
   ...[{ toString: 1 }, [{ toString: 1 }]],
 ];

@@ -5,13 +5,14 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { after, test } from 'node:test';
-import { atom, Exit, LocalNode, tuple, type Pid, type Self } from '../../runtime/index.ts';
+import { atom, Exit, isDown, LocalNode, tuple, type Pid, type Self } from '../../runtime/index.ts';
 import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import {
   Agent,
   GenServer,
   getState,
   getStatus,
+  Next,
   Pg,
   Registry,
   replaceState,
@@ -155,3 +156,17 @@ test('sys of Erlang gets state and status of a server of ours, suspends, traces 
   }
   await erlang.printed(/^unknown .*unknown_system_msg/m);
 });
+
+test('a hand-over that runs out of time ends its server only, whatever is in the mailbox', () =>
+  node.run(async (self) => {
+    class Slow extends GenServer<null> {
+      override init = () => Next.ok(null);
+      override terminate = () => new Promise<void>(() => undefined);
+    }
+    for (const mail of [tuple(atom('$gen_call'), 1, 1), tuple(atom('$gen_cast'), nested(DEPTH_MAX - 1))]) {
+      const { pid, ref } = await Slow.startMonitor();
+      self.send(pid, tuple(atom('system'), tuple(self.pid, 1), tuple(atom('$hand_over'), 0, 0)));
+      self.send(pid, mail);
+      await self.receive(isDown(ref), { timeoutMs: 10_000 });
+    }
+  }));
