@@ -17,6 +17,16 @@ const NEXT = 'what Next makes, with nothing after the state but { timeoutMs }, {
 const CALLBACK = /^handle[A-Z]\w+$/;
 const CALLS: ReadonlySet<unknown> = new Set([nameAtom('gen_server'), nameAtom('gen_statem')]);
 
+/** OTP's reasons have no place for these words. */
+const RIGHT_FLAGS: ReadonlyMap<string, string> = new Map([
+  ['invalid_strategy', "it is 'oneForOne'; or, unless it is dynamic, 'oneForAll', 'restForOne' or 'simpleOneForOne'"],
+  ['invalid_intensity', 'it is a whole number from 0'],
+  ['invalid_period', 'periodMs is a number of milliseconds above 0'],
+  ['invalid_auto_shutdown', "it is 'never', 'anySignificant' or 'allSignificant'"],
+  ['invalid_max_children', 'it is a whole number from 0, or Infinity'],
+  ['invalid_extra_arguments', 'they are a list'],
+]);
+
 const about = (what: string, why: Explained): Explained => ({ ...why, text: `${what}: ${why.text}` });
 
 export const explainBehaviour: Explanation = (reason, explain) => {
@@ -49,6 +59,8 @@ function explainRefusedInit(tag: unknown, why: unknown): string | undefined {
   if (isTagged(why, UNKNOWN_FIELD, 2)) return `${what}: ${nameOf(why[1])}`;
   const [word, ...found] = isTuple(why) ? why : [why];
   const text = [nameOf(word).replaceAll('_', ' '), ...found.map((part) => describeValue(part))].join(' ');
-  const hint = tag === START_SPEC ? '; Supervisor.checkChildSpecs(children) says which, and what would be right' : '';
-  return `${what}: ${text}${hint}`;
+  if (tag === START_SPEC)
+    return `${what}: ${text}; Supervisor.checkChildSpecs(children) says which, and what would be right`;
+  const right = RIGHT_FLAGS.get(nameOf(word));
+  return `${what}: ${text}${right === undefined ? '' : `; ${right}`}`;
 }

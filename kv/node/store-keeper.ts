@@ -2,6 +2,7 @@
  * Keeps the store of a node running, from the thread that started the node. A system thread that dies takes the tree
  * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
  */
+import { distChannel, type DistReport } from '../../runtime/channels.ts';
 import { realEnv, repeat, sleep } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
@@ -66,6 +67,7 @@ export class StoreKeeper {
         this.#standIns.push(spawnShut(node, (self) => standInForLocks(self, locks.stopMs), { name: LOCK_STAND_IN }));
     }
     await this.#startRoot(this.#tree);
+    if (node.systemThread !== 0) distChannel.subscribe(this.#onDist);
     node.on('thread', (thread, what) => {
       if (thread !== node.systemThread) return;
       this.#stuck = null;
@@ -79,6 +81,13 @@ export class StoreKeeper {
       this.#stuck = ended ? null : { sinceMs: realEnv.now() - durationMs, text };
     });
   }
+
+  /** It is in the log already. */
+  readonly #onDist = (report: unknown): void => {
+    const { node, code, message } = report as DistReport;
+    if (node === this.#node.name && code === 'restart_failed' && this.#ended !== null)
+      this.#ended = `the store of this node waits for its thread: ${message}`;
+  };
 
   /** Why the store does not answer now, after it did. */
   get trouble(): string | null {
@@ -112,6 +121,7 @@ export class StoreKeeper {
 
   async stop(): Promise<void> {
     this.#isStopping = true;
+    distChannel.unsubscribe(this.#onDist);
     const root = this.#root;
     if (root === null) return;
     if (!this.#node.isStopping) spawnShut(this.#node, standIn, { name: STOPPING });

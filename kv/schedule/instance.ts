@@ -46,6 +46,12 @@ const LOOK_MS = 1000;
 /** Until a store that ended here is looked for again. */
 const AGAIN_MS = 1000;
 
+/** By the code of an error: what no further attempt mends. */
+const BARRED = [
+  ['write_once', 'somebody has put a value for good in its place: give it another name'],
+  ['bad_frame', 'somebody has written what cannot be read in its place: Schedule.remove lets it begin anew'],
+] as const;
+
 export interface Wanted {
   readonly name: string;
   readonly plan: Plan;
@@ -123,9 +129,9 @@ export class Instance {
         }
       } catch (error) {
         unlessOfStore(error);
-        if (hasCode(error, 'write_once') && !isTold) {
-          const text = `schedule ${name} cannot run, since somebody has put a value for good in its place: give it another name`;
-          castTo(own, CLUSTER, { kind: 'said', level: 'error', text });
+        const why = BARRED.find(([code]) => hasCode(error, code))?.[1];
+        if (why !== undefined && !isTold) {
+          castTo(own, CLUSTER, { kind: 'said', level: 'error', text: `schedule ${name} cannot run, since ${why}` });
           isTold = true;
         }
       }

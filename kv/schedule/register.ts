@@ -2,6 +2,7 @@
  * Where the record of a schedule lies, and how it is changed. The cluster's register decides; a copy in a bucket that
  * outlives the cluster (`keptIn`) only follows it, and is looked at by instances that begin.
  */
+import { hasCode } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -91,10 +92,17 @@ export async function findCopy(
   return readRecord(await Register.get(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }));
 }
 
+/** Bytes that are no term are no record either. */
+export function getRecord(key: unknown): Promise<ScheduleRecord | null> {
+  const unlessUnreadable = (error: Error): Promise<never> | null =>
+    hasCode(error, 'bad_frame') ? null : Promise.reject(error);
+  return Register.get(key, { bucket: LOCK_BUCKET }).then(readRecord, unlessUnreadable);
+}
+
 /** With its copy. Resolves to whether there was one. */
 export async function removeRecord(name: string, keptIn: string | undefined): Promise<boolean> {
   const key = recordKeyOf(name);
-  const bucket = keptIn ?? readRecord(await Register.get(key, { bucket: LOCK_BUCKET }))?.plan.keptIn;
+  const bucket = keptIn ?? (await getRecord(key))?.plan.keptIn;
   const wasKept = bucket !== undefined && (await Register.delete(key, { bucket }));
   return (await Register.delete(key, { bucket: LOCK_BUCKET })) || wasKept;
 }
@@ -104,9 +112,9 @@ export async function dropCopy({ signal }: Self, name: string, bucket: string): 
   await Register.delete(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }).catch(unlessOfStore);
 }
 
-/** For work that others do when the store of this node has ended. */
+/** For work that others do when the store of this node has ended, or that waits for a record that can be read. */
 export function unlessOfStore(error: unknown): void {
-  if (!(error instanceof StoreError)) throw error;
+  if (!(error instanceof StoreError) && !hasCode(error, 'bad_frame')) throw error;
 }
 
 interface Line {

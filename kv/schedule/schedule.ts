@@ -14,7 +14,6 @@ import { keepsLocks } from '../locks/lock-client.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
-import { Register } from '../keys/register.ts';
 import { onAbort, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
@@ -22,7 +21,7 @@ import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { readPlan, type ScheduleOptions } from './options.ts';
 import { idByHand, pauseOrResume, runNow, type ScheduleRecord } from './record.ts';
-import { changeRecord, keepCopy, recordKeyOf, removeRecord, SCHEDULE } from './register.ts';
+import { changeRecord, getRecord, keepCopy, recordKeyOf, removeRecord, SCHEDULE } from './register.ts';
 import { pastTickOf, statusOf, type PastTick, type ScheduleStatus } from './status.ts';
 import { readRecord } from './read-record.ts';
 
@@ -224,8 +223,7 @@ async function list(): Promise<ScheduleStatus[]> {
   const ofSchedules = accepted('Schedule.list', createPrefix(tuple(SCHEDULE), 'prefix'));
   const cells = await collectCells(at, LOCK_BUCKET, ofSchedules);
   if (cells === null) throw isBucketHere(at, LOCK_BUCKET) ? noQuorum(LOCK_BUCKET) : noBucket(LOCK_BUCKET);
-  const read = (key: Key): Promise<ScheduleRecord | null> =>
-    Register.get(decodeKey(key), { bucket: LOCK_BUCKET }).then(readRecord);
+  const read = (key: Key): Promise<ScheduleRecord | null> => getRecord(decodeKey(key));
   const records = await Promise.all(Array.from(cells.keys(), read));
   return records
     .filter((record) => record !== null)

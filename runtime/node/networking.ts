@@ -43,9 +43,7 @@ export class Networking {
     const { thread, threads } = this.#node;
     const { nodeName, creation } = thread.scheduler;
     const given = networkOptions({ nodeName: nodeName.name, creation }, this.#node.options);
-    // the program may have left its folder since, or given up its rights
-    if (given.tls !== null)
-      this.#tls = await readPems(given.tls).catch((error: Error) => this.#tls ?? Promise.reject(error));
+    if (given.tls !== null) this.#tls = await readPems(given.tls).catch((error: Error) => this.#formerTls(error));
     const options = { ...given, tls: this.#tls };
     this.port = await (threads === null ? this.#startHere(options) : this.#startThere(threads, options));
     await Promise.all(Array.from(this.#cookies, ([node, cookie]) => thread.setCookie(node, cookie)));
@@ -53,7 +51,7 @@ export class Networking {
 
   /** Under the same name and creation, until it works; then it dials. False: it is not wanted any more. */
   async restart(dial: () => Promise<unknown>): Promise<boolean> {
-    const { env, nodeName, spawner } = this.#node.thread.scheduler;
+    const { env, spawner } = this.#node.thread.scheduler;
     for (const turn = ++this.#turn; turn === this.#turn;) {
       try {
         await this.start();
@@ -61,8 +59,7 @@ export class Networking {
         // dials end with their thread, before its loss is told
         return turn === this.#turn && !spawner.isAway(this.#node.systemThread);
       } catch (error) {
-        const message = `network not restarted: ${String(error)}`;
-        distChannel.publish({ node: nodeName.name, peer: nodeName.name, code: 'restart_failed', message });
+        this.#report('restart_failed', `network not restarted: ${String(error)}`);
         await sleep(env, AGAIN_MS, true);
       }
     }
@@ -78,6 +75,18 @@ export class Networking {
   async stop(): Promise<void> {
     this.#turn += 1;
     await this.#own?.stop();
+  }
+
+  /** The program may have left its folder since, or given up its rights. */
+  #formerTls(error: Error): TlsOptions {
+    if (this.#tls === null) throw error;
+    this.#report('tls_unreadable', `the certificates that were read before are used: ${error.message}`);
+    return this.#tls;
+  }
+
+  #report(code: string, message: string): void {
+    const { name } = this.#node.thread.scheduler.nodeName;
+    distChannel.publish({ node: name, peer: name, code, message });
   }
 
   async #startThere(threads: Threads, options: NetworkOptions): Promise<number> {

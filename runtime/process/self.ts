@@ -95,8 +95,8 @@ export interface PlacedSpawnOptions {
   readonly isolated?: boolean;
   /**
    * With `isolated`: how much the JavaScript heap of its thread may grow, in megabytes (at least 16). Buffers do not
-   * count. On Node 24 a thread that fills its heap with large arrays in one go can still end the whole program: the
-   * limit is then met inside V8.
+   * count. A thread that meets the limit with a large allocation, as of an array that grows, can still end the whole
+   * program: V8 gives up before Node has stopped the thread.
    */
   readonly memoryLimitMb?: number;
   /** The node; only modules that its application registered can be started there (`notsup` otherwise). */

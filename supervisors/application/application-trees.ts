@@ -2,6 +2,7 @@
  * The trees of an application: each a supervisor, linked to the application's process, started in order and ended in
  * reverse.
  */
+import { sleep } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { isDown, isExit, type ExitMessage } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -44,6 +45,8 @@ export interface StopReport {
 }
 
 const STOP_TIMEOUT_MS = 30_000;
+/** How long other threads have in all to say what is below their supervisors, before a tree is killed. */
+const LOOK_MS = 250;
 
 export class ApplicationTrees {
   readonly #specs: readonly ApplicationSpec[];
@@ -136,12 +139,16 @@ export class ApplicationTrees {
   }
 }
 
-/** Kills a supervisor and what is linked to it, down through those of this thread: a child might trap its exit. */
+/** Kills a supervisor and what is linked to it, down through those of this node: a child might trap its exit. */
 async function killTree(self: Self, top: Pid): Promise<void> {
   const found = new Map([[top.key, top]]);
+  // another thread may be what does not answer
+  const tooLate = sleep(innerOf(self).scheduler.env, LOOK_MS, true);
   for (const pid of found.values()) {
-    // another thread may be what does not answer
-    const info = placeOfTarget(self, pid) === 'thread' ? await self.processInfo(pid) : undefined;
+    const place = placeOfTarget(self, pid);
+    if (place === 'away') continue;
+    const asked = self.processInfo(pid).catch(() => undefined);
+    const info = await (place === 'thread' ? asked : Promise.race([asked, tooLate]));
     if (info?.kind !== 'supervisor') continue;
     for (const child of info.links) if (!samePid(child, self.pid)) found.set(child.key, child);
   }

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
 import { canonicalKey, decodeCanonicalKey } from '../../runtime/codec/canonical.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
@@ -21,10 +22,18 @@ import { times } from '../kit/thorough.ts';
 
 const keep = { keepFloats: true };
 
+/** Node 20.12 takes equal Sets for different when they share an object, as ours do atoms: there the bytes decide. */
+const assertSame: (actual: unknown, expected: unknown) => void = isDeepStrictEqual(
+  new Set([keep, {}]),
+  new Set([keep, {}]),
+)
+  ? assert.deepStrictEqual
+  : (actual, expected) => assert.deepStrictEqual(encodeTerm(actual), encodeTerm(expected));
+
 test('any term comes back from its encoding as it was', () => {
   fc.assert(
     fc.property(anyTerm, (value) => {
-      assert.deepStrictEqual(decodeTerm(encodeTerm(value), keep), value);
+      assertSame(decodeTerm(encodeTerm(value), keep), value);
     }),
     { numRuns: times(600) },
   );
@@ -33,7 +42,7 @@ test('any term comes back from its encoding as it was', () => {
 test('a local copy of any term is what encoding and decoding gives', () => {
   fc.assert(
     fc.property(anyTerm, (value) => {
-      assert.deepStrictEqual(copyTerm(value), decodeTerm(encodeTerm(value), keep));
+      assertSame(copyTerm(value), decodeTerm(encodeTerm(value), keep));
     }),
     { numRuns: times(400) },
   );

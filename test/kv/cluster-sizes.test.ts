@@ -156,6 +156,7 @@ test('a node that only joins need know neither the size nor which of its names a
 test('one that others take for a founder is told that it is none by its own options', () =>
   withInside(async (cluster) => {
     await cluster.start(1, { founders: [cluster.name(1), 'web1@127.0.0.1', 'web2@127.0.0.1'] });
-    await cluster.start(11, { name: 'web1@127.0.0.1', join: [cluster.name(1)] });
+    const web = await cluster.start(11, { name: 'web1@127.0.0.1', join: [cluster.name(1)] });
+    await eventually(() => web.health().waits.join().includes('waits for a cluster that it fits; refused: '));
     await eventually(() => cluster.log.join().includes('web1@127.0.0.1 was started with other founders'));
   }));

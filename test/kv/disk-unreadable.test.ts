@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram, type ProgramFile } from './kit/cluster-program.ts';
@@ -23,8 +23,9 @@ async function startAll(cluster: ClusterProgram, numbers: readonly number[]): Pr
 
 /** The first whose path below the state folder begins so. */
 function find(stateDir: string, start: string): string {
-  const paths = readdirSync(stateDir, { recursive: true, encoding: 'utf8' }).sort();
-  return join(stateDir, paths.find((path) => path.startsWith(start)) ?? assert.fail(start));
+  const folder = join(stateDir, dirname(start));
+  const names = readdirSync(folder).sort();
+  return join(folder, names.find((name) => name.startsWith(basename(start))) ?? assert.fail(start));
 }
 
 async function assertRefused(cluster: ClusterProgram, number: number, path: string, mode = 0): Promise<void> {

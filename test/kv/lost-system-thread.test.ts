@@ -1,5 +1,7 @@
 /** The thread with the store and the connections dies, and the program goes on. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -37,6 +39,19 @@ test('a node without a state folder founds no second cluster', async (t) => {
   await loseThread(a);
   await a.ready();
   assert.deepEqual(await a.kv.put('key', 'second'), { ok: true, value: 'first' });
+});
+
+test('a node whose port was taken meanwhile says what it waits for', async (t) => {
+  const port = await freePort();
+  const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 1000))')];
+  const a = await start(t, { listen: { port }, preload });
+  const thief = createServer();
+  t.after(() => thief.close());
+  await loseThread(a);
+  await until(() => once(thief.listen(port, '127.0.0.1'), 'listening').then(Boolean, () => false));
+  await until(() => new RegExp(`waits for its thread.*${port}`).test(a.health().waits.join()));
+  thief.close();
+  await until(() => a.health().ready);
 });
 
 test('one that was always alone begins anew, and still knows the cookies that it was given', async (t) => {

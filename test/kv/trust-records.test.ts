@@ -5,10 +5,13 @@ import { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions } from '
 import { proclaimedKeyOf } from '../../kv/leader/proclaimed.ts';
 import { LOCK_BUCKET, noticeTerm, readNotice, STOPPING } from '../../kv/locks/messages.ts';
 import { globalKey } from '../../kv/node/global-names.ts';
+import { plain } from '../../kv/operations/results.ts';
+import { runRequest } from '../../kv/operations/run-request.ts';
 import type { ScheduleRecord } from '../../kv/schedule/record.ts';
 import { recordKeyOf } from '../../kv/schedule/register.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
 import { lockKeyOf, NAMES_SERVER, NODE_STOPS, WHERE } from '../../kv/singletons/messages.ts';
+import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { atom, Exit, isDown, tuple, type Atom, type Self } from '../../runtime/index.ts';
 import { givenBy, Pid } from '../../runtime/term/pid.ts';
 import {
@@ -64,6 +67,31 @@ test('a schedule whose record is spoilt says so, and goes on', () =>
       await eventually(() => cluster.log.some((line) => line.includes('schedule barred cannot run')));
     });
     assert.equal(cluster.log.filter((line) => line.includes('job has lost its past')).length, SPOILERS.length);
+  }));
+
+test('a schedule whose record is no term says so, and goes on when that is removed', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    await quorate.node.run(async () => {
+      let runs = 0;
+      const schedule = Schedule.start('job', 100, () => void (runs += 1));
+      await eventually(() => runs > 0);
+      const key = canonicalKey(recordKeyOf('job'), true);
+      const write = { kind: 'write', value: '\x01', lifetime: 'kept', expected: 'any', guard: null } as const;
+      await runRequest(
+        LOCK_BUCKET,
+        { ...write, key, timeoutMs: 10_000 },
+        {},
+        plain(() => null),
+      );
+      await eventually(() => cluster.log.some((line) => /job cannot run.*Schedule.remove/.test(line)));
+      assert.deepEqual(await Schedule.list(), []);
+      const before = runs;
+      await Schedule.remove('job');
+      await eventually(() => runs > before + 1);
+      await schedule.stop();
+    });
   }));
 
 test('an election and a singleton begin without what they cannot read', () =>

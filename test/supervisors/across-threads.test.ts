@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { Exit, LocalNode, type Pid } from '../../runtime/index.ts';
-import { DynamicSupervisor, GenServer } from '../../supervisors/index.ts';
+import { DynamicSupervisor, GenServer, Application } from '../../supervisors/index.ts';
 import { until } from '../kit/wait.ts';
-import { PlacedBlocker, PlacedEcho, PlacedExtra } from './placed-counter.ts';
+import { PlacedBlocker, PlacedEcho, PlacedExtra, PlacedStubborn } from './placed-counter.ts';
 
 const node = await LocalNode.start({ threads: 1, logger: false });
 const folder = mkdtempSync(join(tmpdir(), 'quorate-threads-'));
@@ -75,3 +75,11 @@ test('what a process has sent before it ends its thread comes before its end', (
       await self.receive(PATIENCE);
     }
   }));
+
+test('an application that kills its tree leaves nothing below a supervisor on another thread', async () => {
+  const tree = { name: 'far', stopTimeoutMs: 20, children: [PlacedStubborn.childSpec(0, { thread: 1 })] };
+  const application = await Application.start(tree, { signals: [], logger: false });
+  assert.ok(node.whereis('stubborn'));
+  assert.deepEqual((await application.stop()).killed, ['far']);
+  await until(() => node.whereis('stubborn') === undefined);
+});

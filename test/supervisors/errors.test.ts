@@ -112,7 +112,7 @@ test('a supervisor that is given something wrong says so in words', async () => 
     [{ children: [{ ...child, restart: 'always' }] }, /a child spec is wrong: invalid restart type "always"; .*check/],
     [{ children: [{ id: 'a' }] }, /a child spec is wrong: missing start/],
     [{ children: [Failing] }, /a child spec is wrong: invalid child spec .*Failing/],
-    [{ children: [], strategy: 'one' }, /its flags are wrong: invalid strategy "one"$/],
+    [{ children: [], strategy: 'one' }, /its flags are wrong: invalid strategy "one"; it is 'oneForOne'/],
     [{ children: [], maxRestarts: 3 }, /its flags are wrong: there is no field maxRestarts/],
     [{ children: [], strategy: 'simpleOneForOne' }, /has exactly one child spec/],
     [[child], /is given, or its init returns, \{ children: \[...\] \}, not \[/],

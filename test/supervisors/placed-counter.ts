@@ -97,3 +97,12 @@ export function sendAndLoop(self: Self, to: Pid): void {
   for (const message of ['one', 'two']) self.send(to, message);
   blockUntil('');
 }
+
+/** Its child, `stubborn`, ends only when it is killed. */
+export class PlacedStubborn extends Supervisor<number> {
+  static readonly module: string = import.meta.url;
+  override init(_start: number): SupervisorInit {
+    const stay = (self: Self): Promise<unknown> => self.receive(() => false);
+    return { children: [{ id: 'leaf', start: (self) => self.spawnLink(stay, { trapExit: true, name: 'stubborn' }) }] };
+  }
+}

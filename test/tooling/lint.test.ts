@@ -58,6 +58,7 @@ const planted: readonly (readonly [what: string, path: string, text: string, rul
   ['globalThis.setTimeout in kv', 'kv/a.ts', 'globalThis.setTimeout(() => {}, 1);', properties],
   ['crypto.randomUUID in kv', 'kv/a.ts', 'export const a = crypto.randomUUID();', globals],
   ['imported random bytes', 'kv/a.ts', "export { randomBytes } from 'node:crypto';", imports],
+  ['random bytes beside the hash of terms', 'runtime/term/a.ts', "export { randomBytes } from 'node:crypto';", imports],
   ['imported timers', 'runtime/dist/a.ts', "export { setTimeout } from 'node:timers/promises';", imports],
   ['node:net in the Paxos core', 'kv/paxos/a.ts', "export { connect } from 'node:net';", imports],
   ['node:buffer in the Paxos core', 'kv/paxos/a.ts', "export { Buffer } from 'node:buffer';", imports],

@@ -208,12 +208,15 @@ test(
   async (t) => {
     const { node: pem, nodePaths } = makeCertificates(t);
     const epmd = { port: await freePort() };
-    const [a, b] = [await start(t, A, { tls: pem, epmd }), await start(t, B, { tls: nodePaths, threads: 1, epmd })];
+    const log: string[] = [];
+    const a = await start(t, A, { tls: pem, epmd });
+    const b = await start(t, B, { tls: nodePaths, threads: 1, epmd, logger: (_level, text) => void log.push(text) });
     assert.equal(await a.node.connect(B), true);
     rmSync(nodePaths.key);
     b.node.killThread(1);
     await until(() => a.node.nodes().length === 0);
     await until(() => a.node.connect(B));
+    assert.match(log.join(), /tls_unreadable: .*tls.key/);
   },
 );
 

@@ -105,6 +105,8 @@ function explainFounding(state: ClusterState): string {
   if (!founders.includes(name) || !state.mayFound) {
     const known = state.join.length > 0 ? state.join : founders;
     const there = known.filter((other) => state.peers.get(other)?.hello != null);
+    if (there.some((other) => state.peers.get(other)?.refusal != null))
+      return `${name} waits for a cluster that it fits`;
     if (there.length > 0)
       return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet`;
     return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet`;
