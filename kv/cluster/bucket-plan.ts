@@ -38,6 +38,7 @@ import {
   stateHolders,
   votingMembers,
 } from './evidence.ts';
+import { mergingMembers } from './merging.ts';
 import { partitionsRefusal } from './partitions.ts';
 import { chainOf, newestOf, wasAlwaysAlone, type ChainName } from './record/record.ts';
 import type { ClusterState, Plan } from './state.ts';
@@ -170,12 +171,28 @@ function ownWish(state: ClusterState, own: Config, bucket: string, newest: Confi
   }
   if (!hasRecord(own, me) || isLeaving(state, bucket) || isRemoved(state, bucket, me)) return null;
   if (memberNamed(newest, me.name) !== undefined) return { step: { kind: 'replace', member: me }, afterMs: 0 };
-  const [departed] = newest.members.filter((m) => !hasRecord(own, m));
+  const all = newest.members.filter((m) => !hasRecord(own, m));
+  const departed = all.find(({ name }) => !awaitsJoiner(state, own, bucket, newest, name));
   // also where seats are to go: fewer of them may have no quorum without this node
   if (departed !== undefined) return { step: { kind: 'replace', member: me, leaving: departed.name }, afterMs: 0 };
+  if (all.length > 0) return null;
   if (newest.members.length < Math.min(newest.seats, own.seats))
     return { step: { kind: 'fill', member: me }, afterMs: 0 };
   return newest.seats < own.seats ? { step: { kind: 'grow', member: me }, afterMs: 0 } : null;
+}
+
+/**
+ * Seats change hands one after the other: who has left the cluster and still votes keeps its own while another member
+ * merges. Else that one would begin again, its source would leave, and too few would vote meanwhile. One that cannot
+ * merge beside a quorum gives up by itself (late.ts).
+ */
+function awaitsJoiner(state: ClusterState, own: Config, bucket: string, newest: Config, departed: NodeName): boolean {
+  const voting = votingMembers(state, bucket, newest);
+  if (voting.length < quorumSize(newest.seats) || !voting.some(({ name }) => name === departed)) return false;
+  const seated = presentMembers(state, bucket, newest).map(({ name }) => name);
+  return mergingMembers(state, own, bucket).some(
+    ({ name, unwritable }) => seated.includes(name) && unwritable !== true,
+  );
 }
 
 /**
@@ -208,6 +225,7 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
   if (newest.seats < own.seats) wished.push({ step: { kind: 'grow', member: null }, afterMs: TURN_MS });
   const vacateMs = (): number => (hasHeir(state, own, newest) ? HEIR_MS : OTHERS_MS);
   for (const name of departed) {
+    if (awaitsJoiner(state, own, bucket, newest, name)) continue;
     // what it holds may be needed by those that are away, when they come back
     const away = awayMembers(state, bucket, newest);
     const others = away.filter((m) => m.name !== name);

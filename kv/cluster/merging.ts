@@ -2,7 +2,7 @@
  * Members that do not vote yet: who they are, how far they are, and what must not be lost until they do. A store that
  * is short of a member by this looks well from outside, and stops with the next one that goes.
  */
-import type { Config, NodeName } from '../paxos/messages.ts';
+import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { hasMember } from './config.ts';
 import { awaitedSources, bucketRunners, bucketThere, presentMembers, votingMembers } from './evidence.ts';
@@ -16,6 +16,8 @@ export interface Merging {
   readonly name: NodeName;
   /** How much of what it has to take over it has, in percent. */
   readonly merged: number;
+  /** Its disk keeps it from voting: no waiting helps. */
+  readonly unwritable?: true;
 }
 
 /** Connected members of the cluster that run the bucket and do not vote in it yet: there is a seat for each of them. */
@@ -25,26 +27,29 @@ export function mergingMembers(state: ClusterState, own: Config, bucket: string)
   const voting = votingMembers(state, bucket, newest);
   const merging = bucketRunners(state, own, bucket).filter((member) => !voting.some((m) => sameIncarnation(m, member)));
   return merging.map((member) => {
-    const here = member.name === state.record.name ? state.running.get(bucket) : undefined;
-    const merged = here === undefined ? bucketThere(state, bucket, member)?.merged : mergedOf(here);
-    return { name: member.name, merged: merged ?? 0 };
+    const one = progressOf(state, bucket, member);
+    return isUnwritable(state, own, bucket, member.name) ? { ...one, unwritable: true } : one;
   });
 }
 
+function progressOf(state: ClusterState, bucket: string, member: Incarnation): Merging {
+  const here = member.name === state.record.name ? state.running.get(bucket) : undefined;
+  const merged = here === undefined ? bucketThere(state, bucket, member)?.merged : mergedOf(here);
+  return { name: member.name, merged: merged ?? 0 };
+}
+
 /** For as long as that lasts it is as good as down: no waiting makes it vote. */
-export function isUnwritable(state: ClusterState, own: Config, bucket: string, name: NodeName): boolean {
+function isUnwritable(state: ClusterState, own: Config, bucket: string, name: NodeName): boolean {
   if (name === state.record.name) return troubleOf(state.running.get(bucket)) !== null;
   const member = own.members.find((m) => m.name === name);
   return member !== undefined && bucketThere(state, bucket, member)?.unwritable === true;
 }
 
 /** What its disk keeps from voting is not merging. */
-function whyNotVoting(state: ClusterState, own: Config, bucket: string, members: readonly Merging[]): string {
+function whyNotVoting(state: ClusterState, bucket: string, members: readonly Merging[]): string {
   const { name: me } = state.record;
   const trouble = troubleOf(state.running.get(bucket));
-  const unwritable = members
-    .map(({ name }) => name)
-    .filter((name) => name !== me && isUnwritable(state, own, bucket, name));
+  const unwritable = members.filter((one) => one.name !== me && one.unwritable === true).map(({ name }) => name);
   const merging = members.filter(({ name }) => !unwritable.includes(name) && (name !== me || trouble === null));
   const reasons: string[] = [];
   if (trouble !== null) reasons.push(`${me} does not vote, it ${trouble}`);
@@ -73,11 +78,15 @@ export function explainMerging(state: ClusterState, own: Config, bucket: string)
   const isAboutToVote = ({ name, merged }: Merging): boolean =>
     merged === 100 && keepsVoting(state, bucket, newest, name);
   const merging = all.filter((one) => !isAboutToVote(one));
-  const voting = [...votingMembers(state, bucket, newest), ...all.filter(isAboutToVote)].map((m) => m.name);
+  const active = votingMembers(state, bucket, newest);
+  // also those that stop, and have not handed over yet
+  const voting = presentMembers(state, bucket, newest)
+    .filter((m) => active.includes(m) || isAboutToVote(progressOf(state, bucket, m)))
+    .map((m) => m.name);
   if (merging.length === 0) return `bucket ${bucket}: its members are about to hear of its new configuration`;
   const awaited = awaitedSources(state, own, bucket, newest);
   const advice = awaited.length === 0 ? '' : `, and for that ${list(awaited)} may be needed: start what is down`;
-  const what = `bucket ${bucket}: ${whyNotVoting(state, own, bucket, merging)}${advice}`;
+  const what = `bucket ${bucket}: ${whyNotVoting(state, bucket, merging)}${advice}`;
   const spare = voting.length - quorumSize(newest.seats);
   if (spare < 0) return `${what}; until then nothing is answered`;
   return `${what}; until then ${spare === 0 ? 'none' : `no more than ${spare}`} of ${list(voting)} may be lost`;

@@ -131,7 +131,7 @@ export function ownSeat(state: ClusterState, own: Config): ConfigStep | null {
 export function keptSeats(state: ClusterState): readonly NodeName[] {
   const { configs } = state.record.system;
   if (configs.some((c) => c.forced === true)) return [];
-  const isOne = state.settings.founders.includes(state.record.name);
+  const isOne = isFounder({ ...state.settings, name: state.record.name });
   // who only joins may not know them all
   const { founders } = (isOne ? undefined : connectedHellos(state).find(isFounder)) ?? state.settings;
   return founders.filter((name) => !configs.some((c) => memberNamed(c, name) !== undefined));

@@ -23,7 +23,7 @@ import {
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
 import { askHeirs, explainUnfinished, isSourceOfJoiner, noteProgress } from './heirs.ts';
-import { explainMerging, isUnwritable, mergingMembers, type Merging } from './merging.ts';
+import { explainMerging, mergingMembers, type Merging } from './merging.ts';
 import { cannotWrite } from './messages/hello.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {
@@ -195,7 +195,7 @@ function haveFollowed(state: ClusterState, own: Config, awaited: readonly NodeNa
     const newest = newestOf(chainOf(state.record, bucket));
     if (newest === null) return true;
     const isAlike = newest.seats === own.seats && newest.members.every((m) => own.members.some((o) => o.id === m.id));
-    const isLeftOut = ({ name }: Merging): boolean => !awaited.includes(name) && isUnwritable(state, own, bucket, name);
+    const isLeftOut = ({ name, unwritable }: Merging): boolean => !awaited.includes(name) && unwritable === true;
     return isAlike && isComplete(state, bucket) && mergingMembers(state, own, bucket).every(isLeftOut);
   });
 }

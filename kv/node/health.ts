@@ -3,6 +3,7 @@
  * is missing empties the store.
  */
 import type { LocalNode } from '../../runtime/index.ts';
+import type { Merging } from '../cluster/merging.ts';
 import { proposerName } from '../cluster/messages/view.ts';
 import type { BucketStatus, ClusterStatus, ConfigStatus } from '../cluster/status.ts';
 import type { BucketSpec } from './cluster-tree.ts';
@@ -12,7 +13,10 @@ export interface Health {
   readonly live: boolean;
   /** It was ready once since it started. */
   readonly started: boolean;
-  /** A quorum answers, and this node votes if it has a seat: requests can be sent here, and the next node deployed. */
+  /**
+   * A quorum answers, and this node votes if it has a seat: requests can be sent here. For the first time only when no
+   * other merges either, so that the next node can be deployed.
+   */
   readonly ready: boolean;
   /** In words, what the cluster waits for; empty when all is well. */
   readonly waits: readonly string[];
@@ -23,6 +27,20 @@ export const STARTING: Health = { live: true, started: false, ready: false, wait
 /** Has it no seat, while one is about to be free? The next node is not to be deployed before it has taken that. */
 export function awaitsSeat({ node, clients, configuration }: ClusterStatus): boolean {
   return clients.includes(node) && configuration?.members.some(({ state }) => state === 'missing') === true;
+}
+
+/** Of the cluster and of its buckets. */
+export function mergingNodes({ configuration, buckets }: ClusterStatus): readonly Omit<Merging, 'merged'>[] {
+  const members = configuration?.members.filter(({ state }) => state === 'merging') ?? [];
+  return [...members, ...buckets.flatMap(({ merging }) => merging)];
+}
+
+/**
+ * May the next node go? Not while any merges, be it another one. Who cannot write counts as down: a probe has no
+ * timeout, and one full disk must not keep the requests from every node that starts.
+ */
+export function isSettled(status: ClusterStatus): boolean {
+  return !awaitsSeat(status) && mergingNodes(status).every(({ unwritable }) => unwritable === true);
 }
 
 /** Does this node do all that it is there for in these buckets, and is there enough of the others? */

@@ -40,7 +40,7 @@ import {
 import { explainForeign, startForeign } from './foreign-buckets.ts';
 import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
 import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
-import { awaitsSeat, explainStopped, isServing, STARTING, type Health } from './health.ts';
+import { explainStopped, isServing, isSettled, STARTING, type Health } from './health.ts';
 import { serveHealth } from './health-server.ts';
 import { metricsText } from './metric-families.ts';
 import { bucketMetrics, peerMetrics, type Metrics } from './metrics.ts';
@@ -318,7 +318,7 @@ class RunningQuorate implements Quorate {
 
   #noteReady(): void {
     const { status } = this;
-    this.#wasReady ||= status !== null && this.#isServing() && !awaitsSeat(status);
+    this.#wasReady ||= status !== null && this.#isServing() && isSettled(status);
   }
 
   health(): Health {

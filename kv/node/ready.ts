@@ -1,7 +1,6 @@
 /** Waiting until a node does all that it is there for: what a rolling restart waits for before the next node. */
 import { Cluster } from './cluster.ts';
-import { awaitsSeat } from './health.ts';
-import type { ClusterStatus } from '../cluster/status.ts';
+import { awaitsSeat, mergingNodes } from './health.ts';
 import { StoreError } from '../errors.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
 import { pause, presentScheduler, RETRY_MS } from '../operations/run-request.ts';
@@ -25,7 +24,7 @@ export async function whenReady(buckets: readonly string[], options: WaitOptions
       await waitForBucket(bucket, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
     }
     const status = await Cluster.status();
-    const merging = mergingNodes(status);
+    const merging = mergingNodes(status).map(({ name }) => name);
     if (merging.length === 0 && !awaitsSeat(status))
       return { role: status.members.includes(status.node) ? 'member' : 'client' };
     if (env.now() >= deadline) {
@@ -34,10 +33,4 @@ export async function whenReady(buckets: readonly string[], options: WaitOptions
     }
     await pause(env, RETRY_MS, signal);
   }
-}
-
-/** Of the cluster and of its buckets. */
-function mergingNodes({ configuration, buckets }: ClusterStatus): readonly string[] {
-  const members = configuration?.members.filter(({ state }) => state === 'merging') ?? [];
-  return [...members, ...buckets.flatMap(({ merging }) => merging)].map(({ name }) => name);
 }

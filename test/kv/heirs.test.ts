@@ -41,8 +41,8 @@ test('a node stays for as long as its heir gets on', () =>
   }));
 
 /** Three members with values that take seconds to merge, and n4 without a seat; all that any says that it waits for. */
-function withHeir(body: (cluster: TestCluster, waits: Set<string>) => Promise<void>): Promise<void> {
-  return simulate({ nodes: 4, clusterSize: 3, latencyMs: [100, 120], locks: false }, async (cluster) => {
+function withHeir(body: (cluster: TestCluster, waits: Set<string>) => Promise<void>, nodes = 4): Promise<void> {
+  return simulate({ nodes, clusterSize: 3, latencyMs: [100, 120], locks: false }, async (cluster) => {
     for (let key = 0; key < 60; key++) await cluster.node('n1').run(() => Register.set(key, 'x'.repeat(100_000)));
     const waits = new Set<string>();
     for (const { quorate } of cluster.nodes)
@@ -58,6 +58,50 @@ test('one of three stays until its heir votes, so that the next may be lost at o
     cluster.crash('n2');
     const found = await cluster.node('n3').run(() => Register.get<string>(0, { noQuorum: 'retry' }));
     assert.equal(found?.length, 100_000);
+  }));
+
+test('two that stop shortly after each other hand over in turn, and a quorum votes all the while', () =>
+  withHeir(async (cluster, waits) => {
+    const first = cluster.stop(cluster.node('n1'));
+    await cluster.advance(300);
+    await Promise.all([first, cluster.stop(cluster.node('n2'))]);
+    assert.doesNotMatch([...waits].join('\n'), /nothing is answered/);
+    cluster.crash('n3');
+    const found = await cluster.node('n4').run(() => Register.get<string>(0, { noQuorum: 'retry' }));
+    assert.equal(found?.length, 100_000);
+  }, 5));
+
+test('a node that starts while another takes a seat says that it is ready only when the next may be lost', () =>
+  withHeir(async (cluster) => {
+    cluster.crash('n1');
+    cluster.crash('n5');
+    const back = cluster.restart('n5', { withinMs: 120_000 });
+    await cluster.advance(5000);
+    await cluster.until(() => cluster.node('n5').quorate.health().ready);
+    cluster.crash('n2');
+    assert.equal((await cluster.node('n3').run(() => Register.get<string>(0)))?.length, 100_000);
+    await back;
+  }, 5));
+
+test('the others name a member that cannot save its record', () =>
+  withInside(async (cluster) => {
+    const kept = createMemoryStorage();
+    let isFull = false;
+    const save: typeof kept.save = (record) => (isFull ? Promise.reject(new Error('ENOSPC')) : kept.save(record));
+    const nodes = await Promise.all([
+      cluster.start(1),
+      cluster.start(2),
+      cluster.start(3, { recordStorage: { ...kept, save } }),
+    ]);
+    await Promise.all(nodes.map((node) => node.ready()));
+    const isNamed = (): boolean => /n3\S* cannot write to the state folder/.test(nodes[0].health().waits.join());
+    isFull = true;
+    await cluster.crash(nodes[1]);
+    const back = await cluster.start(2);
+    await eventually(isNamed);
+    isFull = false;
+    await eventually(() => !isNamed());
+    await back.ready();
   }));
 
 test('one that was killed before that is named when it is waited for, though it has no seat', () =>

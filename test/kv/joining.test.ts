@@ -151,11 +151,19 @@ test('a table that takes longer than the time between two looks arrives, and eac
   assert.equal(transfer.pages, 1 + 20_000 / 500);
 });
 
-test('several pages are under way at a time', () => {
-  const transfer = new Transfer(small);
+test('several pages are under way at a time; few where they, and so votes, would wait behind each other', () => {
+  const transfer = new Transfer(Array.from({ length: 60 }, () => 'x'.repeat(100_000)));
+  const underWayAfter = (pages: number, eachMs: number): number => {
+    for (let page = 0; page < pages; page++) {
+      transfer.nowMs += eachMs;
+      transfer.answer(1);
+    }
+    return transfer.asks.length;
+  };
   transfer.sweep();
-  transfer.answer(1);
-  assert.equal(transfer.asks.length, 8);
+  assert.equal(underWayAfter(10, 1), 8);
+  assert.ok(underWayAfter(20, 80) <= 2);
+  assert.equal(underWayAfter(20, 1), 8);
 });
 
 test('after a broken connection the transfer goes on where it was', () => {

@@ -13,10 +13,10 @@ import { acceptorName, isPresent, type BucketView } from '../../cluster/messages
 import type { SealedState } from '../../paxos/acceptor.ts';
 import type { Config, NodeName } from '../../paxos/messages.ts';
 import { ReceivedTable } from '../memory/sealed-table.ts';
+import { PageWindow } from './page-window.ts';
 import { snapshotAskTerm, type SnapshotPage } from './snapshots.ts';
 import type { Needs } from '../partition.ts';
 
-const PAGES_AT_ONCE = 8;
 /** A connection over which nothing comes is lost by itself long before; this is for what nobody thought of. */
 const STALLED_MS = 30_000;
 const isAnyDown = isDown();
@@ -33,6 +33,7 @@ interface Source {
   nextPage: number;
   /** Pages below this one were asked for. */
   askedPages: number;
+  readonly window: PageWindow;
   movedAtMs: number;
   isWhole: boolean;
 }
@@ -98,6 +99,7 @@ export class Joining {
     source.table.add(page.runs, page.count);
     source.nextPage += 1;
     source.movedAtMs = this.#shared.env.now();
+    source.window.onCome(page.page, source.movedAtMs);
     if (!page.last) return this.#askMore(source);
     source.isWhole = true;
     this.#unwatch(source);
@@ -136,6 +138,7 @@ export class Joining {
       table: new ReceivedTable(),
       nextPage: 0,
       askedPages: 0,
+      window: new PageWindow(),
       movedAtMs: 0,
       isWhole: false,
     };
@@ -144,9 +147,10 @@ export class Joining {
   }
 
   #askMore(source: Source): void {
-    const end = source.copy === null ? 1 : source.nextPage + PAGES_AT_ONCE;
+    const end = source.copy === null ? 1 : source.nextPage + source.window.size;
     for (; source.askedPages < end; source.askedPages++) {
       const { config } = this;
+      source.window.onAsked(source.askedPages, source.movedAtMs);
       this.#self.send(source.acceptor, snapshotAskTerm({ from: this.#self.pid, config, page: source.askedPages }));
     }
   }

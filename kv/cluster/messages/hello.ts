@@ -38,6 +38,8 @@ export interface Hello {
   readonly active: boolean;
   /** It is about to end. */
   readonly stopping: boolean;
+  /** It cannot save its record, and gives no votes on configurations. */
+  readonly unsaved?: true;
   /** How many seats it was asked to make of them; null: nothing, or it is done. */
   readonly resizing: number | null;
   /** Of the newest decided configuration; null and 0: none is known. */
@@ -127,6 +129,7 @@ export function describeSelf(
     clusterSize: settings.clusterSize,
     active: record.active,
     stopping: isStopping,
+    ...(unsaved === null ? {} : { unsaved: true }),
     resizing,
     cluster: newestOf(record.system)?.cluster ?? null,
     epoch: epochOf(record.system),

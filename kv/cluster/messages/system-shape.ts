@@ -73,6 +73,7 @@ const isHello: Shape = object({
   clusterSize: isCount,
   active: isFlag,
   stopping: isFlag,
+  unsaved: isSet,
   resizing: orNull(isSeats),
   cluster: orNull(isText),
   epoch: isCount,

@@ -51,8 +51,17 @@ export const explainCluster: (state: ClusterState) => string | null = remembered
   const connected = reachableMembers(state, own);
   if (connected.length < quorumSize(own.seats)) return explainNoQuorum(state, own, connected) + also;
   const open = state.requests.find(({ request }) => request.kind !== 'leave');
-  return open === undefined ? explainSeat(state, own) : explainRequest(state, open.request);
+  const waits = open === undefined ? explainSeat(state, own) : explainRequest(state, open.request);
+  return [waits, ...refused].filter((text) => text !== null).join('; ') || null;
 });
+
+/** Other members whose disks may be why no seat is taken, or will be. */
+export function explainUnsaved(state: ClusterState): string | null {
+  const members = newestOf(state.record.system)?.members ?? [];
+  const names = members.map(({ name }) => name).filter((name) => helloOf(state, name)?.unsaved === true);
+  if (names.length === 0) return null;
+  return `${list(names)} cannot write to the state folder, and so cannot vote on who is a member: see the log there`;
+}
 
 function explainNoQuorum(state: ClusterState, own: Config, connected: readonly NodeName[]): string {
   const missing = own.members.flatMap(({ name }) => (connected.includes(name) ? [] : [name])).sort();
@@ -252,7 +261,9 @@ function explainSeatless(state: ClusterState, own: Config, bucket: string, newes
   if (me === null || !hasRecord(own, state.record) || hasMember(newest, me)) return null;
   if (isRemoved(state, bucket, me)) return `bucket ${bucket} gave up its seat on ${me.name}`;
   if (memberNamed(newest, me.name) !== undefined) {
-    return `${me.name} lost bucket ${bucket} (restarted, or was away for too long): it works as a client until it has its seat again and has merged`;
+    const unsaved = explainUnsaved(state);
+    const until = `until it has its seat again and has merged${unsaved === null ? '' : `; ${unsaved}`}`;
+    return `${me.name} lost bucket ${bucket} (restarted, or was away for too long): it works as a client ${until}`;
   }
   return vacantSeats(newest) > 0 ? `bucket ${bucket} is about to take a seat for ${me.name}` : null;
 }
