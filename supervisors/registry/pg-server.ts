@@ -56,6 +56,7 @@ interface Watcher extends PidEntry {
 const ALL_GROUPS = '';
 
 export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown, unknown, string | Atom> {
+  static readonly module: string = import.meta.url;
   #scope: Atom = nameAtom('pg');
   readonly #all = new Groups();
   readonly #local = new Groups();

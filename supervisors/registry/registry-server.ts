@@ -63,6 +63,7 @@ export class RegistryServer extends GenServer<
   unknown,
   RegistryOptions
 > {
+  static readonly module: string = import.meta.url;
   readonly #entries = new PidTable<KeyedEntry>();
   #name: Atom = nameAtom('registry');
   #unique = true;

@@ -152,6 +152,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
 
   /**
    * Tells one to stop with `reason` (default `normal`), after what is in its mailbox, and resolves when it has ended.
+   * What is sent before that may still come first.
    *
    * ```ts
    * await Counter.stop(counter, undefined, { timeoutMs: 1000 });

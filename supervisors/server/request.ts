@@ -148,7 +148,8 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
 
   /**
    * The next response to any of the requests, which leaves the collection unless `keep`; undefined when the time is up.
-   * `giveUp`: then all are given up. It is a receive: a server awaits it in the callback, or gets `receive_pending`.
+   * `giveUp`: then all are given up. It is a receive: a server awaits it in the callback, or gets `receive_pending`;
+   * and it hears nothing of a request that is also waited for by itself.
    */
   async next(
     self: Self,

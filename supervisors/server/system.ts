@@ -208,7 +208,7 @@ async function askSystem(self: Self, server: ServerRef, request: unknown, option
 
 /**
  * Has a server stop with `reason` and waits until it has ended; a helper process asks, so that no late message reaches
- * the caller.
+ * the caller. It outlives a timeout, by which it may not have asked yet.
  */
 export async function stopServer(
   self: Self,
@@ -219,7 +219,7 @@ export async function stopServer(
   const reason = givenReason(given);
   if (!isKeptName(server)) locate(self, server); // what is no server is refused here, not in the helper
   const mark = innerOf(self).expectReply();
-  const [helper, monitor] = self.spawnMonitor((own) => {
+  const [, monitor] = self.spawnMonitor((own) => {
     // what the caller has sent goes first
     innerOf(own).duty = innerOf(self).sender;
     // of a process that other nodes cannot end
@@ -229,7 +229,6 @@ export async function stopServer(
   const down = await innerOf(self).receiveReply(mark, [monitor], isDown(monitor), timeoutMs);
   if (down === null) {
     self.demonitor(monitor, { flush: true });
-    self.exit(helper, Exit.kill);
     throw stopError('timeout', Exit.timeout, server, timeoutMs);
   }
   if (equalTerms(down.reason, reason)) return;

@@ -27,7 +27,10 @@ export interface StartOptions extends CallerOptions {
    * name that is taken fails the start with `already_started`.
    */
   readonly name?: ServerName;
-  /** How long init may take; then the process is killed and the start fails with `timeout`. Default: for ever. */
+  /**
+   * How long init may take; then the process is killed and the start fails with `timeout`. Default: for ever. A thread
+   * or node that stands still is waited for besides, until it goes on or is lost: to spawn there, and to kill.
+   */
   readonly timeoutMs?: number;
   /** The scheduler thread to run on, or how to choose one; needs `static module`. Default: the caller's. */
   readonly thread?: Placement;
@@ -148,9 +151,10 @@ export async function startAndWait(
   if (answer === null) {
     if (link) self.unlink(pid);
     self.exit(pid, Exit.kill);
-    await inner.receiveReply(mark, [monitor], isDownOfIt, Infinity);
-    // what it said too late, and an end of its own that came before the unlink
-    inner.takeAll((message): message is unknown => isAckOrDown(message) || isExit(pid)(message), mark);
+    // with what it says too late, and an end of its own that came before the unlink
+    if (!inner.takeAll(isAckOrDown, mark).some(isDownOfIt))
+      await inner.receiveWhile([ackRef, monitor], isAckOrDown, (message) => !isDownOfIt(message), Infinity);
+    inner.takeFirst(isExit(pid), mark);
     return failedStart(TIMEOUT);
   }
   if (!isDownOfIt(answer)) {

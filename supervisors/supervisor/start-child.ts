@@ -8,6 +8,7 @@ import { isDown, isExit, type Down, type ExitMessage } from '../../runtime/proce
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { EXIT } from '../atoms.ts';
 import { placeOf, type ClassStart, type Shutdown, type Start } from '../start/child-spec.ts';
@@ -111,24 +112,31 @@ export async function endChildren(
   let mark = inner.expectReply();
   const startedAt = now();
   const waiting = children.map(({ pid, shutdown }) => {
+    const monitor = self.monitor(pid);
     self.exit(pid, shutdown === 'brutalKill' ? Exit.kill : Exit.shutdown);
     const endsAt = typeof shutdown === 'number' ? startedAt + shutdown : Infinity;
-    return { pid, monitor: self.monitor(pid), endsAt };
+    return { pid, monitor, endsAt };
   });
   const watched = new Map(waiting.map(({ monitor, pid }) => [monitor.key, pid.key]));
   const reasons = new Map<string, unknown>();
   const [isAnyDown, isAnyExit] = [isDown(), isExit()];
   const isWatched = (message: unknown): message is Down => isAnyDown(message) && watched.has(message.ref.key);
-  // Who has the least time is waited for first, so that nobody's time passes unseen.
+  const isGoneBy = async (pid: Pid, monitor: Ref, atMs: number): Promise<boolean> => {
+    if (reasons.has(pid.key)) return true;
+    const down =
+      atMs > now() ? await inner.receiveReply(mark, [monitor], isDown(monitor), Math.max(0, atMs - now())) : null;
+    // with all that came meanwhile: else each would be searched among all
+    for (const one of [down, ...inner.takeAll(isWatched, mark)])
+      if (one !== null) reasons.set(watched.get(one.ref.key) as string, one.reason);
+    mark = inner.expectReply();
+    return reasons.has(pid.key);
+  };
+  // Who has the least time is waited for first, and who was killed last of all: nobody's time passes unseen.
   waiting.sort((a, b) => (a.endsAt === b.endsAt ? 0 : a.endsAt - b.endsAt));
-  for (const { pid, monitor, endsAt } of waiting) {
-    if (!reasons.has(pid.key)) {
-      const down = await killUnlessDown(self, pid, monitor, mark, Math.max(0, endsAt - now()));
-      // with all that came meanwhile: else each would be searched among all
-      for (const { ref, reason } of [down, ...inner.takeAll(isWatched, mark)])
-        reasons.set(watched.get(ref.key) as string, reason);
-      mark = inner.expectReply();
-    }
+  for (const { pid, monitor, endsAt } of waiting)
+    if (!(await isGoneBy(pid, monitor, endsAt))) self.exit(pid, Exit.kill);
+  for (const { pid, monitor } of waiting) {
+    await isGoneBy(pid, monitor, Infinity);
     self.unlink(pid);
   }
   const isOfThem = (message: unknown): message is ExitMessage => isAnyExit(message) && reasons.has(message.pid.key);

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { Exit, LocalNode, type Pid } from '../../runtime/index.ts';
-import { DynamicSupervisor, GenServer, Application } from '../../supervisors/index.ts';
+import { Exit, isDown, LocalNode, type Pid, type Self } from '../../runtime/index.ts';
+import { Application, DynamicSupervisor, GenServer, Pg, Registry } from '../../supervisors/index.ts';
 import { until } from '../kit/wait.ts';
 import { PlacedBlocker, PlacedEcho, PlacedExtra, PlacedStubborn } from './placed-counter.ts';
 
@@ -83,3 +83,45 @@ test('an application that kills its tree leaves nothing below a supervisor on an
   assert.deepEqual((await application.stop()).killed, ['far']);
   await until(() => node.whereis('stubborn') === undefined);
 });
+
+test('a dynamic child whose thread stands still does not lengthen the time that the others have', () =>
+  node.run(async (self) => {
+    const [file, tree] = [join(folder, 'sibling'), await DynamicSupervisor.startLink()];
+    const start = (own: Self): Pid => own.spawnLink((child) => child.receive(() => false), { trapExit: true });
+    await DynamicSupervisor.startChild(tree, PlacedBlocker.childSpec({ file }, { thread: 1, shutdown: 1 }));
+    const isGone = isDown(
+      self.monitor((await DynamicSupervisor.startChild(tree, { id: 'near', start, shutdown: 2 })) as Pid),
+    );
+    const stopped = DynamicSupervisor.stop(tree);
+    const down = await self.receive(isGone, PATIENCE).finally(() => writeFileSync(file, ''));
+    assert.equal(down.reason, Exit.killed);
+    await stopped;
+  }));
+
+test('a receive beside a start that has timed out does not get its late acknowledgement', () =>
+  node.run(async (self) => {
+    const file = join(folder, 'late beside');
+    const mail = self.receive();
+    const start = PlacedBlocker.startLink({ file, isInit: true }, { thread: 1, timeoutMs: 500 });
+    for (const links of [1, 0]) await until(() => self.processInfo().links.length === links);
+    writeFileSync(file, '');
+    await assert.rejects(start, { code: 'timeout' });
+    self.send(self.pid, 'mail');
+    assert.equal(await mail, 'mail');
+  }));
+
+test('a stop that times out at once is carried out all the same', () =>
+  node.run(async (self) => {
+    const { pid, ref } = await PlacedEcho.startMonitor(0, { thread: 1 });
+    await assert.rejects(GenServer.stop(pid, undefined, { timeoutMs: 0 }), { code: 'timeout' });
+    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.normal);
+  }));
+
+test('a registry and process groups can be put on a thread', () =>
+  node.run(async (self) => {
+    await Registry.startLink({ name: 'far', keys: 'unique' }, { thread: 1 });
+    await PlacedEcho.startLink(7, { name: Registry.via('far', 1) });
+    assert.equal(await GenServer.call(Registry.via('far', 1), 'get'), 7);
+    await Pg.startLink(undefined, { thread: 1 });
+    await Pg.join('group', self.pid);
+  }));
