@@ -1,6 +1,7 @@
 /**
  * What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps.
  */
+import { KEY_COST } from '../../runtime/codec/byte-reader.ts';
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { isZero, ZERO } from '../paxos/ballot.ts';
 import type { Ballot, Entry, Holding, KeyedEntry, Observation } from '../paxos/messages.ts';
@@ -75,7 +76,10 @@ export function readEntry(reader: FieldReader): KeyedEntry {
 /** All that are left. */
 export function readEntries(reader: FieldReader): KeyedEntry[] {
   const entries: KeyedEntry[] = [];
-  while (!reader.isAtEnd) entries.push(readEntry(reader));
+  while (!reader.isAtEnd) {
+    reader.spend(KEY_COST);
+    entries.push(readEntry(reader));
+  }
   return entries;
 }
 

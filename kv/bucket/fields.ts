@@ -6,7 +6,7 @@
  * the receiver's clock, since it would poison every clock that hears of it. Everything wrong is a `bad_frame`.
  */
 import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
-import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
+import { KEY_COST, SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import type { ByteWriter } from '../../runtime/codec/byte-writer.ts';
 import { readLatin1, writeLatin1 } from '../../runtime/codec/latin1.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
@@ -177,10 +177,11 @@ export function writeList<T>(
   for (const one of list) write(writer, one);
 }
 
-/** Each element takes a byte at least: there cannot be more of them than bytes. */
+/** Each element takes a byte at least, and far more in memory: they count into what a message may cost. */
 export function readList<T>(reader: FieldReader, read: (reader: FieldReader) => T): T[] {
   const length = readCount(reader);
   reader.need(length);
+  reader.spend(KEY_COST * length);
   const list: T[] = [];
   for (let i = 0; i < length; i++) list.push(read(reader));
   return list;

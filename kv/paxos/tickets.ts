@@ -107,7 +107,7 @@ function draftOf(tickets: readonly Ticket[]): Draft {
 function grant(tickets: readonly Ticket[], b: Ballot, sinceMs: number): readonly Ticket[] {
   const holders = tickets.filter(({ token }) => token !== null);
   let count = holders.length;
-  let most = Math.min(...holders.map(({ permits }) => permits));
+  let most = holders.reduce((least, { permits }) => Math.min(least, permits), Infinity);
   let isBlocked = false;
   return tickets.map((ticket) => {
     if (ticket.token !== null || isBlocked) return ticket;

@@ -209,6 +209,7 @@ function readPage(reader: FieldReader, judge?: Judge): Pick<SnapshotPage, 'floor
   const starts: (readonly [shard: number, start: number])[] = [];
   let count = 0;
   for (reader.skimsValues = true; !reader.isAtEnd; count++) {
+    if (count === PAGE_ENTRIES) throw malformed('a page of too many entries');
     const start = reader.position;
     const one = readEntry(reader);
     judge?.(one);
