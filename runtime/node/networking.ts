@@ -59,7 +59,7 @@ export class Networking {
         // dials end with their thread, before its loss is told
         return turn === this.#turn && !spawner.isAway(this.#node.systemThread);
       } catch (error) {
-        this.#report('restart_failed', `network not restarted: ${String(error)}`);
+        this.#report({ code: 'restart_failed', message: `network not restarted: ${String(error)}` });
         await sleep(env, AGAIN_MS, true);
       }
     }
@@ -80,13 +80,16 @@ export class Networking {
   /** The program may have left its folder since, or given up its rights. */
   #formerTls(error: Error): TlsOptions {
     if (this.#tls === null) throw error;
-    this.#report('tls_unreadable', `the certificates that were read before are used: ${error.message}`);
+    this.#report({
+      code: 'tls_unreadable',
+      message: `the certificates that were read before are used: ${error.message}`,
+    });
     return this.#tls;
   }
 
-  #report(code: string, message: string): void {
+  #report(what: { readonly code: string; readonly message: string }): void {
     const { name } = this.#node.thread.scheduler.nodeName;
-    distChannel.publish({ node: name, peer: name, code, message });
+    distChannel.publish({ node: name, peer: name, ...what });
   }
 
   async #startThere(threads: Threads, options: NetworkOptions): Promise<number> {
