@@ -1,7 +1,6 @@
 /**
  * What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps.
  */
-import { KEY_COST } from '../../runtime/codec/byte-reader.ts';
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { isZero, ZERO } from '../paxos/ballot.ts';
 import type { Ballot, Entry, Holding, KeyedEntry, Observation } from '../paxos/messages.ts';
@@ -13,6 +12,7 @@ import {
   readCount,
   readList,
   readObservation,
+  readRest,
   readText,
   writeBallot,
   writeCell,
@@ -75,12 +75,7 @@ export function readEntry(reader: FieldReader): KeyedEntry {
 
 /** All that are left. */
 export function readEntries(reader: FieldReader): KeyedEntry[] {
-  const entries: KeyedEntry[] = [];
-  while (!reader.isAtEnd) {
-    reader.spend(KEY_COST);
-    entries.push(readEntry(reader));
-  }
-  return entries;
+  return readRest(reader, readEntry);
 }
 
 const packing: TermWriter = new TermWriter(4096);

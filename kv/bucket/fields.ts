@@ -187,6 +187,13 @@ export function readList<T>(reader: FieldReader, read: (reader: FieldReader) => 
   return list;
 }
 
+/** A list that ends with the bytes. */
+export function readRest<T>(reader: FieldReader, read: (reader: FieldReader) => T): T[] {
+  const list: T[] = [];
+  for (; !reader.isAtEnd; reader.spend(KEY_COST)) list.push(read(reader));
+  return list;
+}
+
 const LIVE = 1;
 const ONCE = 2;
 const VALUE = 4;
@@ -376,13 +383,14 @@ export function readTicket(reader: FieldReader): Ticket {
   return { life, pid, server, id, permits, takeoverMs, isFenced, sinceMs, token: isZero(token) ? null : token };
 }
 
-export function writeObservation(writer: ByteWriter, { life, ticket }: Observation): void {
+/** The byte behind the life is not used. */
+export function writeObservation(writer: ByteWriter, { life }: Observation): void {
   writeBallot(writer, life);
-  writeBallot(writer, ticket ?? ZERO);
+  writer.u8(0);
 }
 
 export function readObservation(reader: FieldReader): Observation {
   const life = readBallot(reader);
-  const ticket = readBallot(reader);
-  return { life, ticket: isZero(ticket) ? null : ticket };
+  if (reader.u8() !== 0) throw malformed('an observation');
+  return { life };
 }

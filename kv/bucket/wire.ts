@@ -48,8 +48,10 @@ import {
   writeText,
 } from './fields.ts';
 
-/** Of one batch, beside those that are not answered. Acceptors take no more: a few bytes may ask for a megabyte. */
+/** Of one batch, beside `chosen`. Acceptors take no more: a few bytes may ask for a megabyte. */
 export const REQUESTS_MAX = 64;
+/** And of `chosen`, each of which may wake a megabyte. Further ones count as lost, as any of them may be. */
+export const HINTS_MAX = 256;
 
 const REQUEST: Atom = nameAtom('request');
 const REPLY: Atom = nameAtom('reply');

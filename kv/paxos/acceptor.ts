@@ -141,19 +141,7 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
   const known = acceptor.keys.get(m.key);
   if (known === undefined) {
     if (isLower(m.ballot, acceptor.floor)) return nack(acceptor, m.ballot, acceptor.floor, effects);
-    const entry: Entry =
-      m.fast === null
-        ? {
-            promised: m.ballot,
-            acceptedAt: ZERO,
-            fast: false,
-            cell: null,
-            chosen: false,
-            acceptedEpoch: 0,
-            floorBefore: acceptor.floor,
-            seen: NOTHING_SEEN,
-          }
-        : createEntry(acceptor, m.ballot, m.ballot, true, m.fast);
+    const entry = createEntry(acceptor, m.ballot, m.fast === null ? ZERO : m.ballot, m.fast !== null, m.fast);
     acceptor.keys.set(m.key, entry);
     if (m.fast !== null) watch(m.key, null, m.fast, effects);
     return promise(acceptor, m, entry, effects);
@@ -243,14 +231,15 @@ function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): voi
   }
 }
 
-function createEntry(acceptor: Acceptor, promised: Ballot, acceptedAt: Ballot, fast: boolean, cell: Cell): Entry {
+/** Without a cell it has only promised. */
+function createEntry(acceptor: Acceptor, promised: Ballot, at: Ballot, fast: boolean, cell: Cell | null): Entry {
   return {
     promised,
-    acceptedAt,
+    acceptedAt: at,
     fast,
     cell,
     chosen: false,
-    acceptedEpoch: acceptor.epoch,
+    acceptedEpoch: cell === null ? 0 : acceptor.epoch,
     floorBefore: acceptor.floor,
     seen: NOTHING_SEEN,
   };

@@ -6,6 +6,7 @@
  * operation, must not throw, and must not keep or change the cell.
  */
 import { maxBallot, sameBallot, ZERO } from './ballot.ts';
+import { indexOfLife } from './lives.ts';
 import type { Ballot, Bind, Cell, Guard, Holding, Lifetime } from './messages.ts';
 
 /** How many ballots of changes a cell remembers. Fewer is safe too: more retries end in `unknown`. */
@@ -85,7 +86,7 @@ export function isForgettable(cell: Cell | null): boolean {
 export function hasLife(cell: Cell | null, life: Ballot): boolean {
   if (cell === null || cell.bind === null) return false;
   const { life: own, tickets } = cell.bind;
-  return sameBallot(own, life) || tickets?.some((ticket) => sameBallot(ticket.life, life)) === true;
+  return sameBallot(own, life) || (tickets !== undefined && indexOfLife(tickets, life) >= 0);
 }
 
 /** What a write asks of the present cell: that its newest change is that one, that nothing is there, or nothing. */

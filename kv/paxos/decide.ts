@@ -4,6 +4,7 @@
  */
 import { isLower, sameBallot } from './ballot.ts';
 import { EMPTY, hasLife, historyOf, isForgettable, makeCell } from './change.ts';
+import { indexOfLife } from './lives.ts';
 import { choice, knownChosen, quorumSize } from './quorum.ts';
 import { ticketsOf, withoutTickets } from './tickets.ts';
 import type { Change } from './change.ts';
@@ -90,10 +91,7 @@ export function decide(operation: Deciding, replies: readonly Report[], config: 
 
 /** How many of the repliers observed themselves that the lifetime has ended. */
 export function countObservations(life: Ballot | null, replies: readonly Report[]): number {
-  if (life === null) return 0;
-  let count = 0;
-  for (const reply of replies) if (reply.seen.some((o) => o.ticket === null && sameBallot(o.life, life))) count += 1;
-  return count;
+  return life === null ? 0 : replies.filter(({ seen }) => indexOfLife(seen, life) >= 0).length;
 }
 
 /** Nothing of ours can still win: no offer was made, or a classic acceptance above all of them was. */

@@ -6,20 +6,21 @@
 import { isLower, sameBallot } from './ballot.ts';
 import { hasLife } from './change.ts';
 import { hashText } from './hash.ts';
+import { indexOfLife } from './lives.ts';
 import type { Acceptor, AcceptorEffect } from './acceptor.ts';
 import type { Ballot, Config, Key } from './messages.ts';
 
 /** One rank's share of the delay before an erase, so that one member usually does it for all. */
 export const ERASE_RANK_MS = 20;
 
-/** Files the observation that the lifetime set at `life` has ended. Ignored when the key has another one. */
-export function observe(acceptor: Acceptor, key: Key, life: Ballot, effects: AcceptorEffect[]): void {
+/** Files the observation that these lifetimes or tickets have ended. Those that the key has not are ignored. */
+export function observe(acceptor: Acceptor, key: Key, lives: readonly Ballot[], effects: AcceptorEffect[]): void {
   const entry = acceptor.keys.get(key);
-  if (entry === undefined || !hasLife(entry.cell, life)) return;
-  if (!entry.seen.some((o) => o.ticket === null && sameBallot(o.life, life))) {
-    entry.seen = [...entry.seen, { life, ticket: null }];
-  }
-  effects.push({ kind: 'eraseSoon', key, life });
+  if (entry === undefined) return;
+  const ended = lives.filter((life) => hasLife(entry.cell, life));
+  const news = ended.filter((life) => indexOfLife(entry.seen, life) < 0);
+  if (news.length > 0) entry.seen = [...entry.seen, ...news.map((life) => ({ life }))];
+  for (const life of ended) effects.push({ kind: 'eraseSoon', key, life });
 }
 
 /**

@@ -102,10 +102,9 @@ export interface Cell {
   readonly guard?: Guard;
 }
 
-/** An acceptor's own observation: the lifetime that was set at the ballot `life` (or this ticket) has ended. */
+/** An acceptor's own observation: the lifetime or the ticket that began at the ballot `life` has ended. */
 export interface Observation {
   readonly life: Ballot;
-  readonly ticket: Ballot | null;
 }
 
 /** What an acceptor keeps for a key. `acceptedAt` is ZERO when it has only promised. */

@@ -19,6 +19,8 @@ export interface DecodeOptions {
   readonly keepFloats?: boolean;
   /** The bytes come from a thread of this node: only then a `NodeLocal` arrives as one. Default false. */
   readonly isOwnNode?: boolean;
+  /** @internal The term is only encoded again: its regular expressions have a source and flags, and match nothing. */
+  readonly skimsPatterns?: boolean;
   /** Replaces each decoded pid, for example by the one object of a process of this thread. */
   readonly pid?: (pid: Pid) => Pid;
 }
@@ -57,6 +59,8 @@ export abstract class ByteReader {
   memoryLeft = 0;
   patternsLeft = 0;
   /** @internal */
+  readonly skimsPatterns: boolean;
+  /** @internal */
   isInFun = false;
   #longKeys = 0;
   /** @internal */
@@ -70,6 +74,7 @@ export abstract class ByteReader {
     this.atoms = options?.atoms ?? sharedAtoms;
     this.keepFloats = options?.keepFloats ?? false;
     this.trust(options?.isOwnNode ?? false);
+    this.skimsPatterns = options?.skimsPatterns ?? false;
     this.pid = options?.pid;
   }
 

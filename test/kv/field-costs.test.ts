@@ -2,9 +2,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
+import { assertKey } from '../../kv/bucket/acceptor/storable.ts';
 import { beatenTerm, readBeaten } from '../../kv/bucket/beats.ts';
+import { fieldsOf, writeText } from '../../kv/bucket/fields.ts';
+import { readLearned } from '../../kv/bucket/learner/feed-terms.ts';
+import { readPart } from '../../kv/bucket/listing.ts';
 import { PROTOCOL_VERSION } from '../../kv/cluster/messages/system-messages.ts';
+import { decodeKey, VALUE_BYTES_MAX } from '../../kv/key.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
+import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { atom, tuple } from '../../runtime/index.ts';
 
 test('a list of millions is refused before it is made', () => {
@@ -16,12 +22,32 @@ test('a list of millions is refused before it is made', () => {
   assert.throws(() => read(3_000_000), { code: 'bad_frame' });
 });
 
-test('so is a page with more entries than any member sends', () => {
-  const read = (count: number): unknown => {
+test('so is one that does not say its length', () => {
+  assert.equal(readPart(new Uint8Array(1 + 4 * 1000)).entries.length, 1000);
+  assert.throws(() => readPart(new Uint8Array(1 + 4 * 3_000_000)), { code: 'bad_frame' });
+  assert.equal(readLearned(Buffer.alloc(2 * 1000, 2)).length, 1000);
+  assert.throws(() => readLearned(Buffer.alloc(2 * 3_000_000, 2)), { code: 'bad_frame' });
+});
+
+test('and a page with more entries, or more large ones, than any member sends', () => {
+  const read = (count: number, key: string): unknown => {
     const from = { name: 'n1@h', id: 'r1', boot: 1 };
     const head = { from, epoch: 1, clock: 0, page: 1, last: true, copy: 0, size: count, count };
-    return readSnapshot(tuple(PROTOCOL_VERSION, atom('snapshot'), head, new Uint8Array(1 + 4 * count)), 0);
+    const entry = [fieldsOf((writer) => writeText(writer, key)), new Uint8Array(3)];
+    const bytes = Buffer.concat([new Uint8Array(1), ...Array.from({ length: count }, () => entry).flat()]);
+    return readSnapshot(tuple(PROTOCOL_VERSION, atom('snapshot'), head, bytes), 0);
   };
-  assert.ok(read(500));
-  assert.throws(() => read(501), { code: 'bad_frame', message: /too many entries/ });
+  assert.ok(read(500, ''));
+  assert.throws(() => read(501, ''), { code: 'bad_frame', message: /too many entries/ });
+  assert.ok(read(1, 'k'.repeat(VALUE_BYTES_MAX)));
+  assert.throws(() => read(2, 'k'.repeat(VALUE_BYTES_MAX)), { code: 'bad_frame', message: /too many entries/ });
+});
+
+test('a member compiles no regular expression of a key', (t) => {
+  const keys = [/a/iu, new Set([/a/, /b/]), new RegExp('a'.repeat(5000))].map((key) => canonicalKey(key, true));
+  const { mock } = t.mock.method(globalThis, 'RegExp');
+  for (const key of keys) assertKey(key);
+  assert.equal(mock.callCount(), 0);
+  decodeKey(keys[0] as string);
+  assert.equal(mock.callCount(), 1, 'who reads it does');
 });

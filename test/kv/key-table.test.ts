@@ -36,7 +36,7 @@ function entryOf(random: Random, round: number): Entry {
   const chosen = random.chance(0.8);
   // of what is known to be chosen the epoch is not kept
   const acceptedEpoch = chosen ? 0 : 1;
-  const seen = random.chance(0.1) ? [{ life: b, ticket: null }] : [];
+  const seen = random.chance(0.1) ? [{ life: b }] : [];
   return { promised: b, acceptedAt: b, fast: false, cell, chosen, acceptedEpoch, floorBefore: ZERO, seen };
 }
 

@@ -225,7 +225,7 @@ export class SimulatedMember {
     schedule.after(this.#node.random.between(0, mostMs), () => {
       if (this.#node.member !== this) return;
       const effects: AcceptorEffect[] = [];
-      cores.observe(this.acceptor, key, ver, effects);
+      cores.observe(this.acceptor, key, [ver], effects);
       if (effects.length > 0) {
         this.#world.trace(this.#node.index, 'observes', ver.round, () => `the end of ${key}`);
         invariants.onObservation(key, ver, this.me);

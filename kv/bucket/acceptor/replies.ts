@@ -2,7 +2,7 @@
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { malformed } from '../fields.ts';
-import { pushReply, readRequests, REQUESTS_MAX, type RequestBatch } from '../wire.ts';
+import { HINTS_MAX, pushReply, readRequests, REQUESTS_MAX, type RequestBatch } from '../wire.ts';
 
 /** A message ends with the reply that fills it. */
 const BYTES_MAX = 1 << 20;
@@ -24,8 +24,10 @@ export class Replies {
     const writer = this.#writer;
     writer.position = 0;
     let count = 0;
+    let hints = 0;
     readRequests(batch, clock, (request) => {
       if (request.kind !== 'chosen' && ++count > REQUESTS_MAX) throw malformed('a batch of too many requests');
+      if (request.kind === 'chosen' && ++hints > HINTS_MAX) return;
       take(request);
       if (writer.position >= BYTES_MAX) send(writer.take());
     });

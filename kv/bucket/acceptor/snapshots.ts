@@ -23,6 +23,8 @@ const SNAPSHOT: Atom = nameAtom('snapshot');
 const PAGE_ENTRIES = 500;
 /** With one more entry it is mostly a single frame, which is not copied on its way. */
 const PAGE_BYTES = 56 * 1024;
+/** No version has begun an entry further into a page. */
+const PAGE_BYTES_MAX = 1024 * 1024;
 /** Between two pages, while others write: as fast as it goes, pages left them a fifth of their usual rate. */
 const PAUSE_MS = 2;
 const VOTING_MS = 10;
@@ -209,7 +211,7 @@ function readPage(reader: FieldReader, judge?: Judge): Pick<SnapshotPage, 'floor
   const starts: (readonly [shard: number, start: number])[] = [];
   let count = 0;
   for (reader.skimsValues = true; !reader.isAtEnd; count++) {
-    if (count === PAGE_ENTRIES) throw malformed('a page of too many entries');
+    if (count === PAGE_ENTRIES || reader.position >= PAGE_BYTES_MAX) throw malformed('a page of too many entries');
     const start = reader.position;
     const one = readEntry(reader);
     judge?.(one);

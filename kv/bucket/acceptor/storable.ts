@@ -2,9 +2,9 @@
  * What a member takes into its table, judged where it arrives: callers are held to the same limits on their own node,
  * but a node with a fault, or of somebody else, is not. Everything wrong is a `bad_frame`.
  */
-import { canonicalKey } from '../../../runtime/codec/canonical.ts';
+import { canonicalKey, decodeCanonicalKey } from '../../../runtime/codec/canonical.ts';
 import { hasCode } from '../../../runtime/errors.ts';
-import { decodeKey, isName, VALUE_BYTES_MAX } from '../../key.ts';
+import { isName, VALUE_BYTES_MAX } from '../../key.ts';
 import type { Cell, Key, KeyedEntry, RegisterRequest } from '../../paxos/messages.ts';
 import { assertValueSize, malformed } from '../fields.ts';
 
@@ -44,7 +44,7 @@ function isKey(key: Key): boolean {
   if (key.startsWith(BINARY)) return isBinary(key);
   if (key === '' || (key.startsWith('\0') && key.length <= PROBE_CHARACTERS_MAX)) return true;
   try {
-    return canonicalKey(decodeKey(key), true) === key;
+    return canonicalKey(decodeCanonicalKey(key, { keepFloats: true, skimsPatterns: true }), true) === key;
   } catch (error) {
     if (hasCode(error, 'bad_frame') || hasCode(error, 'not_sendable')) return false;
     throw error;

@@ -11,9 +11,11 @@ import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
 import { KeyMap } from '../../key-map.ts';
-import { sameBallot } from '../../paxos/ballot.ts';
+import type { AcceptorEffect } from '../../paxos/acceptor.ts';
+import { sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { observe } from '../../paxos/lifetimes.ts';
+import { indexOfLife } from '../../paxos/lives.ts';
 import type { Ballot, Cell, Config, Key, Ticket } from '../../paxos/messages.ts';
 import { ticketsOf } from '../../paxos/tickets.ts';
 import type { Needs } from '../partition.ts';
@@ -30,6 +32,7 @@ const isAnyDown = isDown();
 interface Watched {
   readonly key: Key;
   readonly ticket: Ticket;
+  readonly life: Ballot;
   readonly owner: Owner;
   readonly sinceMs: number;
   isOver: boolean;
@@ -92,8 +95,7 @@ export class TicketWatch {
   /** What was observed is filed with the key only now, before a promise has to tell it: that wakes the entry. */
   onPrepare(key: Key): void {
     const watched = this.#byKey.get(key);
-    if (watched === undefined) return;
-    for (const { isOver, ticket } of watched) if (isOver) observe(this.#witness.core, key, ticket.life, []);
+    if (watched !== undefined) this.#file(key, watched, []);
   }
 
   /** Watches the tickets of this cell instead of those of the key's cell before. */
@@ -101,22 +103,22 @@ export class TicketWatch {
     const before = this.#byKey.get(key) ?? [];
     let next = 0;
     const now = ticketsOf(cell).map((ticket) => {
-      // they stand in the same order as before: it is the next one, or one is missing
-      for (let i = 0; i < before.length; i++) {
-        const one = before[(next + i) % before.length] as Watched;
-        if (!sameBallot(one.ticket.life, ticket.life)) continue;
-        next += i + 1;
-        return one;
-      }
-      return this.#begin(key, ticket);
+      // they stand in the same order as before: mostly it is the next one
+      const at = sameBallot(before[next]?.life ?? ZERO, ticket.life) ? next : indexOfLife(before, ticket.life);
+      if (at >= 0) next = at + 1;
+      return before[at] ?? this.#begin(key, ticket);
     });
     const kept = new Set(now);
     for (const one of before) if (!kept.has(one)) this.#end(one);
     if (now.length > 0) this.#byKey.set(key, now);
     else this.#byKey.delete(key);
     // the entry may have come from other members meanwhile, who do not hand on what they observed
-    for (const { isOver, ticket } of now)
-      if (isOver) observe(this.#witness.core, key, ticket.life, this.#witness.effects);
+    this.#file(key, now, this.#witness.effects);
+  }
+
+  #file(key: Key, watched: readonly Watched[], effects: AcceptorEffect[]): void {
+    const lives = watched.filter(({ isOver }) => isOver).map(({ life }) => life);
+    if (lives.length > 0) observe(this.#witness.core, key, lives, effects);
   }
 
   /** True when the message was the end of a process with tickets, or of this node's lock server. */
@@ -187,7 +189,7 @@ export class TicketWatch {
   #begin(key: Key, ticket: Ticket): Watched {
     const owner = this.#ownerOf(ticket);
     this.#tick();
-    const watched: Watched = { key, ticket, owner, sinceMs: this.#clockMs, isOver: owner.hasEnded };
+    const watched: Watched = { key, ticket, life: ticket.life, owner, sinceMs: this.#clockMs, isOver: owner.hasEnded };
     owner.tickets.add(watched);
     owner.peer.leastMs = Math.min(owner.peer.leastMs, ticket.takeoverMs);
     this.#monitor(owner);

@@ -10,7 +10,17 @@ import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple3 } from '../../../runtime/term/tuple.ts';
 import type { Fed, GapReason } from './learner.ts';
-import { type FieldReader, fieldsOf, malformed, readAll, readCell, readText, writeCell, writeText } from '../fields.ts';
+import {
+  type FieldReader,
+  fieldsOf,
+  malformed,
+  readAll,
+  readCell,
+  readRest,
+  readText,
+  writeCell,
+  writeText,
+} from '../fields.ts';
 
 const LEARNED: Atom = nameAtom('$learned');
 const TAKEN: Atom = nameAtom('$taken');
@@ -39,11 +49,7 @@ export function isLearnedTerm(term: unknown): term is readonly [Atom, number, un
 
 /** Throws `bad_frame`. */
 export function readLearned(bytes: unknown): Fed[] {
-  return readAll(bytes, (reader) => {
-    const fed: Fed[] = [];
-    while (!reader.isAtEnd) fed.push(readFed(reader));
-    return fed;
-  });
+  return readAll(bytes, (reader) => readRest(reader, readFed));
 }
 
 function readFed(reader: FieldReader): Fed {

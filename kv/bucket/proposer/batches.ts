@@ -9,6 +9,7 @@ import type { Config, RegisterRequest } from '../../paxos/messages.ts';
 import type { Needs } from '../partition.ts';
 import {
   createTicket,
+  HINTS_MAX,
   pushRequest,
   REQUESTS_MAX,
   requestTerm,
@@ -32,8 +33,9 @@ export class Batches {
   readonly #writer: TermWriter = new TermWriter(64 * 1024);
   /** Whom that is for, a bit for each place. */
   #places = 0;
-  /** How many requests it has that are answered. */
+  /** How many requests it has, and how many `chosen` beside them. */
   #count = 0;
+  #hints = 0;
 
   constructor(shared: Needs<'bucket' | 'partition' | 'env'>, self: Self, config: Config, proposer: number) {
     this.#self = self;
@@ -52,7 +54,7 @@ export class Batches {
     if (places !== this.#places) this.post();
     this.#places = places;
     pushRequest(this.#writer, message);
-    if (message.kind === 'chosen' || ++this.#count < REQUESTS_MAX) return;
+    if (message.kind === 'chosen' ? ++this.#hints < HINTS_MAX : ++this.#count < REQUESTS_MAX) return;
     // the others work on it while this node makes the next: else each side would wait while the other one works
     this.post();
     const { outside } = innerOf(this.#self).scheduler;
@@ -63,7 +65,7 @@ export class Batches {
   post(): void {
     if (this.#writer.position === 0) return;
     const bytes = this.#writer.take();
-    this.#count = 0;
+    this.#count = this.#hints = 0;
     for (const member of this.#members) {
       if ((this.#places & (1 << member.place)) === 0) continue;
       this.#self.send(member.to, requestTerm(this.#self.pid, member, this.#epoch, this.#proposer, bytes));

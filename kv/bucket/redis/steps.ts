@@ -37,7 +37,7 @@ export function readReply(answer: readonly string[], asked: Omit<Answering, 'clo
     case 'promise': {
       const holding = readHoldingText(first, '');
       const life = holding.cell?.bind?.life;
-      const seen: Observation[] = second === '1' && life !== undefined ? [{ life, ticket: null }] : [];
+      const seen: Observation[] = second === '1' && life !== undefined ? [{ life }] : [];
       return { kind, ...answering, ...holding, seen };
     }
     case 'state':

@@ -59,11 +59,11 @@ describe('lifetimes at one acceptor', () => {
     const acceptor = member(0);
     take(acceptor, 'k', ballot(1), cellOf(1, ballot(1), bind));
     const effects: AcceptorEffect[] = [];
-    observe(acceptor, 'k', ballot(7), effects);
+    observe(acceptor, 'k', [ballot(7)], effects);
     assert.deepEqual(effects, []);
-    observe(acceptor, 'k', ballot(1), effects);
+    observe(acceptor, 'k', [ballot(1)], effects);
     assert.deepEqual(effects, [{ kind: 'eraseSoon', key: 'k', life: ballot(1) }]);
-    assert.deepEqual(acceptor.keys.get('k')?.seen, [{ life: ballot(1), ticket: null }]);
+    assert.deepEqual(acceptor.keys.get('k')?.seen, [{ life: ballot(1) }]);
     take(acceptor, 'k', ballot(2), EMPTY);
     take(acceptor, 'k', ballot(3), cellOf(2, ballot(3), bind));
     assert.deepEqual(acceptor.keys.get('k')?.seen, []);
@@ -73,7 +73,7 @@ describe('lifetimes at one acceptor', () => {
     const acceptor = member(0);
     const first = cellOf(1, ballot(1), bind);
     take(acceptor, 'k', ballot(1), first);
-    observe(acceptor, 'k', ballot(1), []);
+    observe(acceptor, 'k', [ballot(1)], []);
     const { draft } = touchChange({ ...bind, node: 'other' })(
       makeCell({ ...first, once: false }, null, ballot(1)),
       ballot(2),
@@ -83,7 +83,7 @@ describe('lifetimes at one acceptor', () => {
     take(acceptor, 'k', ballot(2), touched);
     assert.deepEqual(acceptor.keys.get('k')?.seen, []);
     const effects: AcceptorEffect[] = [];
-    observe(acceptor, 'k', ballot(1), effects);
+    observe(acceptor, 'k', [ballot(1)], effects);
     assert.deepEqual(effects, []);
     assert.equal(eraseChange(ballot(1))(touched, ballot(3)).draft, null);
     assert.notEqual(eraseChange(ballot(2))(touched, ballot(3)).draft, null);
@@ -202,7 +202,7 @@ describe('adopting a configuration', () => {
     const [a, b] = [member(0), member(1)];
     take(b, 'parent', ballot(1), cellOf(0, ballot(1)));
     take(a, 'child', ballot(2), cellOf(0, ballot(2), { ...bind, key: { key: 'parent', created: ballot(1) } }));
-    observe(a, 'child', ballot(2), []);
+    observe(a, 'child', [ballot(2)], []);
     for (const acceptor of [a, b]) adopt(acceptor, next);
     const effects: AcceptorEffect[] = [];
     merge(a, [stateOf(a, next), stateOf(b, next)], first, effects);

@@ -125,7 +125,7 @@ describe('members', () => {
     const cluster = new SmallCluster(3, { forgets: true });
     const count = (): number => cluster.acceptors.filter(({ keys }) => keys.size > 0).length;
     const end = (life: Ballot, systemMs: number): Cell | null => {
-      for (const acceptor of cluster.acceptors) observe(acceptor, 'k', life, []);
+      for (const acceptor of cluster.acceptors) observe(acceptor, 'k', [life], []);
       const ended = cluster.finish(1, createErase('k', life, { systemMs }));
       assert.ok(ended.kind === 'ok');
       return ended.cell;

@@ -327,7 +327,7 @@ describe('the decision of a proposer', () => {
   it('an erase needs the own observations of a quorum, and gives the cell to members that lack it', () => {
     const v = ballot(3);
     const x = makeCell({ live: true, value: 'x', bind: { pid: null, node: 'n', key: null, until: null } }, null, v);
-    const seen = [{ life: v, ticket: null }];
+    const seen = [{ life: v }];
     const erase: Deciding = { kind: 'erase', change: eraseChange(v), life: v, ballot: ballot(99), offers: [] };
     const both = [promised(classic(3, x), { seen }), promised(classic(3, x), { seen })];
     const decision = decide(erase, both, config);
@@ -336,7 +336,7 @@ describe('the decision of a proposer', () => {
     assert.deepEqual(one, { kind: 'done', outcome: { kind: 'gave_up' } });
     const lacking = decide(erase, [promised(classic(3, x), { seen }), promised(NOTHING_HELD)], config);
     assert.ok(lacking.kind === 'write' && lacking.cell === x && lacking.outcome.kind === 'gave_up');
-    const otherLife = [{ life: ballot(2), ticket: null }];
+    const otherLife = [{ life: ballot(2) }];
     const stale = [promised(classic(3, x), { seen: otherLife }), promised(classic(3, x), { seen: otherLife })];
     assert.equal(decide(erase, stale, config).kind, 'done');
   });

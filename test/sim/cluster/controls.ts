@@ -117,7 +117,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     scenario: 'cluster/pieces',
     seedsMax: 60,
     replacements: [
-      { module: 'kv/bucket/acceptor/mass-ends', from: 'observe(this.#core, key, bind.life, []);', to: '' },
+      { module: 'kv/bucket/acceptor/mass-ends', from: 'observe(this.#core, key, [bind.life], []);', to: '' },
     ],
   },
   {

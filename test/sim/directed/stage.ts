@@ -126,7 +126,7 @@ export class Stage {
     for (const one of observers) {
       const acceptor = this.#at(one);
       const effects: AcceptorEffect[] = [];
-      this.#cores.observe(acceptor, KEY, life, effects);
+      this.#cores.observe(acceptor, KEY, [life], effects);
       if (effects.length > 0) this.#invariants.onObservation(KEY, life, acceptor.me);
     }
     return life;

@@ -104,7 +104,7 @@ export class Members {
     let after = this.#observations.get(at);
     if (after === undefined) {
       const acceptor = this.#copy(state, 0);
-      this.#cores.observe(acceptor, KEY, this.#words.lives.at(life).ver, []);
+      this.#cores.observe(acceptor, KEY, [this.#words.lives.at(life).ver], []);
       after = this.#keep(acceptor);
       this.#observations.set(at, after);
     }
