@@ -49,7 +49,10 @@ const AGAIN_MS = 1000;
 /** By the code of an error: what no further attempt mends. */
 const BARRED = [
   ['write_once', 'somebody has put a value for good in its place: give it another name'],
-  ['bad_frame', 'somebody has written what cannot be read in its place: Schedule.remove lets it begin anew'],
+  [
+    'bad_frame',
+    'somebody has written what cannot be read in its place or that of its copy: Schedule.remove lets it begin anew',
+  ],
 ] as const;
 
 export interface Wanted {

@@ -37,6 +37,8 @@ import { CHANGED, NOT_SENDABLE, REPLACE_STATE } from './system-requests.ts';
 const SYS: Atom = nameAtom('sys');
 const TERMINATE: Atom = nameAtom('terminate');
 const SYSTEM_TIMEOUT_MS = 5000;
+/** So long the helper of a stop outlives a timeout, by which it may not have asked. Later a name may be another's. */
+const ASKING_MS = 100;
 
 export interface SystemOptions extends CallerOptions {
   /** Default 5000. */
@@ -208,7 +210,7 @@ async function askSystem(self: Self, server: ServerRef, request: unknown, option
 
 /**
  * Has a server stop with `reason` and waits until it has ended; a helper process asks, so that no late message reaches
- * the caller. It outlives a timeout, by which it may not have asked yet.
+ * the caller.
  */
 export async function stopServer(
   self: Self,
@@ -219,7 +221,7 @@ export async function stopServer(
   const reason = givenReason(given);
   if (!isKeptName(server)) locate(self, server); // what is no server is refused here, not in the helper
   const mark = innerOf(self).expectReply();
-  const [, monitor] = self.spawnMonitor((own) => {
+  const [helper, monitor] = self.spawnMonitor((own) => {
     // what the caller has sent goes first
     innerOf(own).duty = innerOf(self).sender;
     // of a process that other nodes cannot end
@@ -229,6 +231,9 @@ export async function stopServer(
   const down = await innerOf(self).receiveReply(mark, [monitor], isDown(monitor), timeoutMs);
   if (down === null) {
     self.demonitor(monitor, { flush: true });
+    const { scheduler } = innerOf(self);
+    const asker = scheduler.find(helper);
+    if (asker !== undefined) scheduler.env.setTimer(ASKING_MS, () => scheduler.terminate(asker, Exit.normal), true);
     throw stopError('timeout', Exit.timeout, server, timeoutMs);
   }
   if (equalTerms(down.reason, reason)) return;

@@ -47,51 +47,48 @@ const SPOILERS: readonly ((record: ScheduleRecord) => unknown)[] = [
   (record) => ({ ...record, plan: { ...record.plan, when: '* * * * * *', timeZone: 'Atlantis' } }),
 ];
 
-test('a schedule whose record is spoilt says so, and goes on', () =>
-  withInside(async (cluster) => {
+/** Beside the schedule `job`, which has run. `goesOn` resolves when it has run twice more. */
+function withJob(work: (goesOn: () => Promise<unknown>, log: readonly string[]) => Promise<void>): Promise<void> {
+  return withInside(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
     await quorate.node.run(async () => {
       let runs = 0;
       const schedule = Schedule.start('job', 100, () => void (runs += 1));
       await eventually(() => runs > 0);
-      for (const spoil of SPOILERS) {
-        await Register.change<unknown>(recordKeyOf('job'), (record) => spoil(record as ScheduleRecord), OWN);
-        await Schedule.list();
-        const before = runs;
-        await eventually(() => runs > before + 1);
-      }
+      await work((before = runs) => eventually(() => runs > before + 1), cluster.log);
       await schedule.stop();
-      await PaxosKV.put(recordKeyOf('barred'), 1, OWN);
-      Schedule.start('barred', 100, () => undefined);
-      await eventually(() => cluster.log.some((line) => line.includes('schedule barred cannot run')));
     });
-    assert.equal(cluster.log.filter((line) => line.includes('job has lost its past')).length, SPOILERS.length);
+  });
+}
+
+test('a schedule whose record is spoilt says so, and goes on', () =>
+  withJob(async (goesOn, log) => {
+    for (const spoil of SPOILERS) {
+      await Register.change<unknown>(recordKeyOf('job'), (record) => spoil(record as ScheduleRecord), OWN);
+      await Schedule.list();
+      await goesOn();
+    }
+    await PaxosKV.put(recordKeyOf('barred'), 1, OWN);
+    Schedule.start('barred', 100, () => undefined);
+    await eventually(() => log.some((line) => line.includes('schedule barred cannot run')));
+    assert.equal(log.filter((line) => line.includes('job has lost its past')).length, SPOILERS.length);
   }));
 
 test('a schedule whose record is no term says so, and goes on when that is removed', () =>
-  withInside(async (cluster) => {
-    const quorate = await cluster.start(1, ALONE);
-    await quorate.ready();
-    await quorate.node.run(async () => {
-      let runs = 0;
-      const schedule = Schedule.start('job', 100, () => void (runs += 1));
-      await eventually(() => runs > 0);
-      const key = canonicalKey(recordKeyOf('job'), true);
-      const write = { kind: 'write', value: '\x01', lifetime: 'kept', expected: 'any', guard: null } as const;
-      await runRequest(
-        LOCK_BUCKET,
-        { ...write, key, timeoutMs: 10_000 },
-        {},
-        plain(() => null),
-      );
-      await eventually(() => cluster.log.some((line) => /job cannot run.*Schedule.remove/.test(line)));
-      assert.deepEqual(await Schedule.list(), []);
-      const before = runs;
-      await Schedule.remove('job');
-      await eventually(() => runs > before + 1);
-      await schedule.stop();
-    });
+  withJob(async (goesOn, log) => {
+    const key = canonicalKey(recordKeyOf('job'), true);
+    const write = { kind: 'write', value: '\x01', lifetime: 'kept', expected: 'any', guard: null } as const;
+    await runRequest(
+      LOCK_BUCKET,
+      { ...write, key, timeoutMs: 10_000 },
+      {},
+      plain(() => null),
+    );
+    await eventually(() => log.some((line) => /job cannot run.*Schedule.remove/.test(line)));
+    assert.deepEqual(await Schedule.list(), []);
+    await Schedule.remove('job');
+    await goesOn();
   }));
 
 test('an election and a singleton begin without what they cannot read', () =>

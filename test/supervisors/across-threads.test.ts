@@ -117,6 +117,14 @@ test('a stop that times out at once is carried out all the same', () =>
     assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.normal);
   }));
 
+test('and leaves no process behind that waits for a server which hangs', () =>
+  node.run(async (self) => {
+    const deaf = self.spawnLink((own) => own.receive(isDown()));
+    const before = new Set(node.scheduler.processes());
+    await assert.rejects(GenServer.stop(deaf, undefined, { timeoutMs: 0 }), { code: 'timeout' });
+    await until(() => [...node.scheduler.processes()].every((one) => before.has(one)));
+  }));
+
 test('a registry and process groups can be put on a thread', () =>
   node.run(async (self) => {
     await Registry.startLink({ name: 'far', keys: 'unique' }, { thread: 1 });

@@ -115,6 +115,9 @@ export async function removeRecord(stateDir: string): Promise<boolean> {
     await syncFolder(stateDir);
     // the values of the member that this node was
     await rm(join(stateDir, BUCKETS_FOLDER), { recursive: true, force: true });
+  } catch (error) {
+    const why = `cannot remove all of the state in ${stateDir} (${(error as Error).message})`;
+    throw new StateError('state_unusable', `${why}: ${remedyOf(error)}reset it again then`, { cause: error });
   } finally {
     await lock.release();
   }
