@@ -19,7 +19,6 @@ import { runResetCommand } from './cli/reset-command.ts';
 import { startLocalSession } from './cli/local-session.ts';
 import { runTourCommand } from './cli/tour-command.ts';
 import { usage } from './cli/usage.ts';
-import { removeRecord } from './cluster/record/record-file.ts';
 
 function run(command: Command): number | Promise<number> {
   switch (command.command) {
@@ -30,7 +29,7 @@ function run(command: Command): number | Promise<number> {
       process.stdout.write(`${readVersion()}\n`);
       return EXIT_CODES.ok.code;
     case 'reset':
-      return runResetCommand(command, removeRecord);
+      return runResetCommand(command);
     case 'status':
     case 'resize':
     case 'replace':

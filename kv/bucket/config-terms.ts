@@ -1,4 +1,5 @@
 /** Configurations and their members, which travel as plain terms, and back. Everything wrong is a `bad_frame`. */
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { isConfig, isIncarnation } from '../cluster/messages/system-shape.ts';
 import type { Config, Incarnation } from '../paxos/messages.ts';
 import { malformed } from './fields.ts';
@@ -25,6 +26,7 @@ export function readFields(term: unknown, known: readonly string[], what: string
   if (typeof term !== 'object' || term === null || Object.getPrototypeOf(term) !== Object.prototype) {
     throw malformed(what);
   }
-  for (const name of Object.keys(term)) if (!known.includes(name)) throw malformed(`${what} with the field ${name}`);
+  for (const name of Object.keys(term))
+    if (!known.includes(name)) throw malformed(`${what} with the field ${textOf(name)}`);
   return term as Readonly<Record<string, unknown>>;
 }

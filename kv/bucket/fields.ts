@@ -20,10 +20,12 @@ import type { Ballot, Cell, Guard, Lifetime, Observation, Ticket } from '../paxo
 
 /** How far above the own clock a round may be. */
 export const ROUNDS_AHEAD_MAX: number = 2 ** 40;
+/** Whoever hears of a round counts on from it, and has to read again what he then writes. */
+const ROUND_MAX = 2 ** 52;
 
 /** The highest round that may be heard of. A clock of 0 has heard of none: it takes its first one from others. */
 export function roundMaxOf(clock: number): number {
-  return clock === 0 ? Number.MAX_SAFE_INTEGER : Math.min(clock + ROUNDS_AHEAD_MAX, Number.MAX_SAFE_INTEGER);
+  return clock === 0 ? ROUND_MAX : Math.min(clock + ROUNDS_AHEAD_MAX, ROUND_MAX);
 }
 
 export function malformed(what: string): WireError {

@@ -1,26 +1,27 @@
 /** `quorate reset`: removes what stopped local nodes remember of their cluster, and says what that gives up. */
 import { hasCode } from '../../runtime/errors.ts';
+import { hasValues, removeRecord } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { nodeFolder, rememberedNodes, stateFolder } from './local-state.ts';
 import { printLines } from './print.ts';
 import type { ResetCommand } from './commands.ts';
 
-/**
- * Removes the record in a node's folder; false when there was none. Rejects with `state_in_use` while the node runs.
- */
-export type RemoveRecord = (folder: string) => Promise<boolean>;
-
-export async function runResetCommand(command: ResetCommand, removeRecord: RemoveRecord): Promise<number> {
+export async function runResetCommand(command: ResetCommand): Promise<number> {
   // who has set the variable means that node, and not those in the user's folder
-  const folder = stateFolder(command.stateDir ?? readVariable('QUORATE_STATE_DIR', process.env) ?? undefined);
+  const named = command.stateDir ?? readVariable('QUORATE_STATE_DIR', process.env) ?? undefined;
+  const folder = stateFolder(named);
+  const spared: string[] = [];
   const running: string[] = [];
   let removed = 0;
   const forget = async (name: string, own: string): Promise<void> => {
+    const wasKept = await hasValues(own);
+    // the user's folder has the nodes of all his projects
+    if (wasKept && named === undefined) return void spared.push(name);
     try {
       if (!(await removeRecord(own))) return;
       removed += 1;
-      printLines([`${name} is forgotten`]);
+      printLines([`${name} is forgotten${wasKept ? ', and its values are deleted' : ''}`]);
     } catch (error) {
       if (hasCode(error, 'state_in_use')) running.push(name);
       else throw new CommandError('state', (error as Error).message, error);
@@ -34,8 +35,15 @@ export async function runResetCommand(command: ResetCommand, removeRecord: Remov
     printLines([
       'A node that is forgotten comes back as a new one. Where a majority of the founders is, another cluster may be founded.',
     ]);
-  } else if (running.length === 0) printLines([`nothing to forget in ${folder}`]);
+  } else if (running.length + spared.length === 0) printLines([`nothing to forget in ${folder}`]);
   if (running.length > 0)
     throw new CommandError('state', `still running: ${running.sort().join(', ')}; stop them first`);
+  if (spared.length > 0) {
+    throw new CommandError(
+      'state',
+      `not forgotten, for the values on disk: ${spared.sort().join(', ')}; --state-dir ${nodeFolder(folder, spared[0] ?? '')} ` +
+        `deletes those of one node, --state-dir ${folder} those of all`,
+    );
+  }
   return EXIT_CODES.ok.code;
 }

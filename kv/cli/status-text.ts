@@ -1,5 +1,5 @@
 /** The status of a cluster as lines of text. */
-import { isAnswered, type ClusterStatus, type ConfigStatus } from '../cluster/status.ts';
+import { isAnswered, type BucketStatus, type ClusterStatus, type ConfigStatus } from '../cluster/status.ts';
 
 export function describeStatus(status: ClusterStatus): string[] {
   const { configuration, connected, clusterSize, buckets } = status;
@@ -32,7 +32,16 @@ function missing({ configuration, buckets }: ClusterStatus): string | undefined 
   return away.length + idle.length === 0 ? undefined : `all is served; missing: ${[...away, ...idle].join(', ')}`;
 }
 
-function describeConfiguration({ epoch, seats, quorum, members }: ConfigStatus): string {
-  const names = members.map(({ name, state }) => (state === 'active' ? name : `${name} (${state})`));
-  return `epoch ${epoch}, ${seats} seats, ${quorum} must agree: ${names.join(', ')}`;
+function describeConfiguration({
+  epoch,
+  seats,
+  quorum,
+  members,
+  merging = [],
+}: ConfigStatus & Partial<BucketStatus>): string {
+  const names = members.map(({ name, state }) => {
+    if (merging.some((one) => one.name === name && one.unwritable === true)) return `${name} (cannot write)`;
+    return state === 'active' ? name : `${name} (${state})`;
+  });
+  return `epoch ${epoch}, ${seats} ${seats === 1 ? 'seat' : 'seats'}, ${quorum} must agree: ${names.join(', ')}`;
 }

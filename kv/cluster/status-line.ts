@@ -3,7 +3,7 @@
  * left.
  */
 import { list } from './list-names.ts';
-import type { ClusterStatus } from './status.ts';
+import type { BucketStatus, ClusterStatus } from './status.ts';
 
 export interface Sight {
   readonly status: ClusterStatus;
@@ -22,7 +22,8 @@ export function statusLine(before: Sight | null, now: Sight): string | null {
   const left = were.filter((name) => !are.includes(name));
   const [worked, works] = [before !== null && isWorking(before), isWorking(now)];
   const isReached = works && before !== null && !worked;
-  const isSame = before?.status.hasQuorum === now.status.hasQuorum && before.status.connected === connected;
+  const isSame =
+    before !== null && hasQuorum(before.status) === hasQuorum(now.status) && before.status.connected === connected;
   if (isSame && !isReached && came.length + left.length === 0) return null;
   const who = [came.length > 0 ? ` ${list(came)} came` : '', left.length > 0 ? ` ${list(left)} left` : ''];
   return (
@@ -32,7 +33,18 @@ export function statusLine(before: Sight | null, now: Sight): string | null {
 }
 
 function isWorking({ status, stuck }: Sight): boolean {
-  return status.hasQuorum && stuck === null;
+  return hasQuorum(status) && stuck === null;
+}
+
+function hasQuorum(status: ClusterStatus): boolean {
+  return status.hasQuorum && !status.buckets.some(lacksDisks);
+}
+
+/** Members that cannot write are as good as down. */
+function lacksDisks({ members, merging, quorum }: BucketStatus): boolean {
+  const unwritable = merging.filter((one) => one.unwritable === true).map(({ name }) => name);
+  const others = members.filter(({ name, state }) => state !== 'missing' && !unwritable.includes(name));
+  return unwritable.length > 0 && others.length < quorum;
 }
 
 /** The others that are connected, with a seat or without. */

@@ -10,7 +10,7 @@ export interface NodeFigures {
   readonly nowAtMs: number;
   readonly startedAtMs: number;
   /** Of the program, as the system counts it. */
-  readonly program: { readonly pid: number; readonly node: string; readonly residentBytes: number };
+  readonly program: { readonly pid: number; readonly node: string };
   readonly threads: readonly ThreadFigures[];
   readonly peers: readonly PeerFigures[];
   readonly buckets: readonly BucketFigures[];

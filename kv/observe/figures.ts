@@ -27,7 +27,7 @@ export function nodeFigures({ cluster, threads, peers, buckets }: Measured, mome
   return {
     ...moment,
     startedAtMs: moment.nowAtMs - process.uptime() * 1000,
-    program: { pid: process.pid, node: process.version, residentBytes: process.memoryUsage.rss() },
+    program: { pid: process.pid, node: process.version },
     threads: threads.map(({ exits, queuedBytes: _queuedBytes, ...own }) => ({ ...own, crashed: exits.crashed })),
     peers,
     buckets: [...new Set(buckets.map(({ bucket }) => bucket))].map((name) =>

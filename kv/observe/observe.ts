@@ -7,6 +7,7 @@ import { gunzipSync } from 'node:zlib';
 import { plainText } from '../../runtime/plain-text.ts';
 import { hasCode, QuorateError } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
+import { assertFreeHandles } from '../../runtime/node/free-handles.ts';
 import { StoreError } from '../errors.ts';
 import { createBoundedServer } from '../server/http.ts';
 import { judge, type AccessRules } from './access.ts';
@@ -64,6 +65,7 @@ export async function serveObserver(
     hosts: [...hosts, host].map((name) => name.toLowerCase()),
     mayAct,
   };
+  assertFreeHandles('observe');
   const { PAGE_FILES } = await import('./page-files.ts');
   const answers = new Answers(node, first, mayAct);
   const server = await createBoundedServer((request, response) => {

@@ -54,7 +54,10 @@ export interface DistributionOptions {
    * 512 MiB.
    */
   readonly backlogBytesMax?: number;
-  /** New atoms that a connection may make one thread hold at a time; one more ends it. Default 250,000. */
+  /**
+   * New atoms that a connection may make one thread hold; one more ends it. Unused ones count until a full garbage
+   * collection has found them. Default 250,000.
+   */
   readonly atomsMax?: number;
   /** Handshakes from outside at a time; the oldest is dropped for the next one. Default 64. */
   readonly handshakesMax?: number;

@@ -1,6 +1,10 @@
 /**
  * Keeps what others can cause at will from filling the log: the same once a minute, and only so many different lines.
  */
+import { plainText } from '../plain-text.ts';
+
+/** So much of each is kept. */
+const CHARACTERS_MAX = 1000;
 const PERIOD_MS = 60_000;
 const LINES_MAX = 50;
 
@@ -16,7 +20,8 @@ export class LogLimit {
   }
 
   /** Whether a line about this may be written now. */
-  admits(what: string): boolean {
+  admits(about: string): boolean {
+    const what = plainText(about, CHARACTERS_MAX);
     if (this.#now() - this.#since >= PERIOD_MS) {
       this.#since = this.#now();
       this.#seen.clear();

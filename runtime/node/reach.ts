@@ -1,6 +1,6 @@
 /** How other hosts reach a node: where it listens, and where the EPMD of its machine has to answer them. */
 import { isIP } from 'node:net';
-import { networkInterfaces } from 'node:os';
+import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import { distChannel } from '../channels.ts';
 import { parseNodeName } from '../dist/node-name.ts';
 import type { NodeDirectory } from '../dist/node-directory.ts';
@@ -31,10 +31,18 @@ export function doorHosts(name: string, listenHost: string): readonly string[] {
 }
 
 function ownAddresses(listenHost: string): string[] {
-  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-  return all
+  return interfaces()
     .filter(({ internal, family, scopeid }) => !internal && !scopeid && (family === 'IPv4' || listenHost !== '0.0.0.0'))
     .map(({ address }) => address);
+}
+
+/** None while the system does not tell, as for want of a file handle: it is asked again and again. */
+function interfaces(): NetworkInterfaceInfo[] {
+  try {
+    return Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  } catch {
+    return [];
+  }
 }
 
 interface ListeningNode {

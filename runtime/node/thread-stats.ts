@@ -1,4 +1,5 @@
 /** How one thread of the node is doing. */
+import { getHeapStatistics } from 'node:v8';
 import { busyMs, takeLoopDelay } from '../env.ts';
 import type { ThreadStats } from '../thread/control.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
@@ -11,7 +12,8 @@ export function statsOf({ scheduler, network }: NodeThread): ThreadStats {
     processes: scheduler.processCount,
     mailboxMax,
     exits: scheduler.exits,
-    heapUsedBytes: process.memoryUsage().heapUsed,
+    // process.memoryUsage() would need a file handle
+    heapUsedBytes: getHeapStatistics().used_heap_size,
     busyMs: busyMs(),
     loopDelayMs: takeLoopDelay(),
     queuedBytes: network?.queuedBytes() ?? {},

@@ -14,6 +14,7 @@ import {
 import { BadArgumentError } from '../errors.ts';
 import type { OpenWorkers, Workers, WorkersOptions } from '../thread/pool.ts';
 import { bundled } from './bundled.ts';
+import { assertFreeHandles } from './free-handles.ts';
 
 /** Says to each thread, in every copy of this library there, that a node has started it. */
 const OF_NODE = { isOfQuorate: true } as const;
@@ -30,6 +31,7 @@ export function assertOwnThread(): void {
 }
 
 export async function loadWorkers(): Promise<OpenWorkers> {
+  assertFreeHandles('LocalNode.start');
   if (bundled !== null) {
     const code = await bundled.loadThreadCode();
     return (options) => new BundledWorkers(code.default, options);

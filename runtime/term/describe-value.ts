@@ -7,15 +7,17 @@ import { beginningOf, describeTerm, showItems, showSafely } from './describe.ts'
 import { kindOf } from './kind.ts';
 
 const DEPTH_SHOWN_MAX = 12;
+const CHARACTERS_MAX = 2000;
 
 /** At most about `charactersMax` characters; what is cut ends in `...`. */
-export function describeValue(value: unknown, charactersMax = 2000): string {
+export function describeValue(value: unknown, charactersMax: number = CHARACTERS_MAX): string {
   return showSafely(() => describe(value, DEPTH_SHOWN_MAX), charactersMax);
 }
 
-/** As `String`, for what others have sent: that throws for `{ toString: 1 }`. */
+/** As `String`, for quoting what others have sent: that throws for `{ toString: 1 }`, and has no end. */
 export function textOf(term: unknown): string {
-  return typeof term === 'string' || term instanceof Atom ? String(term) : describeValue(term, 200);
+  const isWords = term instanceof Atom || (typeof term === 'string' && term.length <= CHARACTERS_MAX);
+  return isWords ? String(term) : describeValue(term, 200);
 }
 
 function describe(value: unknown, left: number): string {

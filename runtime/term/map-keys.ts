@@ -145,9 +145,9 @@ function objectKey(value: object): string {
     case 'list':
       return listKey('l(', value as unknown[]);
     case 'pid':
-      return `P(${(value as Pid).key})`;
+      return `P${atomKey((value as Pid).key)}`;
     case 'ref':
-      return `R(${(value as Ref).key})`;
+      return `R${atomKey((value as Ref).key)}`;
     case 'object':
       return pairsKey(
         'm(',
@@ -196,9 +196,13 @@ function rareKey(value: object): string {
     case 'fun':
       return `F${bytesKey((value as Fun).bytes)}`;
     case 'exportFun':
-      return `G${(value as ExportFun).module.name}:${(value as ExportFun).fn.name}/${(value as ExportFun).arity}`;
+      return listKey('G(', [
+        (value as ExportFun).module.name,
+        (value as ExportFun).fn.name,
+        (value as ExportFun).arity,
+      ]);
     case 'port':
-      return `O${(value as Port).node}|${(value as Port).id}|${(value as Port).creation}`;
+      return listKey('O(', [(value as Port).node, (value as Port).id, (value as Port).creation]);
     case 'improperList':
       return improperKey(value as ImproperList);
     case 'nodeLocal':

@@ -146,7 +146,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     for (const pid of left) {
       const held = this.#monitors.get(pid.key);
       if (held === undefined || this.#local.has(pid)) continue;
-      this.self.demonitor(held.ref, { flush: true });
+      this.self.demonitor(held.ref);
       this.#monitors.delete(pid.key);
     }
     this.#removed(group, left);
@@ -271,7 +271,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   #unwatch(ref: unknown): unknown {
     const watcher = isRef(ref) ? this.#watchersByRef.get(ref.key) : undefined;
     if (watcher === undefined) return false;
-    this.self.demonitor(watcher.monitor, { flush: true });
+    this.self.demonitor(watcher.monitor);
     this.#forgetWatcher(watcher);
     return OK;
   }

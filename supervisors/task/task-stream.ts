@@ -253,7 +253,7 @@ class Stream<Item, Result> {
     const entry = this.#running.get(key);
     if (entry === undefined) return;
     if (this.#options.onTimeout !== 'killTask') throw createStreamTimeout(this.#timeoutMs);
-    self.demonitor(entry.task.ref, { flush: true });
+    self.demonitor(entry.task.ref);
     self.exit(entry.task.pid, Exit.kill);
     this.#finish(self, entry, { kind: 'exit', reason: Exit.timeout });
   }

@@ -11,6 +11,7 @@ import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode, WireError } from '../../runtime/errors.ts';
 import { atom } from '../../runtime/term/atom.ts';
+import { ExportFun } from '../../runtime/term/opaque.ts';
 import { Pid } from '../../runtime/term/pid.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
@@ -320,4 +321,9 @@ test('whole floats that hash alike pay for it, however many other keys their map
     return before - reader.memoryLeft;
   };
   assert.ok(spent([...others, ...floats]) - spent(others) > spent(floats) / 2);
+});
+
+test('keys whose names only join to the same text are two', () => {
+  const keys = [new ExportFun(atom('a:b'), atom('c'), 0), new ExportFun(atom('a'), atom('b:c'), 0)];
+  assert.equal((decodeTerm(encodeTerm(new Map(keys.map((key) => [key, 1])))) as Map<unknown, 1>).size, 2);
 });

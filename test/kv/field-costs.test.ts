@@ -4,14 +4,18 @@ import { test } from 'node:test';
 import { readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
 import { assertKey } from '../../kv/bucket/acceptor/storable.ts';
 import { beatenTerm, readBeaten } from '../../kv/bucket/beats.ts';
-import { fieldsOf, writeText } from '../../kv/bucket/fields.ts';
+import { readConfig, readFields } from '../../kv/bucket/config-terms.ts';
+import { fieldsOf, roundMaxOf, writeText } from '../../kv/bucket/fields.ts';
 import { readLearned } from '../../kv/bucket/learner/feed-terms.ts';
 import { readPart } from '../../kv/bucket/listing.ts';
+import { assertVersion } from '../../kv/bucket/wire.ts';
+import { foundConfig } from '../../kv/cluster/config.ts';
 import { PROTOCOL_VERSION } from '../../kv/cluster/messages/system-messages.ts';
 import { decodeKey, VALUE_BYTES_MAX } from '../../kv/key.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { atom, tuple } from '../../runtime/index.ts';
+import { LogLimit } from '../../runtime/node/log-limit.ts';
 
 test('a list of millions is refused before it is made', () => {
   const read = (count: number): unknown => {
@@ -50,4 +54,22 @@ test('a member compiles no regular expression of a key', (t) => {
   assert.equal(mock.callCount(), 0);
   decodeKey(keys[0] as string);
   assert.equal(mock.callCount(), 1, 'who reads it does');
+});
+
+test('what is quoted of a refused message is short, and so is all that names a cluster or a member', () => {
+  const long = 'x'.repeat(1 << 20);
+  const isShort = ({ message }: Error): boolean => message.length < 1000;
+  assert.throws(() => readFields({ [long]: 1 }, [], 'a page'), isShort);
+  assert.throws(() => assertVersion(long), isShort);
+  const read = (cluster: string, id: string): unknown =>
+    readConfig(foundConfig({ cluster, clusterSize: 1, members: [{ name: 'n1@h', id, boot: 1 }] }));
+  assert.ok(read('c', 'r1'));
+  assert.throws(() => read(long, 'r1'), { code: 'bad_frame' });
+  assert.throws(() => read('c', long), { code: 'bad_frame' });
+  const limit = new LogLimit(() => 0);
+  assert.deepEqual([limit.admits(`${long} 1`), limit.admits(`${long} 2`)], [true, false]);
+});
+
+test('from the highest round that is taken a member can count on', () => {
+  for (const clock of [0, roundMaxOf(0)]) assert.ok(Number.isSafeInteger(roundMaxOf(clock) + 2 ** 50));
 });

@@ -41,3 +41,17 @@ test('with a store that waits for what may never come there is no quorum:yes; wh
   assert.equal(statusLine(stuck, sight([2])), 'Quorum reached. [quorum:yes] [cluster:2/3]');
   assert.equal(statusLine(stuck, sight([2, 3])), 'Quorum reached. [quorum:yes] [cluster:3/3] n3 came');
 });
+
+test('members whose disks are full are no quorum', () => {
+  const full = (others: readonly number[], names: readonly string[]): Sight => {
+    const { status } = sight(others);
+    const merging = names.map((name) => ({ name, merged: 0, unwritable: true }) as const);
+    const bucket = { ...(status.configuration ?? assert.fail()), bucket: 'PaxosKV', merging };
+    return { status: { ...status, buckets: [bucket] }, stuck: null };
+  };
+  const one = full([2, 3], ['n1']);
+  assert.equal(statusLine(sight([2, 3]), one), null);
+  assert.equal(statusLine(one, full([2], ['n1'])), '[quorum:no] [cluster:2/3] n3 left');
+  assert.equal(statusLine(one, full([2, 3], ['n1', 'n2'])), '[quorum:no] [cluster:3/3]');
+  assert.equal(statusLine(full([2, 3], ['n1', 'n2']), one), 'Quorum reached. [quorum:yes] [cluster:3/3]');
+});

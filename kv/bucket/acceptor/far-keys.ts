@@ -10,7 +10,6 @@
  */
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
-import { textOf } from '../../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple2, tuple3 } from '../../../runtime/term/tuple.ts';
 import { KeyMap } from '../../key-map.ts';
@@ -103,7 +102,7 @@ export class FarKeys {
   /** An acceptor of another partition asks: true when the message was that. */
   onMessage(message: unknown): boolean {
     if (isTagged(message, KEY_SPREAD, 2)) {
-      this.#upkeep.spread(textOf(message[1]));
+      if (typeof message[1] === 'string') this.#upkeep.spread(message[1]);
       return true;
     }
     if (!isTagged(message, KEY_ASK, 4)) return false;
@@ -144,8 +143,8 @@ export class FarKeys {
 
 /** The incarnation of a key in another partition that is gone; null for another message. */
 export function readKeyGone(message: unknown): { readonly key: Key; readonly created: Ballot } | null {
-  if (!isTagged(message, KEY_GONE, 3)) return null;
-  return { key: textOf(message[1]), created: readAll(message[2], readBallot) };
+  if (!isTagged(message, KEY_GONE, 3) || typeof message[1] !== 'string') return null;
+  return { key: message[1], created: readAll(message[2], readBallot) };
 }
 
 function bytesOf(ballot: Ballot): Uint8Array {

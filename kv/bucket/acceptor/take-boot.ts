@@ -202,6 +202,6 @@ function assertKept(bucket: string, me: Incarnation | null): Incarnation {
   throw new QuorateError(
     'kept_on_disk',
     `bucket ${bucket} keeps its values on this node's disk: start it with storage: 'disk' (--disk), or give them up: ` +
-      'quorate reset makes the stopped nodes of this machine forget their values and their cluster',
+      'quorate reset --state-dir <its state folder> makes this node forget its values and its cluster',
   );
 }

@@ -5,7 +5,7 @@
  * knows nothing of its tickets, and does not speak for them.
  */
 import type { TimerHandle } from '../../../runtime/env.ts';
-import { isDown } from '../../../runtime/process/message.ts';
+import { isDown, type Down } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
@@ -125,7 +125,7 @@ export class TicketWatch {
   onMessage(message: unknown): boolean {
     if (!isAnyDown(message)) return false;
     const owner = this.#byRef.get(message.ref.key);
-    if (owner === undefined) return this.#onServerEnd(message.ref);
+    if (owner === undefined) return this.#onServerEnd(message);
     this.#byRef.delete(message.ref.key);
     owner.ref = null;
     const isLost = message.reason === Exit.noconnection;
@@ -198,9 +198,9 @@ export class TicketWatch {
   }
 
   /** Its holders may not know yet: it is silent from now on, as one of another node would be. */
-  #onServerEnd({ key }: Ref): boolean {
-    const peer = [...this.#peers.values()].find(({ ref }) => ref?.key === key);
-    if (peer === undefined) return false;
+  #onServerEnd({ ref, object }: Down): boolean {
+    const peer = this.#peers.get((object as Pid).key);
+    if (peer?.ref?.equals(ref) !== true) return false;
     this.#tick();
     peer.ref = null;
     peer.heardMs = this.#clockMs;

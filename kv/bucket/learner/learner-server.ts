@@ -109,7 +109,7 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
   #drop(pid: Pid, learned: Learned): void {
     const before = this.#watching.get(pid.key);
     if (before === undefined) return;
-    this.self.demonitor(before.monitor, { flush: true });
+    this.self.demonitor(before.monitor);
     this.#watching.delete(pid.key);
     learned.delete(before.feed);
   }

@@ -16,7 +16,7 @@ import {
   union,
 } from '../../server/shape.ts';
 import type { Shape } from '../../server/shape.ts';
-import { isConfig, isIncarnation, isSeats } from './system-shape.ts';
+import { isConfig, isId, isIncarnation, isSeats } from './system-shape.ts';
 
 const MEMBERS_MAX = 1000;
 const isLevel: Shape = (value) => value === 'info' || value === 'error';
@@ -24,7 +24,7 @@ const isLevel: Shape = (value) => value === 'info' || value === 'error';
 const byOperators = {
   resize: { clusterSize: isSeats },
   replaceMember: { leaving: isName, joining: isName },
-  force: { cluster: isText, members: listOf(isName, MEMBERS_MAX) },
+  force: { cluster: isId, members: listOf(isName, MEMBERS_MAX) },
 };
 const isRequest: Shape = union({ ...byOperators, leave: { bucket: orNull(isText) } });
 const request = { timeoutMs: isWait, token: optional(isText) };

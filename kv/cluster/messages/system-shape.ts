@@ -25,14 +25,16 @@ type Kind = 'hello' | 'vote' | 'voted' | 'snapshotAsk' | 'snapshotGiven';
 /** More nodes than a Hello can know of. */
 const NODES_MAX = 1000;
 
+/** Of a cluster or a boot record. They are saved, sent on and quoted. */
+export const isId: Shape = (value) => typeof value === 'string' && value.length <= 255;
 /** What a bucket can be called, so that its processes have names. */
 const isBucketName: Shape = (value) => isText(value) && isName(acceptorName(value as string, PARTITIONS_MAX));
 export const isSeats: Shape = (value) => isCount(value) && value !== 0 && (value as number) <= SEATS_MAX;
 const isBallot: Shape = exactly({ epoch: isCount, round: isCount, proposer: isCount });
-export const isIncarnation: Shape = exactly({ name: isName, id: isText, boot: isCount });
+export const isIncarnation: Shape = exactly({ name: isName, id: isId, boot: isCount });
 const isSet: Shape = optional((value) => value === true);
 const CONFIG = {
-  cluster: isText,
+  cluster: isId,
   epoch: isCount,
   seats: isSeats,
   mergeSize: isCount,
@@ -68,14 +70,14 @@ const isBucketHello: Shape = object({
 });
 const isHello: Shape = object({
   name: isName,
-  id: isText,
+  id: isId,
   founders: listOf(isName, NODES_MAX),
   clusterSize: isCount,
   active: isFlag,
   stopping: isFlag,
   unsaved: isSet,
   resizing: orNull(isSeats),
-  cluster: orNull(isText),
+  cluster: orNull(isId),
   epoch: isCount,
   configs: listOf(isConfig),
   buckets: mapOf(isBucketName, isBucketHello),
@@ -93,9 +95,9 @@ const SHAPES: Readonly<Record<Kind, Shape>> = {
     base: orNull(isConfig),
     config: orNull(isConfig),
   }),
-  voted: object({ chain: isBucketName, epoch: isCount, ballot: isBallot, id: isText, reply: isVoteReply }),
+  voted: object({ chain: isBucketName, epoch: isCount, ballot: isBallot, id: isId, reply: isVoteReply }),
   snapshotAsk: object({ config: isConfig }),
-  snapshotGiven: object({ epoch: isCount, id: isText, buckets: mapOf(isBucketName, isChain) }),
+  snapshotGiven: object({ epoch: isCount, id: isId, buckets: mapOf(isBucketName, isChain) }),
 };
 
 export function hasShape(kind: Kind, body: unknown): boolean {

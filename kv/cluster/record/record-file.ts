@@ -130,7 +130,7 @@ export async function ownerOf(stateDir: string): Promise<string | null> {
 }
 
 /** By the names that kv/bucket/disk gives its files: the folder may have the application's too. */
-async function hasValues(stateDir: string): Promise<boolean> {
+export async function hasValues(stateDir: string): Promise<boolean> {
   const paths = await readdir(join(stateDir, BUCKETS_FOLDER), { recursive: true }).catch(() => []);
   return paths.some((path) => /^[^/\\]+[/\\]\d+[/\\]checkpoint-\d+$/.test(path));
 }
@@ -140,7 +140,7 @@ async function assertBlank(stateDir: string): Promise<null> {
   if (!(await hasValues(stateDir))) return null;
   throw new StateError(
     'state_damaged',
-    `${stateDir} has values, but no boot record: put the former ${RECORD_FILE} back, or remove the folder (quorate reset), ` +
+    `${stateDir} has values, but no boot record: put the former ${RECORD_FILE} back, or remove the folder (quorate reset --state-dir ${stateDir}), ` +
       'which gives up the values that no other member has',
   );
 }
@@ -154,7 +154,7 @@ async function loadRecord(stateDir: string): Promise<BootRecord | null> {
   if (newline < 0 || text.slice(0, newline) !== checksum(body)) {
     throw new StateError(
       'state_damaged',
-      `the boot record ${path} is damaged: its checksum does not fit; restore nothing by hand, remove the folder (quorate reset) and the node ` +
+      `the boot record ${path} is damaged: its checksum does not fit; restore nothing by hand, remove the folder (quorate reset --state-dir ${stateDir}) and the node ` +
         'comes back as a new member when the others allow it. Not so where this node alone has values on its disk: ' +
         'that would delete them, so put a backup of the record back',
     );

@@ -11,9 +11,6 @@ import type { ProcessState } from '../process-state.ts';
 /** A thread's number, or a node. */
 export type Place = number | Atom;
 
-/** No place: those that have been monitored by their names, from wherever. */
-export const BY_NAME: Place = -Infinity;
-
 export class Faraway {
   readonly #places: Places;
   readonly #related = new Map<Place, Set<ProcessState>>();
@@ -39,13 +36,9 @@ export class Faraway {
     self.tracked = true;
   }
 
-  at(place: Place): Iterable<ProcessState> {
-    return this.#related.get(place) ?? [];
-  }
-
   /** Those of a place that is lost; they are forgotten. */
   take(place: Place): Iterable<ProcessState> {
-    const related = this.at(place);
+    const related = this.#related.get(place) ?? [];
     this.#related.delete(place);
     return related;
   }

@@ -12,12 +12,13 @@ import { Pid } from '../../term/pid.ts';
 import { Ref, sameRef } from '../../term/ref.ts';
 import { Aliases } from './aliases.ts';
 import { assertDemonitorOptions } from '../assert-options.ts';
-import { BY_NAME, Faraway } from './faraway.ts';
+import { Faraway } from './faraway.ts';
 import { LocalCalls } from './local-calls.ts';
 import { createDown, createExitMessage, DOWN, isDownOf } from '../message.ts';
 import { NodeWatchers } from './node-watchers.ts';
 import type { HeldMonitor, ProcessState } from '../process-state.ts';
 import { ELSEWHERE, GONE } from '../place.ts';
+import { reasonFor } from './own-reason.ts';
 import type { Places, Refs, Ways } from '../home.ts';
 import type { DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName } from '../self.ts';
 import { effectOfExit, effectOfLinkExit, isUnlinkDone, stepLink, stepLinkIn, stepUnlink } from '../exit-rules.ts';
@@ -38,6 +39,8 @@ export class Relations {
   readonly #calls: LocalCalls;
   readonly #nodeWatchers = new NodeWatchers();
   readonly #faraway: Faraway;
+  /** By the reference, who is monitored by name from afar: the monitor follows the process when the name moves. */
+  readonly #byName = new Map<number | string, ProcessState>();
   #unlinkId = 0n;
 
   constructor(scheduler: Home) {
@@ -265,17 +268,14 @@ export class Relations {
     }
     self.addWatcher(scheduler.refKey(ref), { ref, from, name: to instanceof Pid ? null : to });
     this.#faraway.add(self, from);
-    if (!(to instanceof Pid)) this.#faraway.addPlace(self, BY_NAME);
+    if (!(to instanceof Pid)) this.#byName.set(scheduler.refKey(ref), self);
   }
 
   onDemonitor(to: Pid | Atom, ref: Ref): void {
     const scheduler = this.#scheduler;
     const key = scheduler.refKey(ref);
-    const pid = to instanceof Pid ? to : scheduler.whereis(to);
-    const self = pid === undefined ? undefined : scheduler.find(pid);
-    if (self?.watchers?.delete(key) === true || to instanceof Pid) return;
-    // The name may have moved since: the monitor follows the process, not the name.
-    for (const process of this.#faraway.at(BY_NAME)) process.watchers?.delete(key);
+    const self = to instanceof Pid ? scheduler.find(to) : this.#byName.get(key);
+    if (self?.watchers?.delete(key) === true) this.#byName.delete(key);
   }
 
   onDown(ref: Ref, to: Pid, reason: unknown): void {
@@ -342,17 +342,17 @@ export class Relations {
   /** Nobody ends before all is cut: an end would tell those there of it, and so have the node dialled again. */
   #onLost(place: number | Atom, reason: unknown): void {
     const broken = [...this.#faraway.take(place)].flatMap((self) => (self.alive ? this.#cut(self, place, reason) : []));
-    for (const { self, from } of broken) if (self.alive) this.#onLinkBroken(self, from, reason);
+    for (const { self, from } of broken) if (self.alive) this.#onLinkBroken(self, from, reasonFor(self, reason));
   }
 
   /** Gives the links that were active. */
   #cut(self: ProcessState, place: number | Atom, reason: unknown): { self: ProcessState; from: Pid }[] {
     for (const [key, watcher] of self.watchers ?? []) {
-      if (this.#faraway.isAt(watcher.from, place)) self.watchers?.delete(key);
+      if (this.#faraway.isAt(watcher.from, place) && self.watchers?.delete(key) === true) this.#byName.delete(key);
     }
     for (const held of [...(self.monitors?.values() ?? [])]) {
       const there = held.target === null ? held.node === place : this.#faraway.isAt(held.target, place);
-      if (there) this.onDown(held.ref, self.pid, reason);
+      if (there) this.onDown(held.ref, self.pid, reasonFor(self, reason));
     }
     const cut = [...(self.links ?? [])].filter(([, link]) => this.#faraway.isAt(link.pid, place));
     for (const [key] of cut) self.links?.delete(key);
@@ -377,19 +377,19 @@ export class Relations {
       this.#nodeWatchers.forget(self);
     }
     if (self.watchers !== null) {
-      for (const watcher of self.watchers.values()) {
-        if (scheduler.find(watcher.from) !== undefined) this.onDown(watcher.ref, watcher.from, reason);
-        else {
-          const { ref, from, name } = watcher;
-          scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
-        }
+      for (const [key, { ref, from, name }] of self.watchers) {
+        if (name !== null) this.#byName.delete(key);
+        const other = scheduler.find(from);
+        if (other !== undefined) this.onDown(ref, from, reasonFor(other, reason));
+        else scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
       }
     }
     if (self.links !== null) {
       for (const link of self.links.values()) {
         if (!link.active) continue;
         const other = scheduler.find(link.pid);
-        if (other !== undefined) this.breakLink(other, self.count, self.pid, reason);
+        if (other !== undefined)
+          this.breakLink(other, self.count, self.pid, other.trapping ? reasonFor(other, reason) : reason);
         else scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
       }
     }

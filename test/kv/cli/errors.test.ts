@@ -167,6 +167,19 @@ test("reset forgets a program's own folder, by the option or the variable, and n
   assert.match((await machine.run(['reset'])).stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
 });
 
+test('reset deletes values only where a folder is named, and the advice for a damaged record names one', async (context) => {
+  const machine = await Machine.create(context);
+  const own = nodeFolder(join(machine.folder, 'state', 'quorate'), 'n1@127.0.0.1');
+  const run = (code: string): Promise<Ended> =>
+    machine.run(['node', '1', '--cluster-size', '1', '--disk', '--eval', code]);
+  await run('PaxosKV.put(1, "kept")');
+  assertFailure(await machine.run(['reset']), 'state', /not forgotten, for the values on disk: n1@/);
+  assert.match((await run('PaxosKV.get(1)')).stdout, /kept/);
+  writeFileSync(join(own, 'record.json'), 'damaged');
+  assert.ok((await run('1')).stderr.includes(`(quorate reset --state-dir ${own})`));
+  assert.match((await machine.run(['reset', '--state-dir', own])).stdout, /is forgotten, and its values are deleted/);
+});
+
 test('variables that the command does not go by are named, and wrong ones are no bug', async (context) => {
   const machine = await Machine.create(context);
   const { stderr } = await inShell(machine, 'QUORATE_STORAGE=disk QUORATE node 1 --eval 1 --wait 0');
