@@ -18,8 +18,8 @@ export interface NodeOptions {
   /** What nodes must share to connect. Needed with `name`. */
   readonly cookie?: string;
   /**
-   * Worker threads, default 1. The first one is the system thread, which holds the connections to other nodes. 0:
-   * everything on the calling thread.
+   * Worker threads, default 1. The first one is the system thread, which holds the connections to other nodes and
+   * the store. 0: everything on the calling thread.
    */
   readonly threads?: number;
   /** Whether OTP nodes list this one only among hidden nodes (default true). */

@@ -76,6 +76,9 @@ export interface SpawnOptions {
  * Where a process goes that is spawned by module: `caller` stays on the spawner's thread, `roundRobin` takes the worker
  * threads in turn, `leastLoaded` the one that is least busy and has fewest processes; a number is that thread.
  * While a lost thread is replaced the others are taken; a spawn that has no choice waits for it, 30 seconds at most.
+ *
+ * Both take thread 1 too, which has the connections and the store, and threads with partitions of buckets. Code that
+ * may end its thread or hold it up belongs on another one, or is spawned `isolated`.
  */
 export type Placement = number | 'caller' | 'roundRobin' | 'leastLoaded';
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { foundConfig, nextConfig } from '../../kv/cluster/config.ts';
 import { createCluster, stepCluster } from '../../kv/cluster/core.ts';
 import { ownHello, stateHolders } from '../../kv/cluster/evidence.ts';
-import { explainCluster } from '../../kv/cluster/words/explain.ts';
+import { explainBucket, explainCluster } from '../../kv/cluster/words/explain.ts';
 import {
   chainOf,
   CLUSTER_CHAIN,
@@ -308,4 +308,15 @@ test('a chain is not taken over when no step leads to one of its configurations'
   assert.equal(recordChain(own, 'B', { configs: [b3], complete: 9 }), own);
   for (const prev of [null, b1, { ...b2, mergeSize: 0 }, { ...b2, members: [] }])
     assert.equal(taken({ ...b3, prev }), false);
+});
+
+test('a bucket whose members have all left the cluster names the way on without them', () => {
+  const explain = (members: readonly number[]): string | null => {
+    const bucket = { ...b1, members: members.map((number) => member(number, 1)) };
+    const record = recordDecided(recordDecided(createRecord('n9', 'id9'), CLUSTER_CHAIN, c1), 'B', bucket);
+    const settings = { founders: ['n1', 'n2', 'n3'], clusterSize: 3 };
+    return explainBucket(createCluster({ record, settings, mayFound: false, join: [], proposer: 9 }), 'B');
+  };
+  assert.match(explain([1, 2]) ?? '', /start n1 and n2$/);
+  assert.match(explain([7, 8]) ?? '', /n7 and n8 left the cluster .*force-reset/);
 });

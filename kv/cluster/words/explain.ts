@@ -11,6 +11,7 @@ import {
   helloOf,
   isGone,
   isRemoved,
+  newcomers,
   ownBoot,
   presentMembers,
   reachableFounders,
@@ -88,7 +89,7 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   const { record } = state;
   const { name } = record;
   if (hasRecord(own, record)) {
-    return record.active ? null : `${name} took a seat and merges what was decided before`;
+    return record.active ? explainKeptSeat(state, own) : `${name} took a seat and merges what was decided before`;
   }
   const listed = memberNamed(own, name);
   if (listed !== undefined) return `${name} lost its boot record and is about to take its seat again`;
@@ -105,6 +106,16 @@ function explainSeat(state: ClusterState, own: Config): string | null {
     `${name} gave up its seat; it can take one again when bucket ${list(buckets)} has followed, which lists it as a member: ` +
     `a quorum of nodes has to run that, or, where nobody will again, reset the record of ${name} (quorate reset --state-dir <its state folder>)`
   );
+}
+
+/** With a client beside it the cluster looks whole, and is a member short. */
+function explainKeptSeat(state: ClusterState, own: Config): string | null {
+  if (vacantSeats(own) === 0) return null;
+  const kept = keptSeats(state).filter((name) => helloOf(state, name) === null);
+  const [[founder], [client]] = [kept, newcomers(state, own)];
+  if (founder === undefined || client === undefined || kept.length < vacantSeats(own)) return null;
+  if (keptSeats(state).includes(client.name)) return null;
+  return `a seat is kept for the founder ${founder}, which has never run: start it, or quorate replace ${founder} ${client.name}`;
 }
 
 function explainFounding(state: ClusterState): string {
@@ -235,7 +246,12 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
             down.filter((name) => !without.includes(name)),
           )
         : `; the seat of ${list(missing)} is about to be taken again`;
-    return `bucket ${bucket} has no quorum: ${present.length} of ${newest.seats}${remedy}`;
+    const left = down.filter((name) => memberNamed(own, name) === undefined);
+    const force =
+      newest.members.length - left.length >= q
+        ? ''
+        : `. ${list(left)} left the cluster without handing it over; if for good: go on without what was there (quorate force-reset)`;
+    return `bucket ${bucket} has no quorum: ${present.length} of ${newest.seats}${remedy}${force}`;
   }
   if (everyStateIsGone(state, own, bucket)) {
     const also = bucket === state.settings.locks?.bucket ? ' and whoever had a lock must have stopped' : '';
