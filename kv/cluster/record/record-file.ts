@@ -154,7 +154,8 @@ async function loadRecord(stateDir: string): Promise<BootRecord | null> {
   if (newline < 0 || text.slice(0, newline) !== checksum(body)) {
     throw new StateError(
       'state_damaged',
-      `the boot record ${path} is damaged: its checksum does not fit; restore nothing by hand, remove the folder (quorate reset --state-dir ${stateDir}) and the node ` +
+      `the boot record ${path} is damaged: its checksum does not fit; restore nothing by hand, remove the folder ` +
+        `(quorate reset --state-dir ${stateDir}) and the node ` +
         'comes back as a new member when the others allow it. Not so where this node alone has values on its disk: ' +
         'that would delete them, so put a backup of the record back',
     );
