@@ -62,8 +62,8 @@ export interface ClusterStatus extends ClusterCounts {
 
 /** Do enough members vote, in the cluster and in every bucket that anybody runs? */
 export function isAnswered({ hasQuorum, buckets }: ClusterStatus): boolean {
-  const isRun = ({ members }: ConfigStatus): boolean =>
-    members.some(({ state }) => state === 'active' || state === 'merging');
+  const isRun = ({ members, merging }: BucketStatus): boolean =>
+    merging.length > 0 || members.some(({ state }) => state === 'active' || state === 'merging');
   const votes = ({ members, quorum }: ConfigStatus): boolean =>
     members.filter(({ state }) => state === 'active').length >= quorum;
   return hasQuorum && buckets.filter(isRun).every(votes);

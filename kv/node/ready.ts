@@ -6,6 +6,9 @@ import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations
 import { pause, presentScheduler, RETRY_MS } from '../operations/run-request.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
 
+/** A bucket that has answered before gets so long: else it would be blamed for what the time was spent on. */
+const PROBE_MS = 250;
+
 export interface Ready {
   /** `member`: it votes. `client`: all seats are taken, or kept for others; it works all the same. */
   readonly role: 'member' | 'client';
@@ -18,9 +21,9 @@ export async function whenReady(buckets: readonly string[], options: WaitOptions
   const { env } = presentScheduler();
   const { signal } = options;
   const deadline = env.now() + read.value.timeoutMs;
-  for (;;) {
+  for (let leastMs = 0; ; leastMs = PROBE_MS) {
     for (const bucket of buckets) {
-      const timeoutMs = Math.max(0, deadline - env.now());
+      const timeoutMs = Math.max(leastMs, deadline - env.now());
       await waitForBucket(bucket, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
     }
     const status = await Cluster.status();

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { statusLine, type Sight } from '../../kv/cluster/status-line.ts';
+import { isAnswered } from '../../kv/cluster/status.ts';
 import type { ClusterStatus, MemberStatus } from '../../kv/index.ts';
 
 /** As n1 sees a cluster of three with these others, and these clients. */
@@ -54,4 +55,11 @@ test('members whose disks are full are no quorum', () => {
   assert.equal(statusLine(one, full([2], ['n1'])), '[quorum:no] [cluster:2/3] n3 left');
   assert.equal(statusLine(one, full([2, 3], ['n1', 'n2'])), '[quorum:no] [cluster:3/3]');
   assert.equal(statusLine(full([2, 3], ['n1', 'n2']), one), 'Quorum reached. [quorum:yes] [cluster:3/3]');
+});
+
+test('a bucket whose members are all missing counts when somebody runs it', () => {
+  const { status } = sight([2, 3]);
+  const left = { bucket: 'jobs', epoch: 1, seats: 1, quorum: 1, members: [{ name: 'n9', state: 'missing' }] } as const;
+  assert.equal(isAnswered({ ...status, buckets: [{ ...left, merging: [] }] }), true);
+  assert.equal(isAnswered({ ...status, buckets: [{ ...left, merging: [{ name: 'n1', merged: 0 }] }] }), false);
 });
