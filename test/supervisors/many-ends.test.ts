@@ -30,7 +30,7 @@ test(
 test(
   'monitors from afar by names that are gone are taken back in linear time',
   inProcess((self, scheduler) =>
-    assertLinearFar(1000, (count) => {
+    assertLinearFar(4000, (count) => {
       const [far, name] = [new Pid(atom('far@host'), 1, 0, 1), atom('moving')];
       const watched = Array.from({ length: count }, () => {
         const [pid, ref] = [self.spawn((own) => own.receive(), { name }), self.makeRef()];
@@ -49,7 +49,7 @@ test(
 );
 
 test('members that have just died leave a group in linear time', () =>
-  assertLinearFar(2000, (count) =>
+  assertLinearFar(6000, (count) =>
     node.run(async (self) => {
       const options = { scope: 'dying' };
       await Pg.startLink('dying');

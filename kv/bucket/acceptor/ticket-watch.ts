@@ -8,7 +8,7 @@ import type { TimerHandle } from '../../../runtime/env.ts';
 import { isDown, type Down } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../../runtime/term/pid.ts';
+import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { AcceptorEffect } from '../../paxos/acceptor.ts';
@@ -199,7 +199,7 @@ export class TicketWatch {
 
   /** Its holders may not know yet: it is silent from now on, as one of another node would be. */
   #onServerEnd({ ref, object }: Down): boolean {
-    const peer = this.#peers.get((object as Pid).key);
+    const peer = isPid(object) ? this.#peers.get(object.key) : undefined;
     if (peer?.ref?.equals(ref) !== true) return false;
     this.#tick();
     peer.ref = null;
