@@ -1,6 +1,6 @@
 /** `quorate reset`: removes what stopped local nodes remember of their cluster, and says what that gives up. */
 import { hasCode } from '../../runtime/errors.ts';
-import { hasValues, removeRecord } from '../cluster/record/record-file.ts';
+import { hasValues, removeRecord, resetCommandFor } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { nodeFolder, rememberedNodes, stateFolder } from './local-state.ts';
@@ -15,10 +15,10 @@ export async function runResetCommand(command: ResetCommand): Promise<number> {
   const running: string[] = [];
   let removed = 0;
   const forget = async (name: string, own: string): Promise<void> => {
-    const wasKept = await hasValues(own);
-    // the user's folder has the nodes of all his projects
-    if (wasKept && named === undefined) return void spared.push(name);
     try {
+      const wasKept = await hasValues(own);
+      // the user's folder has the nodes of all his projects
+      if (wasKept && named === undefined) return void spared.push(name);
       if (!(await removeRecord(own))) return;
       removed += 1;
       printLines([`${name} is forgotten${wasKept ? ', and its values are deleted' : ''}`]);
@@ -41,8 +41,8 @@ export async function runResetCommand(command: ResetCommand): Promise<number> {
   if (spared.length > 0) {
     throw new CommandError(
       'state',
-      `not forgotten, for the values on disk: ${spared.sort().join(', ')}; --state-dir ${nodeFolder(folder, spared[0] ?? '')} ` +
-        `deletes those of one node, --state-dir ${folder} those of all`,
+      `not forgotten, for the values on disk: ${spared.sort().join(', ')}; ${resetCommandFor(nodeFolder(folder, spared[0] ?? ''))} ` +
+        `deletes those of one node, ${resetCommandFor(folder)} those of all`,
     );
   }
   return EXIT_CODES.ok.code;

@@ -51,12 +51,15 @@ export class Offloading {
   }
 
   async close(): Promise<void> {
-    await (await this.#pool)?.destroy();
+    await (await this.#pool?.catch(() => null))?.destroy();
     this.#pool = null;
   }
 
   async #open(): Promise<Workers> {
-    const open = await loadWorkers();
+    const open = await loadWorkers().catch((error: unknown) => {
+      this.#pool = null; // the next call tries again
+      throw error;
+    });
     return open({
       entry: this.#options.entry,
       firstThreads: 0,

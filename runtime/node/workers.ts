@@ -31,7 +31,7 @@ export function assertOwnThread(): void {
 }
 
 export async function loadWorkers(): Promise<OpenWorkers> {
-  assertFreeHandles('LocalNode.start');
+  assertFreeHandles('no thread can start');
   if (bundled !== null) {
     const code = await bundled.loadThreadCode();
     return (options) => new BundledWorkers(code.default, options);

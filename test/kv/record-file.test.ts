@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
+import { execSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
@@ -9,7 +10,7 @@ import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { hasCode } from '../../runtime/errors.ts';
 import { createRecord, takeBoot } from '../../kv/cluster/record/record.ts';
-import { openRecordFile, removeRecord } from '../../kv/cluster/record/record-file.ts';
+import { hasValues, openRecordFile, removeRecord, resetCommandFor } from '../../kv/cluster/record/record-file.ts';
 import { defaultStateDir } from '../../kv/cluster/record/state-folder.ts';
 import { startQuorate } from '../../kv/index.ts';
 import { freePort } from '../kit/ports.ts';
@@ -226,4 +227,19 @@ test("the default folder lies in the user's state folder, one per node name", ()
   const unset = defaultStateDir('n1', {});
   assert.ok(unset.endsWith('/.local/state/quorate/n1'));
   for (const XDG_STATE_HOME of ['', 'relative']) assert.equal(defaultStateDir('n1', { XDG_STATE_HOME }), unset);
+});
+
+test('a folder that cannot be read is not taken for one without values', () =>
+  inFolder(async (folder) => {
+    await mkdir(join(folder, 'buckets'), { recursive: true });
+    // not even root can read a link to itself
+    await symlink('lost+found', join(folder, 'buckets', 'lost+found'));
+    assert.equal(await hasValues(folder), false);
+    await symlink('jobs', join(folder, 'buckets', 'jobs'));
+    await assert.rejects(hasValues(folder), { code: 'state_unusable' });
+  }));
+
+test('the advice to reset a node can be pasted into a shell', () => {
+  const path = "/srv/my app's $HOME";
+  assert.equal(execSync(`quorate() { printf %s "$3"; }; ${resetCommandFor(path)}`, { encoding: 'utf8' }), path);
 });

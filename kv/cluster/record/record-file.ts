@@ -131,8 +131,27 @@ export async function ownerOf(stateDir: string): Promise<string | null> {
 
 /** By the names that kv/bucket/disk gives its files: the folder may have the application's too. */
 export async function hasValues(stateDir: string): Promise<boolean> {
-  const paths = await readdir(join(stateDir, BUCKETS_FOLDER), { recursive: true }).catch(() => []);
-  return paths.some((path) => /^[^/\\]+[/\\]\d+[/\\]checkpoint-\d+$/.test(path));
+  for (const bucket of await pathsIn(join(stateDir, BUCKETS_FOLDER), /^(?!lost\+found$)/))
+    for (const partition of await pathsIn(bucket, /^\d+$/))
+      if ((await pathsIn(partition, /^checkpoint-\d+$/)).length > 0) return true;
+  return false;
+}
+
+/** Rejects with `state_unusable`: a folder that cannot be read is not empty. */
+async function pathsIn(folder: string, named: RegExp): Promise<string[]> {
+  try {
+    return (await readdir(folder)).filter((name) => named.test(name)).map((name) => join(folder, name));
+  } catch (error) {
+    if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return [];
+    const why = `cannot see whether ${folder} has values (${(error as Error).message})`;
+    throw new StateError('state_unusable', `${why}: ${remedyOf(error, 'read')}nothing is given up`, { cause: error });
+  }
+}
+
+/** As a shell takes it: the beginning of a path could be the folder of other nodes. */
+export function resetCommandFor(stateDir: string): string {
+  const path = /^[\w@%/.-]+$/.test(stateDir) ? stateDir : `'${stateDir.replaceAll("'", "'\\''")}'`;
+  return `quorate reset --state-dir ${path}`;
 }
 
 /** With a new record the node would be another member, and write over values that may be nowhere else. */
@@ -140,7 +159,7 @@ async function assertBlank(stateDir: string): Promise<null> {
   if (!(await hasValues(stateDir))) return null;
   throw new StateError(
     'state_damaged',
-    `${stateDir} has values, but no boot record: put the former ${RECORD_FILE} back, or remove the folder (quorate reset --state-dir ${stateDir}), ` +
+    `${stateDir} has values, but no boot record: put the former ${RECORD_FILE} back, or remove the folder (${resetCommandFor(stateDir)}), ` +
       'which gives up the values that no other member has',
   );
 }
@@ -155,7 +174,7 @@ async function loadRecord(stateDir: string): Promise<BootRecord | null> {
     throw new StateError(
       'state_damaged',
       `the boot record ${path} is damaged: its checksum does not fit; restore nothing by hand, remove the folder ` +
-        `(quorate reset --state-dir ${stateDir}) and the node ` +
+        `(${resetCommandFor(stateDir)}) and the node ` +
         'comes back as a new member when the others allow it. Not so where this node alone has values on its disk: ' +
         'that would delete them, so put a backup of the record back',
     );
