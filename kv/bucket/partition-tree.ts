@@ -4,6 +4,7 @@
  */
 import { realEnv, sleep, type Env } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
@@ -165,9 +166,10 @@ async function waitForNames(self: Self, bucket: string, partition: number): Prom
 
 /** On the next of the node's threads; a thread that just died is passed over, or waited for. */
 async function startSomewhere(self: Self, args: PartitionArgs): Promise<Pid> {
+  const { spawner } = innerOf(self).scheduler;
   const until = realEnv.now() + THREAD_WAIT_MS;
   const spawn = (starter: Starter): Promise<[Pid, Ref]> =>
-    self.spawnMonitor(PARTITION_MODULE, 'runPartition', [args, starter], { thread: 'roundRobin', link: true });
+    self.spawnMonitor(PARTITION_MODULE, 'runPartition', [args, starter], { thread: spawner.nextWorker(), link: true });
   for (;;) {
     try {
       return pidOf(PartitionSupervisor.name, await startAndWait(self, spawn, true));

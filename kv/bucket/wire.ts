@@ -50,7 +50,10 @@ import {
 
 /** Of one batch, beside `chosen`. Acceptors take no more: a few bytes may ask for a megabyte. */
 export const REQUESTS_MAX = 64;
-/** And of `chosen`, each of which may wake a megabyte. Further ones count as lost, as any of them may be. */
+/**
+ * The most `chosen` that are read of one batch, since each may make the acceptor unpack a block of 1 MiB. The rest are
+ * ignored. That is safe: they are only hints, and any of them may be lost on its way.
+ */
 export const HINTS_MAX = 256;
 
 const REQUEST: Atom = nameAtom('request');

@@ -16,6 +16,7 @@ export const EXIT_CODES = {
   unreachable: { code: 7, meaning: 'no running node answers' },
   refused: { code: 8, meaning: 'the cluster refused what was asked for, or it was not done in time' },
   bug: { code: 70, meaning: 'a bug: please report the stack' },
+  systemLimit: { code: 71, meaning: 'the system gives no more files or threads' },
   notFree: { code: 75, meaning: 'the lock was not free, or not in time' },
   interrupted: { code: 130, meaning: 'the tour was interrupted' },
 } as const;
@@ -38,12 +39,18 @@ export async function endWith(work: () => number | Promise<number>): Promise<num
   try {
     return await work();
   } catch (thrown) {
-    // of what it reads as a program does: variables of the environment
-    const error = hasCode(thrown, 'badarg') ? new CommandError('usage', (thrown as Error).message) : thrown;
+    const error = foreseen(thrown);
     const isForeseen = error instanceof CommandError && error.exit !== 'bug';
     tell(isForeseen ? error.message : describeBug(error));
     return isForeseen ? EXIT_CODES[error.exit].code : EXIT_CODES.bug.code;
   }
+}
+
+function foreseen(thrown: unknown): unknown {
+  // of what it reads as a program does: variables of the environment
+  if (hasCode(thrown, 'badarg')) return new CommandError('usage', (thrown as Error).message);
+  const isLimit = ['system_limit', 'EMFILE', 'ENFILE'].includes(String((thrown as NodeJS.ErrnoException | null)?.code));
+  return isLimit ? new CommandError('systemLimit', (thrown as Error).message) : thrown;
 }
 
 const describeBug = (error: unknown): string =>

@@ -36,14 +36,13 @@ export async function runResetCommand(command: ResetCommand): Promise<number> {
       'A node that is forgotten comes back as a new one. Where a majority of the founders is, another cluster may be founded.',
     ]);
   } else if (running.length + spared.length === 0) printLines([`nothing to forget in ${folder}`]);
-  if (running.length > 0)
-    throw new CommandError('state', `still running: ${running.sort().join(', ')}; stop them first`);
+  const left = running.length === 0 ? [] : [`still running: ${running.sort().join(', ')}; stop them first`];
   if (spared.length > 0) {
-    throw new CommandError(
-      'state',
+    left.push(
       `not forgotten, for the values on disk: ${spared.sort().join(', ')}; ${resetCommandFor(nodeFolder(folder, spared[0] ?? ''))} ` +
         `deletes those of one node, ${resetCommandFor(folder)} those of all`,
     );
   }
+  if (left.length > 0) throw new CommandError('state', left.join('; '));
   return EXIT_CODES.ok.code;
 }

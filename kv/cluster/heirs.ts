@@ -48,15 +48,18 @@ export function isSourceOfJoiner(state: ClusterState, bucket: string, newest: Co
 }
 
 /** What the log is to say of a hand-over that was not finished when this node stops. */
-export function explainUnfinished(state: ClusterState, open: OpenRequest): readonly string[] {
+export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs: number): readonly string[] {
   const { record, running, unsaved } = state;
   const own = newestOf(record.system);
   if (own === null || !isStop(open)) return [];
   // somebody got its seat: these buckets still count on what it holds
   if (isRetired(record))
     return [...running.keys()].flatMap((bucket) => (isCountedOn(state, bucket) ? unfinishedText(state, bucket) : []));
-  const wasUnable = unsaved !== null && hasRecord(own, record) && newcomers(state, own).length > 0;
-  return wasUnable ? [`${record.name} stops without a hand-over, as it cannot save its boot record`] : [];
+  const [heir] = heirs(state, own);
+  if (heir === undefined || !hasRecord(own, record)) return [];
+  const stops = `${record.name} stops without a hand-over`;
+  if (unsaved !== null) return [`${stops}, as it cannot save its boot record`];
+  return nowMs >= open.until ? [`${stops}: the members did not agree in time to give its seat to ${heir.name}`] : [];
 }
 
 /**

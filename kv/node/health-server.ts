@@ -22,6 +22,12 @@ const WAITING_MAX = 10;
 /** For so long a measurement is the answer to all who ask. */
 const FRESH_MS = 1000;
 
+const CODES: Readonly<Record<string, string>> = {
+  EADDRINUSE: 'port_in_use',
+  EMFILE: 'system_limit',
+  ENFILE: 'system_limit',
+};
+
 interface Connection {
   waiting: number;
   /** When all that was asked there has its answer. */
@@ -29,8 +35,8 @@ interface Connection {
 }
 
 /**
- * `GET /live`, `/started`, `/ready`: 200 or 503, with what is waited for; `GET /metrics`. Rejects with `port_in_use`
- * or `badarg`.
+ * `GET /live`, `/started`, `/ready`: 200 or 503, with what is waited for; `GET /metrics`. Rejects with `port_in_use`,
+ * `system_limit` or `badarg`.
  */
 export async function serveHealth({ port, host }: HealthListen, probed: Probed): Promise<Server> {
   const connections = new WeakMap<Socket, Connection>();
@@ -48,7 +54,7 @@ export async function serveHealth({ port, host }: HealthListen, probed: Probed):
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
       const text = `health: ${host ?? ''}:${port} cannot be listened on (${error.message})`;
-      reject(new QuorateError(error.code === 'EADDRINUSE' ? 'port_in_use' : 'badarg', text, { cause: error }));
+      reject(new QuorateError(CODES[error.code ?? ''] ?? 'badarg', text, { cause: error }));
     });
     server.listen(port, host, resolve);
   });

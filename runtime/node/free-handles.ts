@@ -1,12 +1,13 @@
 /** Node remembers an `import()` that failed: one that finds no file handle fails for as long as the program runs. */
 import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
+import { QuorateError } from '../errors.ts';
 import { isOutOfHandles } from '../transport/transport.ts';
 
 /** A module and those that it imports are read side by side. */
 const NEEDED = 4;
 
-/** Before a part of this library is loaded late. Throws `EMFILE` or `ENFILE`. */
+/** Before a module is loaded late. Throws `system_limit`. */
 export function assertFreeHandles(what: string): void {
   const handles: number[] = [];
   try {
@@ -14,7 +15,9 @@ export function assertFreeHandles(what: string): void {
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
     if (isOutOfHandles(code.toLowerCase()))
-      throw Object.assign(new Error(`${what}: too many files are open (${code}), see ulimit -n`), { code });
+      throw new QuorateError('system_limit', `${what}: too many files are open (${code}), see ulimit -n`, {
+        cause: error,
+      });
   } finally {
     for (const handle of handles) closeSync(handle);
   }

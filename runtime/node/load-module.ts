@@ -8,9 +8,23 @@ import { isAbsolute } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import vm from 'node:vm';
 import type { ModuleLoader } from '../process/spawn/load-function.ts';
+import { assertFreeHandles } from './free-handles.ts';
 import { importModule } from './own-copy.ts';
 import { resolvePackage } from './resolve-package.ts';
 import { registerTsx } from './tsx.ts';
+
+/** Node 24 tries again to read a module for which there was no file handle; Node 20 never does. */
+const REMEMBERS_FAILURES = Number.parseInt(process.versions.node, 10) < 24;
+const tried = new Set<string>();
+
+/** Does not begin what would fail for good. */
+export async function loadUrl(url: string): ReturnType<ModuleLoader> {
+  if (REMEMBERS_FAILURES && url.startsWith('file:') && !tried.has(url)) {
+    assertFreeHandles('it cannot be read now');
+    tried.add(url);
+  }
+  return importModule(url);
+}
 
 /** The program's main module, else its working folder: where package names are looked up from. */
 export function defaultResolveFrom(): string {
@@ -23,10 +37,10 @@ export function createModuleLoader(resolveFrom: string): ModuleLoader {
   let importFromApplication: ModuleLoader | null = null;
   return async (specifier) => {
     await registerTsx();
-    if (isAbsolute(specifier)) return importModule(pathToFileURL(specifier).href);
-    if (URL.canParse(specifier) || isBuiltin(specifier)) return importModule(specifier);
+    if (isAbsolute(specifier)) return loadUrl(pathToFileURL(specifier).href);
+    if (URL.canParse(specifier) || isBuiltin(specifier)) return loadUrl(specifier);
     const url = resolvePackage(specifier, resolveFrom);
-    if (url !== undefined) return importModule(url);
+    if (url !== undefined) return loadUrl(url);
     importFromApplication ??= createImport(resolveFrom);
     return importFromApplication(specifier);
   };

@@ -21,8 +21,7 @@ import type {
   Self,
   SpawnOptions,
 } from '../process/self.ts';
-import type { Atom } from '../term/atom.ts';
-import { nameAtom } from '../term/atom.ts';
+import { nameAtom, NONODE, type Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { makePid, type Pid } from '../term/pid.ts';
 import type { NodeControl, ThreadStats } from '../thread/control.ts';
@@ -43,7 +42,6 @@ import { statsOf } from './thread-stats.ts';
 import { Threads } from './threads.ts';
 import { assertOwnThread, loadWorkers } from './workers.ts';
 
-const NONODE = nameAtom('nonode@nohost');
 const LONG_SCHEDULE_MS = 500;
 
 export class LocalNode {

@@ -14,7 +14,6 @@ import type { Env } from '../env.ts';
 import { toPlainError, WireError } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import { ELSEWHERE, GONE } from '../process/place.ts';
-import type { Scheduler } from '../process/scheduler.ts';
 import type { Atom } from '../term/atom.ts';
 import { Pid } from '../term/pid.ts';
 import { refThread } from '../term/ref.ts';
@@ -144,7 +143,7 @@ function onSignal(
 ): void {
   const { scheduler } = thread;
   const { signal } = pending;
-  const place = threadFor(scheduler, signal);
+  const place = threadFor(thread, peer.node, signal);
   if (place !== scheduler.thread) {
     thread.deliver(place, peer, pending, payload, decode);
     return;
@@ -157,7 +156,12 @@ function onSignal(
  * The thread of this node that a signal is for; the system thread when nobody is there, since it must be answered all
  * the same.
  */
-function threadFor(scheduler: Scheduler, signal: Signal): number {
+function threadFor({ scheduler, farRelations }: NodeThread, node: Atom, signal: Signal): number {
+  // The name may be gone, or another's by now. Of the monitors of thread 0 no account is kept here.
+  if (signal.kind === 'demonitor' && !(signal.to instanceof Pid))
+    return scheduler.relations.hasMonitorByName(signal.ref)
+      ? scheduler.thread
+      : (farRelations.threadOf(node, signal) ?? 0);
   if (signal.kind === 'sendAlias') {
     const { alias } = signal;
     return scheduler.isOwnNode(alias.nodeAtom, alias.creation) ? refThread(alias) : scheduler.thread;

@@ -30,9 +30,9 @@ import { forwardReports } from '../thread/reports.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import { setDefaultScheduler } from './default.ts';
 import { createDirectory } from './open-directory.ts';
-import { createModuleLoader } from './load-module.ts';
+import { createModuleLoader, loadUrl } from './load-module.ts';
 import { startNetwork, type StartedNetwork } from './start-network.ts';
-import { importModule, inRightCopy } from './own-copy.ts';
+import { inRightCopy } from './own-copy.ts';
 import { runOffloaded, type OffloadTask } from './run-offloaded.ts';
 import { statsOf } from './thread-stats.ts';
 import { registerTsx } from './tsx.ts';
@@ -105,7 +105,7 @@ async function preload(urls: readonly string[]): Promise<PlainError | null> {
   for (const url of urls) {
     try {
       await registerTsx();
-      await importModule(url);
+      await loadUrl(url);
     } catch (cause) {
       return toPlainError(new QuorateError('module_failed', `cannot preload ${url}: ${String(cause)}`, { cause }));
     }

@@ -77,8 +77,8 @@ export interface SpawnOptions {
  * threads in turn, `leastLoaded` the one that is least busy and has fewest processes; a number is that thread.
  * While a lost thread is replaced the others are taken; a spawn that has no choice waits for it, 30 seconds at most.
  *
- * Both take thread 1 too, which has the connections and the store, and threads with partitions of buckets. Code that
- * may end its thread or hold it up belongs on another one, or is spawned `isolated`.
+ * On a node with a name both leave thread 1 to the connections and the store, unless it is the only worker thread.
+ * Partitions of buckets are on all of them. Code that may end its thread or hold it up is best spawned `isolated`.
  */
 export type Placement = number | 'caller' | 'roundRobin' | 'leastLoaded';
 

@@ -134,3 +134,6 @@ function internAtom(name: string): Atom {
 showAs(Atom.prototype, function (this: Atom) {
   return describeAtomName(this.name);
 });
+
+/** The name of a node that was started without one. */
+export const NONODE: Atom = nameAtom('nonode@nohost');

@@ -30,6 +30,8 @@ const OF_RELATIONS: ReadonlySet<unknown> = new Set([
 /** Whether a control message of ours makes or ends a link, a monitor or a spawn: these belong to one connection. */
 export const isOfRelation = (control: Uint8Array): boolean => OF_RELATIONS.has(control[OPERATION_AT]);
 
+type Monitor = Signal & { readonly kind: 'monitor' | 'demonitor' };
+
 export class FarRelations {
   /** With each end: whether its process was dead before it was asked. */
   readonly #threads = new Map<number, Map<Atom, Map<string, boolean>>>();
@@ -53,19 +55,10 @@ export class FarRelations {
       }
       case 'linkExit':
         return this.#delete(thread, node, this.#breakLink(signal.to, signal.from));
-      case 'monitor': {
-        const { from, to, ref } = signal;
-        const end = this.#encode({ kind: 'down', from: to, to: from, ref, reason: undefined });
-        return this.#add(thread, node, end, to instanceof Pid && !this.#isAlive(to));
-      }
-      case 'demonitor': {
-        const { from, to, ref } = signal;
-        const end = this.#encode({ kind: 'down', from: to, to: from, ref, reason: undefined });
-        if (to instanceof Pid) this.#delete(thread, node, end);
-        // The name may have moved to another thread since.
-        else for (const each of this.#threads.keys()) this.#delete(each, node, end);
-        return;
-      }
+      case 'monitor':
+        return this.#add(thread, node, this.#down(signal), signal.to instanceof Pid && !this.#isAlive(signal.to));
+      case 'demonitor':
+        return this.#delete(thread, node, this.#down(signal));
       case 'down': {
         const { from, to, ref } = signal;
         return this.#delete(thread, node, this.#encode({ kind: 'demonitor', from: to, to: from, ref }));
@@ -102,6 +95,13 @@ export class FarRelations {
     }
   }
 
+  /** The thread that a monitor from that node went to. */
+  threadOf(node: Atom, monitor: Monitor): number | undefined {
+    if (this.#threads.size === 0) return undefined;
+    const end = this.#down(monitor);
+    return [...this.#threads].find(([, nodes]) => nodes.get(node)?.has(end))?.[0];
+  }
+
   onNodeLost(node: Atom): void {
     for (const nodes of this.#threads.values()) nodes.delete(node);
   }
@@ -121,6 +121,10 @@ export class FarRelations {
         yield { node, control, payload: hasReason ? (wasDead ? noproc : why).copy() : null };
       }
     }
+  }
+
+  #down({ from, to, ref }: Monitor): string {
+    return this.#encode({ kind: 'down', from: to, to: from, ref, reason: undefined });
   }
 
   #breakLink(ours: Pid, theirs: Pid): string {

@@ -15,7 +15,7 @@ import { createScheduler } from '../process/process.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import { isAliveIn } from '../process/table.ts';
-import type { Atom } from '../term/atom.ts';
+import { NONODE, type Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { pidCount, pidThread, type Pid } from '../term/pid.ts';
 import { refThread, type Ref } from '../term/ref.ts';
@@ -70,7 +70,7 @@ export class NodeThread implements Outside {
   readonly #wanted = new Set<Atom>();
   readonly #upListeners = new Set<(node: Atom) => void>();
   readonly #losses = new ThreadLosses((thread, reason) => this.#onThreadLost(thread, reason));
-  readonly #farRelations = new FarRelations((pid) => this.isAlive(pid));
+  readonly farRelations: FarRelations = new FarRelations((pid) => this.isAlive(pid));
   readonly #window = new ForwardWindow();
   readonly #accounts: ForwardAccounts;
   readonly #questions = new OpenQuestions();
@@ -101,7 +101,11 @@ export class NodeThread implements Outside {
     this.#accounts = new ForwardAccounts(
       (source, node, bytes, large) => void this.mesh.accept(source, node, bytes, large),
     );
-    this.#placer = new Placer(options.vitals ?? null, options.workers);
+    const { vitals = null, workers } = options;
+    const ofAll = new Placer(vitals, Math.min(1, workers), workers);
+    // A bug of the application is not to cost the connections and the store, which thread 1 of a named node has.
+    this.#placer = workers > 1 && nodeName !== NONODE ? new Placer(vitals, 2, workers) : ofAll;
+    this.scheduler.spawner.nextWorker = () => ofAll.roundRobin();
     this.scheduler.spawner.place = (placement) => this.#place(placement ?? options.placement);
     this.scheduler.spawner.isAway = this.#placer.isAway;
     this.mesh = new Mesh(
@@ -302,7 +306,7 @@ export class NodeThread implements Outside {
       return;
     }
     // The thread that started the node ends with it.
-    if (thread !== 0) this.#farRelations.onIncoming(thread, origin.node, pending.signal);
+    if (thread !== 0) this.farRelations.onIncoming(thread, origin.node, pending.signal);
     if (doomed !== null && 'reason' in pending.signal) {
       const reason = payload ? new TermReader(payload, 0, payload.length, decode).term() : pending.signal.reason;
       if (reason === Exit.kill) this.#enforceKill(doomed);
@@ -320,7 +324,7 @@ export class NodeThread implements Outside {
     this.#wanted.delete(node);
     this.#window.lost(node);
     this.mesh.forgetConnection(connectionId);
-    this.#farRelations.onNodeLost(node);
+    this.farRelations.onNodeLost(node);
     this.scheduler.relations.onNodeLost(node);
     this.scheduler.spawner.onLost(node);
     if (this.#isSystem) this.mesh.tellLost(node, connectionId);
@@ -364,7 +368,7 @@ export class NodeThread implements Outside {
     const { network } = this;
     // That thread is about to end its side with `noconnection`: on the next connection the other side would stay.
     const isVoid = this.mesh.isBehind(source, node) && isOfRelation(control);
-    if (source !== 0 && !isVoid) this.#farRelations.onOutgoing(source, node, control);
+    if (source !== 0 && !isVoid) this.farRelations.onOutgoing(source, node, control);
     const hasRoom = isVoid || (network?.sendEncoded(node, control, payload) ?? true);
     this.#accounts.took(source, node, bytes, hasRoom ? null : (network as Network).drained(node));
     if (network === null) this.onNodeLost(node);
@@ -379,7 +383,7 @@ export class NodeThread implements Outside {
 
   #onThreadLost(thread: number, reason: unknown): void {
     this.scheduler.relations.onThreadLost(thread, reason);
-    for (const { node, control, payload } of this.#farRelations.take(thread, reason))
+    for (const { node, control, payload } of this.farRelations.take(thread, reason))
       this.network?.sendEncoded(node, control, payload);
     this.scheduler.spawner.onLost(thread);
     if (thread === this.#options.systemThread) this.#window.lostAll();

@@ -146,10 +146,10 @@ export class Placer {
   readonly #placed = new Map<number, { beats: number; count: number }>();
   #turn = 0;
 
-  /** @param workers processes are placed on the threads 1 to `workers` */
-  constructor(vitals: SharedArrayBuffer | null, workers: number) {
+  /** Processes are placed on the threads `first` to `last`. */
+  constructor(vitals: SharedArrayBuffer | null, first: number, last: number) {
     this.#vitals = vitals === null ? new Float64Array(FIELDS) : new Float64Array(vitals);
-    this.#threads = Array.from({ length: workers }, (_, index) => index + 1);
+    this.#threads = Array.from({ length: last - first + 1 }, (_, index) => first + index);
   }
 
   /** Not a thread that is away, while there is another. */
@@ -162,7 +162,7 @@ export class Placer {
 
   /** Lost, and another is about to take its place. */
   readonly isAway = (thread: number): boolean =>
-    thread <= this.#threads.length && this.#vitals[thread * FIELDS + AWAY] === 1;
+    thread <= (this.#threads.at(-1) as number) && this.#vitals[thread * FIELDS + AWAY] === 1;
 
   /** Not a stuck thread; among those about as busy as the least busy one, the one with the fewest processes. */
   leastLoaded(): number {

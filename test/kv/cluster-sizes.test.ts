@@ -138,7 +138,7 @@ test('nodes that are to join others of another name found no cluster of their ow
     await eventually(() => /connected to n1@127.0.0.1, where none is founded/.test(web.health().waits.join()));
     await (await cluster.start(2)).waitForQuorum();
     await first.waitForQuorum();
-    await eventually(() => /the vacant seat is kept for the founder n3/.test(web.status?.waits.join() ?? ''));
+    await eventually(() => /a seat is kept for the founder n3/.test(web.status?.waits.join() ?? ''));
     await eventually(() => /quorate replace n3@127.0.0.1 \S+@/.test(first.status?.waits.join() ?? ''));
     assert.doesNotMatch(cluster.log.join(), /other founders/);
     assert.equal((await web.waitForQuorum()).cluster, first.status?.cluster);

@@ -199,3 +199,46 @@ test('a node whose disk hangs stops without a hand-over, and says so', { skip: u
     assert.match(cluster.log.join('\n'), /stops without a hand-over/);
   }),
 );
+
+test('a node says so when the others do not agree on its heir in time', { skip: unlessThorough }, () =>
+  withInside(async (cluster) => {
+    let isFull = false;
+    const filling = (kept = createMemoryStorage()): Partial<QuorateOptions> => ({
+      recordStorage: { ...kept, save: (record) => (isFull ? Promise.reject(new Error('ENOSPC')) : kept.save(record)) },
+    });
+    const members = await Promise.all([cluster.start(1), cluster.start(2, filling()), cluster.start(3, filling())]);
+    for (const node of [...members, await cluster.start(4)]) await node.ready();
+    isFull = true;
+    await members[0].stop();
+    isFull = false;
+    assert.match(cluster.log.join('\n'), /stops without a hand-over: .* to n4@/);
+  }),
+);
+
+test('a bucket that a deploy has left behind is no quorum in the log, and is blamed until a reset by force', () =>
+  withInside(async (cluster) => {
+    const buckets = ['jobs'];
+    const old = await cluster.start(1, {
+      ...ALONE,
+      locks: false,
+      globalNames: false,
+      buckets: ['PaxosKV', ...buckets],
+    });
+    const plain = { ...ALONE, locks: false, globalNames: false } as const;
+    const heir = await cluster.start(2, plain);
+    await Promise.all([old.ready(), heir.ready()]);
+    await heir.registers.set('key', 1);
+    await old.stop();
+    const lines: string[] = [];
+    const back = await cluster.start(3, { ...plain, join: [heir.node.name], buckets: ['PaxosKV', ...buckets] });
+    back.on('log', (_, text) => lines.push(text));
+    await eventually(() => /n1@\S+ left the cluster .*force-reset/.test(back.status?.waits.join() ?? ''));
+    await back.registers.get('key', { noQuorum: 'retry' });
+    await assert.rejects(back.ready({ timeoutMs: 1000 }), /jobs/);
+    await heir.stop();
+    await eventually(() => lines.some((line) => /n2@\S+ left$/.test(line)));
+    assert.match(lines.findLast((line) => line.includes('[quorum:')) ?? '', /quorum:no/);
+    await back.node.run(() => Cluster.forceReset({ cluster: back.status?.cluster ?? '', members: [back.node.name] }));
+    await back.ready();
+    assert.equal(await back.registers.get('key'), 1);
+  }));

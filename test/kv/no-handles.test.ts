@@ -52,5 +52,20 @@ test('a start and an observer that were refused work when handles are free again
     await quorate.observe();
     await quorate.stop();
   `;
-  assert.equal(await runWithFewHandles(t, program), 'EMFILE\nEMFILE\n');
+  assert.equal(await runWithFewHandles(t, program), 'system_limit\nsystem_limit\n');
+});
+
+test('a module that found no handle is loaded when there are some again, on any thread', async (t) => {
+  const program = `${await prelude()}
+    const quorate = await start();
+    await quorate.ready();
+    const module = '${new URL('../fixtures/placed.js', import.meta.url).href}';
+    for (const thread of [0, 1]) {
+      const spawn = () => quorate.node.run((self) => self.spawn(module, 'waitFor', [], { thread }));
+      await withoutHandles(spawn);
+      await spawn();
+    }
+    await quorate.stop();
+  `;
+  assert.equal(await runWithFewHandles(t, program), 'module_failed\nmodule_failed\n');
 });

@@ -125,3 +125,26 @@ test('processes of an Erlang node are told when a thread of ours dies', async (t
     assert.match(erlang.output(), /^pid killed\nname killed\nlink killed$/m);
   });
 });
+
+test('a monitor by name is taken back on its thread when the name has moved to another', async (t) => {
+  const epmd = { port: await freePort() };
+  const a = await LocalNode.start({ name: 'a@127.0.0.1', cookie, epmd, threads: 0 });
+  const b = await LocalNode.start({ name: OTHER, cookie, epmd, threads: 2 });
+  t.after(() => Promise.all([a.stop(), b.stop()]));
+  const placed = new URL('../fixtures/placed.js', import.meta.url).href;
+  for (const thread of [0, 1, 2]) {
+    const name = `moving${thread}`;
+    const spawnOn = (thread: number): Promise<Pid> =>
+      b.run((own) => own.spawn(placed, 'waitFor', [], { thread, name }));
+    const pid = await spawnOn(thread);
+    const watchers = (): Promise<unknown> => b.run(async (own) => (await own.processInfo(pid))?.monitoredBy.length);
+    await a.run(async (self) => {
+      const ref = self.monitor(tuple(atom(name), atom(OTHER)));
+      await until(async () => (await watchers()) === 1);
+      await b.run((own) => own.unregister(name));
+      await spawnOn((thread + 1) % 3);
+      self.demonitor(ref);
+      await until(async () => (await watchers()) === 0);
+    });
+  }
+});

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { atom, LocalNode, type Self } from '../../runtime/index.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import type { Placement } from '../../runtime/index.ts';
+import { freePort } from '../kit/ports.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 60_000 };
@@ -28,6 +29,25 @@ test('placed on the caller by default, in turn, or on a given thread', async (t)
     assert.deepEqual(counts(await threadsOf(self, 4, 2)), { 2: 4 });
     assert.deepEqual(counts(await threadsOf(self, 2, 'caller')), { 0: 2 });
   });
+});
+
+test('the thread that has the connections is spared, unless there is no other', async (t) => {
+  for (const [threads, expected] of [
+    [3, { 2: 3, 3: 3 }],
+    [1, { 1: 6 }],
+  ] as const) {
+    const node = await LocalNode.start({
+      name: 'a@127.0.0.1',
+      cookie: 'secret',
+      epmd: { port: await freePort() },
+      threads,
+    });
+    t.after(() => node.stop());
+    await node.run(async (self) => {
+      assert.deepEqual(counts(await threadsOf(self, 6, 'roundRobin')), expected);
+      for (const thread of await threadsOf(self, 6, 'leastLoaded')) assert.ok(thread in expected);
+    });
+  }
 });
 
 test('the node says where, unless the spawn does', async (t) => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, Exit, isDown, isExit } from '../../runtime/index.ts';
 import { Pid } from '../../runtime/term/pid.ts';
-import { Pg, resume, suspend } from '../../supervisors/index.ts';
+import { Pg, resume, suspend, Task } from '../../supervisors/index.ts';
 import type { ProcessState } from '../../runtime/process/process-state.ts';
 import { inProcess } from '../kit/scheduler.ts';
 import { createTestNode } from './kit.ts';
@@ -60,5 +60,16 @@ test('members that have just died leave a group in linear time', () =>
       for (const pid of pids.toReversed()) self.exit(pid, Exit.kill);
       await Promise.all([resume('dying'), left]);
       await Pg.stop(options);
+    }),
+  ));
+
+test('tasks of a stream that all end a moment too late are given up in linear time', () =>
+  assertLinearFar(1000, (count) =>
+    node.run(async () => {
+      const late = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 105));
+      const options = { maxConcurrency: count, timeoutMs: 100, onTimeout: 'killTask' } as const;
+      let left = count;
+      for await (const _ of Task.asyncStream(Array.from({ length: count }), late, options)) left--;
+      assert.equal(left, 0);
     }),
   ));

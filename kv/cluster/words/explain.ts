@@ -98,7 +98,7 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   }
   const kept = keptSeats(state).filter((founder) => founder !== name);
   if (!keptSeats(state).includes(name) && kept.length >= vacantSeats(own)) {
-    return `${name} is a client: the vacant seat is kept for the founder ${list(kept)}; start it, or give its seat away with Cluster.replaceMember`;
+    return `${name} is a client: ${keptText(kept[0] as NodeName, name)}`;
   }
   const buckets = isRetired(record) ? bucketsThatList(record) : [];
   if (buckets.length === 0) return `${name} is about to take a seat`;
@@ -115,8 +115,11 @@ function explainKeptSeat(state: ClusterState, own: Config): string | null {
   const [[founder], [client]] = [kept, newcomers(state, own)];
   if (founder === undefined || client === undefined || kept.length < vacantSeats(own)) return null;
   if (keptSeats(state).includes(client.name)) return null;
-  return `a seat is kept for the founder ${founder}, which has never run: start it, or quorate replace ${founder} ${client.name}`;
+  return keptText(founder, client.name);
 }
+
+const keptText = (founder: NodeName, client: NodeName): string =>
+  `a seat is kept for the founder ${founder}, which has never run: start it, or quorate replace ${founder} ${client}`;
 
 function explainFounding(state: ClusterState): string {
   const { founders, clusterSize } = state.settings;
@@ -210,16 +213,26 @@ function hasWhatWasDecided(state: ClusterState, own: Config, bucket: string, new
   );
 }
 
-/** What a bucket of this node waits for that may never come: members that hold what others forgot. */
+/** What a bucket of this node waits for that may never come: members that hold what others forgot, or that have left. */
 export function explainStuck(state: ClusterState): string | null {
   const own = newestOf(state.record.system);
   if (own === null) return null;
   for (const bucket of state.running.keys()) {
     const newest = newestOf(chainOf(state.record, bucket));
-    if (newest === null || hasWhatWasDecided(state, own, bucket, newest)) continue;
-    if (!everyStateIsGone(state, own, bucket)) return explainQuorum(state, own, bucket, newest);
+    if (newest === null) continue;
+    const isStuck = hasWhatWasDecided(state, own, bucket, newest)
+      ? deserters(state, own, bucket, newest).length > 0
+      : !everyStateIsGone(state, own, bucket);
+    if (isStuck) return explainQuorum(state, own, bucket, newest);
   }
   return null;
+}
+
+/** Members of a bucket that have left the cluster, if the others are too few for a quorum. */
+function deserters(state: ClusterState, own: Config, bucket: string, newest: Config): readonly NodeName[] {
+  const present = presentMembers(state, bucket, newest);
+  const left = newest.members.filter((m) => !present.includes(m) && memberNamed(own, m.name) === undefined);
+  return newest.members.length - left.length >= quorumSize(newest.seats) ? [] : left.map(({ name }) => name).sort();
 }
 
 /** Too few members that vote, or from which others could merge. */
@@ -246,9 +259,9 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
             down.filter((name) => !without.includes(name)),
           )
         : `; the seat of ${list(missing)} is about to be taken again`;
-    const left = down.filter((name) => memberNamed(own, name) === undefined);
+    const left = deserters(state, own, bucket, newest);
     const force =
-      newest.members.length - left.length >= q
+      left.length === 0
         ? ''
         : `. ${list(left)} left the cluster without handing it over; if for good: go on without what was there (quorate force-reset)`;
     return `bucket ${bucket} has no quorum: ${present.length} of ${newest.seats}${remedy}${force}`;

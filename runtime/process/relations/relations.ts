@@ -230,8 +230,7 @@ export class Relations {
     const found = isHeld || this.#endCall(self, ref);
     if (isHeld) {
       self.monitors?.delete(this.#scheduler.countOf(ref));
-      if (held.alias !== null && held.alias !== 'explicitUnalias')
-        this.#aliases.drop(self, this.#scheduler.countOf(ref));
+      if (held.alias !== null && held.alias !== 'explicitUnalias') this.#aliases.drop(self, scheduler.countOf(ref));
       this.#unwatch(self, held);
     }
     if (options.flush === true && !found) self.takeFirst(isDownOf(ref));
@@ -271,10 +270,13 @@ export class Relations {
     if (!(to instanceof Pid)) this.#byName.set(scheduler.refKey(ref), self);
   }
 
+  hasMonitorByName(ref: Ref): boolean {
+    return this.#byName.has(this.#scheduler.refKey(ref));
+  }
+
   onDemonitor(to: Pid | Atom, ref: Ref): void {
-    const scheduler = this.#scheduler;
-    const key = scheduler.refKey(ref);
-    const self = to instanceof Pid ? scheduler.find(to) : this.#byName.get(key);
+    const key = this.#scheduler.refKey(ref);
+    const self = to instanceof Pid ? this.#scheduler.find(to) : this.#byName.get(key);
     if (self?.watchers?.delete(key) === true) this.#byName.delete(key);
   }
 
