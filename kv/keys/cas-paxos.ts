@@ -9,10 +9,12 @@
  *   present cell, and the function runs again.
  * - null stands for "nothing is there", for the function and for what it gives: a change to null ends the key.
  */
+import { hasCode } from '../../runtime/errors.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { applyChange, changeOf, refusedBy, type Applied, type ChangeFunction } from '../operations/apply-change.ts';
+import { isBucketHere } from '../bucket/client.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
-import { StoreError } from '../errors.ts';
+import { aborted, stopped, StoreError } from '../errors.ts';
 import { decodeValue, encodeKey } from '../key.ts';
 import { accepted, writeOptions, type RegisterOptions, type WriteOptions } from '../operations/kv-options.ts';
 import { liveCell, withLifetime } from '../operations/lifetime.ts';
@@ -21,18 +23,19 @@ import type { Cell, Guard, Key, Lifetime } from '../paxos/messages.ts';
 import { plain, type Done } from '../operations/results.ts';
 import { asOperation, pause, presentScheduler, runHere, runRequest } from '../operations/run-request.ts';
 import { ThreadCache } from './thread-cache.ts';
+import { Turn } from './turns.ts';
 
 export type QueryFunction<T, R> = (value: T | null) => R;
 
-/** Swaps that failed before others get the way free for a moment. */
-const EAGER_SWAPS = 3;
+/** Of so many swaps one leaves the way to others for a moment. Not each: what it expects grows old meanwhile. */
+const EAGER_SWAPS = 5;
 const PAUSE_MS_MAX = 20;
 
 /**
- * The cells that this thread changed last: the next change of such a key saves a read. A cell holds a value of up to 1
+ * The cells that this thread saw last: the next change of such a key saves a read. A cell holds a value of up to 1
  * MiB.
  */
-const cells: ThreadCache<Cell> = new ThreadCache(200);
+const cells: ThreadCache<Cell | null> = new ThreadCache(200);
 
 /**
  * Changes the value of a key to `change(value)` and resolves to `query(newValue)`. Reading is the change `x => x`, of
@@ -94,7 +97,10 @@ export async function changeRegister(
       const deadline = at.env.now() + timeoutMs;
       const request = { kind: 'change', key: encoded, change: changeOf(change, lifetime, guard), timeoutMs } as const;
       const done = await runHere(bucket, request, options, asApplied);
-      return done ?? changeBySwaps(at, { bucket, key: encoded, lifetime, guard }, change, options, deadline);
+      if (done !== null) return done;
+      const turn = new Turn(at, bucket, encoded);
+      const swapped: Swapped = { bucket, key: encoded, lifetime, guard, deadline, turn };
+      return changeBySwaps(at, swapped, change, options).finally(() => turn.pass());
     });
     if (applied.kind === 'failed' || applied.kind === 'refused') throw applied.error;
     return applied;
@@ -110,23 +116,25 @@ interface Swapped {
   readonly key: Key;
   readonly lifetime: Lifetime | null | 'kept';
   readonly guard: Guard | null;
+  readonly deadline: number;
+  readonly turn: Turn;
 }
 
-/** On a thread without the key's proposer. */
+/** On a thread without the key's proposer. Only those that write take turns: reads run side by side. */
 async function changeBySwaps(
   at: Scheduler,
-  { bucket, key, lifetime, guard }: Swapped,
+  { bucket, key, lifetime, guard, deadline, turn }: Swapped,
   change: ChangeFunction,
   options: RegisterOptions,
-  deadline: number,
 ): Promise<Applied> {
   const leftMs = (): number => timeLeft(at, bucket, deadline);
-  let cell: Cell | null | undefined = cells.get(at, bucket, key);
-  cells.delete(at, bucket, key); // whoever changes the key meanwhile knows it better
+  let cell = cells.get(at, bucket, key);
   let isPresent = false;
-  for (let swaps = 0; ; swaps++) {
+  for (let swaps = 0; ;) {
     if (cell === undefined) {
+      turn.pass();
       cell = await runRequest(bucket, { kind: 'get', key, timeoutMs: leftMs() }, options, liveCell);
+      cells.set(at, bucket, key, cell);
       isPresent = true;
     }
     const applied = applyChange(change, cell);
@@ -135,25 +143,58 @@ async function changeBySwaps(
       cell = undefined; // what this thread saw last may be old: only what is there now may be answered
       continue;
     }
-    if (swaps > EAGER_SWAPS) await pause(at.env, at.env.random() * Math.min(PAUSE_MS_MAX, 2 ** swaps), options.signal);
-    const expected: Expected = cell?.live === true ? newestChange(cell) : 'absent';
-    const { value } = applied;
-    const request: OperationRequest = { kind: 'write', key, value, lifetime, expected, guard, timeoutMs: leftMs() };
-    const outcome: Done = await runRequest(bucket, request, options, asDone);
-    if (outcome.kind === 'applied') return applied;
-    if ((outcome.result as Written) === 'written') {
-      if (outcome.cell !== null) cells.set(at, bucket, key, outcome.cell);
-      return applied;
+    if (!turn.take()) {
+      if (!(await turn.wait(leftMs(), options.signal)))
+        throw options.signal?.aborted === true ? aborted('not-applied') : crowded(bucket);
+      if (!isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
+      [cell, isPresent] = [cells.get(at, bucket, key) ?? cell, false];
+      continue;
     }
-    if ((outcome.result as Written) === 'fenced') return refusedBy(outcome.cell, guard);
-    cell = outcome.cell;
-    isPresent = true;
+    if (++swaps % EAGER_SWAPS === 0) await pause(at.env, at.env.random() * PAUSE_MS_MAX, options.signal);
+    const expected: Expected = cell?.live === true ? newestChange(cell) : 'absent';
+    const request = {
+      kind: 'write',
+      key,
+      value: applied.value,
+      lifetime,
+      expected,
+      guard,
+      timeoutMs: leftMs(),
+    } as const;
+    const outcome: Done = await swap(at, bucket, request, options, turn);
+    if (outcome.kind === 'applied') return applied;
+    [cell, isPresent] = [outcome.cell, true];
+    cells.set(at, bucket, key, cell);
+    if ((outcome.result as Written) === 'written') return applied;
+    if ((outcome.result as Written) === 'fenced') return refusedBy(cell, guard);
+  }
+}
+
+/** Who waits for a quorum does so out of turn: those behind may want to hear at once that there is none. */
+async function swap(
+  { env }: Scheduler,
+  bucket: string,
+  request: OperationRequest,
+  options: RegisterOptions,
+  turn: Turn,
+): Promise<Done> {
+  const deadline = env.now() + request.timeoutMs;
+  try {
+    return await runRequest(bucket, request, { ...options, noQuorum: 'fail' }, asDone);
+  } catch (error) {
+    if (options.noQuorum !== 'retry' || !hasCode(error, 'no_quorum')) throw error;
+    turn.pass();
+    return runRequest(bucket, { ...request, timeoutMs: Math.max(0, deadline - env.now()) }, options, asDone);
   }
 }
 
 function timeLeft(at: Scheduler, bucket: string, deadline: number): number {
   const leftMs = deadline - at.env.now();
   if (leftMs > 0) return leftMs;
-  const message = `bucket ${bucket}: others changed the key again and again until the time was up; nothing was written`;
-  throw new StoreError('timeout', 'not-applied', message);
+  throw crowded(bucket);
+}
+
+function crowded(bucket: string): StoreError {
+  const message = `bucket ${bucket}: other changes of the key came first until the time was up; nothing was written`;
+  return new StoreError('timeout', 'not-applied', message);
 }

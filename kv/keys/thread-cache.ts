@@ -28,10 +28,6 @@ export class ThreadCache<V> {
     entries.set(key, value);
   }
 
-  delete(at: Scheduler, bucket: string, key: Key): void {
-    this.#entriesOf(at, bucket).delete(key);
-  }
-
   #entriesOf(at: Scheduler, bucket: string): Map<Key, V> {
     let buckets = this.#byScheduler.get(at);
     if (buckets === undefined) this.#byScheduler.set(at, (buckets = new Map()));

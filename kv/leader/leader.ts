@@ -2,6 +2,7 @@
  * Election of a leader: whoever campaigns waits until nobody else leads, and says something of itself that all can
  * observe. Leading is a lock, with all that a lock promises.
  */
+import { onAbort } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey, encodeValue } from '../key.ts';
@@ -12,7 +13,7 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import { obtain } from '../locks/obtain.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
-import { onAbort, presentScheduler } from '../operations/run-request.ts';
+import { presentScheduler } from '../operations/run-request.ts';
 import { observe } from './observe.ts';
 import { lockKeyOf, BYTES_MAX, KEPT_MAX, proclaimedKeyOf, readProclaimed, type Proclaimed } from './proclaimed.ts';
 

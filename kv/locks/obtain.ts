@@ -1,8 +1,9 @@
 /** Waiting for a lock, and giving up. */
+import { onAbort } from '../../runtime/on-abort.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { StoreError } from '../errors.ts';
-import { asOperation, onAbort } from '../operations/run-request.ts';
+import { asOperation } from '../operations/run-request.ts';
 import type { TicketHold } from './hold.ts';
 import { askForLock, type Asked, type Wanted } from './lock-client.ts';
 import type { WaitForLock } from './lock-options.ts';

@@ -1,6 +1,6 @@
 /** Whether a node is being stopped, for those who wait for something of it. */
 import { QuorateError } from '../../runtime/errors.ts';
-import { onAbort } from '../operations/run-request.ts';
+import { onAbort } from '../../runtime/on-abort.ts';
 
 export class Stopping {
   readonly #controller: AbortController = new AbortController();

@@ -4,10 +4,10 @@
  * without a quorum, and waiting for a proposer that is being restarted. A bucket that does not run on this node rejects
  * with `no_bucket`.
  */
-import { setMaxListeners } from 'node:events';
 import type { Env } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { scheduler } from '../../runtime/node/default.ts';
+import { onAbort } from '../../runtime/on-abort.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { isBucketHere, runElsewhere, type Cancel } from '../bucket/client.ts';
@@ -166,20 +166,6 @@ export function pause(env: Env, ms: number, signal?: AbortSignal): Promise<void>
     const timer = env.setTimer(ms, end);
     const unlisten = onAbort(signal, end);
   });
-}
-
-const NOTHING = (): void => undefined;
-const manyListeners: WeakSet<AbortSignal> = new WeakSet();
-
-/** Returns how to stop listening. One signal for many operations at once is no leak. */
-export function onAbort(signal: AbortSignal | undefined, fn: () => void): () => void {
-  if (signal === undefined) return NOTHING;
-  if (!manyListeners.has(signal)) {
-    setMaxListeners(0, signal);
-    manyListeners.add(signal);
-  }
-  signal.addEventListener('abort', fn, { once: true });
-  return () => signal.removeEventListener('abort', fn);
 }
 
 function engineHere(at: Scheduler, bucket: string, key: Key): LocalProposer | null {

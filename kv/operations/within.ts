@@ -1,7 +1,8 @@
 /** A bound for work that has no deadline of its own. */
 import type { Env } from '../../runtime/env.ts';
+import { onAbort } from '../../runtime/on-abort.ts';
 import { aborted } from '../errors.ts';
-import { onAbort, pause } from './run-request.ts';
+import { pause } from './run-request.ts';
 
 /** Null when it takes longer than that. @throws `aborted` */
 export async function within<T>(

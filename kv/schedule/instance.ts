@@ -4,6 +4,7 @@
  */
 import type { TimerHandle } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
+import { onAbort } from '../../runtime/on-abort.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -14,7 +15,7 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { StoreError } from '../errors.ts';
 import { LOCK_BUCKET, STOPPING } from '../locks/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
-import { onAbort, pause } from '../operations/run-request.ts';
+import { pause } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
 import { guard, shielded } from '../server/gate.ts';
 import { runJob, takeForDead, type Job } from './job.ts';

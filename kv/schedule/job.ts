@@ -1,12 +1,13 @@
 /** One run of a job, in a process of its own, under a lock that tells when others have to take it for dead. */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { onAbort } from '../../runtime/on-abort.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { showSafely } from '../../runtime/term/describe.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import { runWithLocks } from '../locks/with-locks.ts';
-import { onAbort, pause, presentScheduler } from '../operations/run-request.ts';
+import { pause, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { begin, decide, bury, end, giveBack, runOf, type Outcome, type Run, type ScheduleRecord } from './record.ts';
 import { changeRecord, COPY_MS, keepCopy, lockKeyOf, unlessOfStore } from './register.ts';

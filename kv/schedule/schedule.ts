@@ -2,6 +2,7 @@
  * Schedules: a job that runs once in the whole cluster at each planned time, on whichever instance comes first. No
  * instance is more than the others, and none of them has to be there for the next tick.
  */
+import { onAbort } from '../../runtime/on-abort.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
@@ -14,7 +15,7 @@ import { keepsLocks } from '../locks/lock-client.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
-import { onAbort, presentScheduler } from '../operations/run-request.ts';
+import { presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
 import { Instance } from './instance.ts';

@@ -1,4 +1,5 @@
 /** Watching keys: what is chosen for them, as it happens. */
+import { onAbort } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -6,7 +7,7 @@ import { createPrefix, type Selector } from '../bucket/selector.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey, type Checked } from '../key.ts';
 import { readWatchOptions, type WatchOptions } from '../operations/kv-options.ts';
-import { onAbort, presentScheduler } from '../operations/run-request.ts';
+import { presentScheduler } from '../operations/run-request.ts';
 import { spawnShut } from '../server/gate.ts';
 import { EventQueue } from './event-queue.ts';
 import { endOfWatch, Watcher, type WatchEvent, type WatchPlan } from './watcher.ts';

@@ -4,6 +4,7 @@
  */
 import { encodeTerm } from '../codec/terms.ts';
 import { BadArgumentError } from '../errors.ts';
+import { onAbort } from '../on-abort.ts';
 import { assertKnown } from '../process/assert-options.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 
@@ -30,6 +31,15 @@ export async function offloadFrom(
     throw new BadArgumentError('offload: signal must be an AbortSignal');
   }
   const work = { module, exported, args: encodeTerm(args) };
-  const signals = [signal, ended].filter((given) => given !== undefined);
-  return scheduler.outside.offload(work, signals.length === 1 ? (signals[0] as AbortSignal) : AbortSignal.any(signals));
+  const own = new AbortController();
+  const stops = [signal, ended].map((given) => {
+    const abort = (): void => own.abort(given?.reason);
+    if (given?.aborted === true) abort();
+    return onAbort(given, abort);
+  });
+  try {
+    return await scheduler.outside.offload(work, own.signal);
+  } finally {
+    for (const stop of stops) stop();
+  }
 }

@@ -1,0 +1,78 @@
+/**
+ * The swaps of one key that one thread makes take turns. Of n at once all but one would fail and begin again: n² in
+ * all, and a load that never drains. It is for speed alone; a swap out of turn is as safe as any.
+ */
+import { onAbort } from '../../runtime/on-abort.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import { KeyMap } from '../key-map.ts';
+import type { Key } from '../paxos/messages.ts';
+
+/** Tells one that waits that it is its turn; false when it does not take it. */
+type Offer = () => boolean;
+
+/** With less time left a turn is not taken: under overload each would else begin too late, and none be done. */
+const SPARE_MS_MAX = 250;
+const SPARE_SHARE = 0.1;
+
+/** There is a line for as long as somebody has the turn. */
+const linesOf: WeakMap<Scheduler, Map<Key, Set<Offer>>> = new WeakMap();
+
+/** The place of one operation in the line of its key. */
+export class Turn {
+  readonly #at: Scheduler;
+  readonly #lines: Map<Key, Set<Offer>>;
+  readonly #name: string;
+  #isHeld = false;
+
+  constructor(at: Scheduler, bucket: string, key: Key) {
+    this.#at = at;
+    this.#name = `${bucket}\0${key}`;
+    this.#lines = linesOf.get(at) ?? new KeyMap();
+    linesOf.set(at, this.#lines);
+  }
+
+  /** False when it is another's. */
+  take(): boolean {
+    if (!this.#lines.has(this.#name)) {
+      this.#lines.set(this.#name, new Set());
+      this.#isHeld = true;
+    }
+    return this.#isHeld;
+  }
+
+  /** After `take` has failed. False when the time is up, or the signal aborts, before the turn has come. */
+  wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const { env } = this.#at;
+    const line = this.#lines.get(this.#name) as Set<Offer>;
+    const latestMs = env.now() + timeoutMs - Math.min(SPARE_MS_MAX, timeoutMs * SPARE_SHARE);
+    return new Promise((resolve) => {
+      const end = (): void => {
+        line.delete(offer);
+        timer?.cancel();
+        unlisten();
+        resolve(this.#isHeld);
+      };
+      const offer: Offer = () => {
+        this.#isHeld = env.now() <= latestMs;
+        if (this.#isHeld) end();
+        return this.#isHeld;
+      };
+      const timer = timeoutMs === Infinity ? null : env.setTimer(timeoutMs, end);
+      const unlisten = onAbort(signal, end);
+      line.add(offer);
+      if (signal?.aborted === true) end();
+    });
+  }
+
+  /** Hands it on, if this one has it. */
+  pass(): void {
+    if (!this.#isHeld) return;
+    this.#isHeld = false;
+    const line = this.#lines.get(this.#name) as Set<Offer>;
+    for (const offer of line) {
+      line.delete(offer);
+      if (offer()) return;
+    }
+    this.#lines.delete(this.#name);
+  }
+}
