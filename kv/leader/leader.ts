@@ -55,7 +55,7 @@ async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): 
   const isFenced = options.takeover === 'fenced';
   const wanted = { key: lockKeyOf(name), owner: null, permits: 1, manner: 'wait', isFenced, onLost } as const;
   const wait = { ...options, signal: AbortSignal.any(ends) };
-  const hold = (await obtain(of, presentScheduler(), wait, wanted)) as Hold;
+  const hold = (await obtain(of, presentScheduler(), wait, { ...wanted, role: 'leader' })) as Hold;
   const leadership = new Leading<T>(name, hold, ofCaller);
   try {
     await leadership.proclaim(value);

@@ -1,9 +1,14 @@
-/** The end of a node's locks: code that works under one may finish. */
+/**
+ * The end of a node's locks, in two steps. In the first, code that works under one may finish and singletons leave;
+ * they may need other locks for that, so these are still given. In the final one none is, and who got one meanwhile
+ * may finish too.
+ */
 import { samePid } from '../../runtime/term/pid.ts';
 import type { Needs } from '../bucket/partition.ts';
 import { pause } from '../operations/run-request.ts';
 import type { Entries } from './entries.ts';
 import type { Entry } from './entry.ts';
+import type { AcquireCast } from './messages.ts';
 
 /** So long tickets may take to be out of their queues, and so often that is looked at. */
 const LEAVE_MS = 500;
@@ -12,12 +17,20 @@ const LOOK_MS = 5;
 export class Drain {
   /** Processes are not among them: they have their own end, which frees their locks. */
   readonly #working: Entry[];
+  readonly #isFinal: boolean;
   #onDrained: (() => void) | null;
 
-  /** `onDrained` comes once, when nobody works under a lock any more. */
-  constructor(entries: Entries, onDrained: () => void) {
-    this.#working = [...entries].filter(({ wish }) => samePid(wish.pid, wish.client));
+  /** `onDrained` comes once, when none works any more who does now; those of the `former` have had their time. */
+  constructor(entries: Entries, isFinal: boolean, former: Drain | null, onDrained: () => void) {
+    const late = new Set(former === null ? [] : former.#working);
+    const works = ({ wish, phase }: Entry): boolean => phase === 'held' && samePid(wish.pid, wish.client);
+    this.#working = [...entries].filter((entry) => works(entry) && !late.has(entry));
+    this.#isFinal = isFinal;
     this.#onDrained = onDrained;
+  }
+
+  refuses({ isRole }: AcquireCast): boolean {
+    return this.#isFinal || isRole;
   }
 
   look(): void {

@@ -92,7 +92,7 @@ export class Holds implements LockDesk, Beaters {
   }
 
   acquire(wish: AcquireCast): void {
-    if (this.#drain !== null) return this.#tell(wish, RELEASED);
+    if (this.#drain?.refuses(wish) === true) return this.#tell(wish, RELEASED);
     if (!this.#room.keeps(wish)) this.#enter(wish);
   }
 
@@ -104,16 +104,13 @@ export class Holds implements LockDesk, Beaters {
     this.#go(entry);
   };
 
-  /**
-   * The node stops. Who waits is told, nobody new begins, and code that works under a lock may finish. `onDrained`
-   * comes when none does any more.
-   */
-  drain(onDrained: () => void): void {
-    this.#drain = new Drain(this.#entries, onDrained);
-    for (const wish of this.#room.removeAll()) this.#tell(wish, RELEASED);
+  /** The node stops: see drain.ts. */
+  drain(isFinal: boolean, onDrained: () => void): void {
+    this.#drain = new Drain(this.#entries, isFinal, this.#drain, onDrained);
+    if (isFinal) for (const wish of this.#room.removeAll()) this.#tell(wish, RELEASED);
     for (const entry of this.#entries) {
       if (entry.phase === 'held') this.#tell(entry.wish, { kind: 'ending' });
-      else this.#end(entry);
+      else if (this.#drain.refuses(entry.wish)) this.#end(entry);
     }
     this.#drain.look();
   }

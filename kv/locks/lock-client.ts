@@ -13,7 +13,7 @@ import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { castTerm } from '../server/cast.ts';
 import { createTicket } from '../bucket/wire.ts';
-import { aborted, noBucket, noQuorum, stopped, unknownOutcome, type StoreError } from '../errors.ts';
+import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { guard, spawnShut } from '../server/gate.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
@@ -42,6 +42,8 @@ export interface Wanted extends HoldWish {
   readonly worker?: Pid | undefined;
   readonly manner: Manner;
   readonly isFenced: boolean;
+  /** Who asks, if not a piece of the program's work. */
+  readonly role?: 'leader' | 'singleton' | 'schedule' | undefined;
 }
 
 /** A lock that was asked for. */
@@ -67,6 +69,20 @@ interface Known {
 }
 
 const clients: WeakMap<Scheduler, LockClient> = new WeakMap();
+
+const ending: WeakSet<Scheduler> = new WeakSet();
+
+/** The program ends when this node has stopped. Its code that waits for a lock is not to end it sooner, by an error. */
+export function leaveWaiting(at: Scheduler): void {
+  ending.add(at);
+}
+
+/** A schedule has to hear of it: it gives its tick back. */
+const isLeftWaiting = (at: Scheduler, { owner, role }: Wanted): boolean =>
+  ending.has(at) && owner === null && role !== 'schedule';
+
+const nodeStops = (): StoreError =>
+  new StoreError('stopped', 'not-applied', 'this node stops, and takes no more locks');
 
 /** How often a server that comes back is looked for. */
 const BACK_MS = 20;
@@ -152,8 +168,18 @@ class LockClient implements Tidings {
       known = { wanted, pid, settle, fail, hold: null, monitor, onReleased: null, again: null };
       this.#known.set(id, known);
     });
-    const { permits, manner, isFenced } = wanted;
-    this.#cast({ kind: 'acquire', client: this.#pid, id, pid, key, permits, manner, isFenced });
+    const { permits, manner, isFenced, role } = wanted;
+    this.#cast({
+      kind: 'acquire',
+      client: this.#pid,
+      id,
+      pid,
+      key,
+      permits,
+      manner,
+      isFenced,
+      isRole: role !== undefined,
+    });
     return { hold, cancel: () => (known.again === null ? void this.#release(id) : known.again.cancel()) };
   }
 
@@ -269,7 +295,7 @@ class LockClient implements Tidings {
       case 'released':
         this.#forget(id);
         // without its asking for that: the node stops
-        if (known.hold === null) known.fail(stopped(LOCK_BUCKET, 'not-applied'));
+        if (known.hold === null && !isLeftWaiting(this.#scheduler, wanted)) known.fail(nodeStops());
         return known.onReleased?.();
       default:
         return known.hold?.onEvent(event);

@@ -16,7 +16,7 @@ import { takePart, type Partition } from '../bucket/partition.ts';
 import { isViewCast } from '../cluster/messages/call-shapes.ts';
 import type { ViewCast } from '../cluster/messages/view.ts';
 import type { Taken } from '../server/gate.ts';
-import { union, type Shape } from '../server/shape.ts';
+import { isFlag, union, type Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { Holds } from './holds.ts';
 import { isLockCast, isNoticeTerm, LOCK_SERVER, readNotice, type LockCast } from './messages.ts';
@@ -27,6 +27,7 @@ const DRAIN_MS = 5000;
 
 interface DrainRequest {
   readonly kind: 'drain';
+  readonly isFinal: boolean;
 }
 
 interface LockServerArgs {
@@ -37,7 +38,7 @@ interface LockServerArgs {
 const isAnyDown = isDown();
 
 export class LockServer extends StoreServer<null, Call<DrainRequest, null>, LockCast | ViewCast, LockServerArgs> {
-  protected override readonly asks: Shape = union({ drain: {} });
+  protected override readonly asks: Shape = union({ drain: { isFinal: isFlag } });
   protected override readonly tells: Shape = (message) => isLockCast(message) || isViewCast(message);
   protected override readonly taken: Taken = { messages: (message) => isBeatenTerm(message) || isNoticeTerm(message) };
   /** Processes with tickets and their clients, by pid; and what watches them. */
@@ -58,8 +59,8 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
     return Next.ok(null);
   }
 
-  protected override onCall(_drain: DrainRequest, from: From<null>): CallResult<null, null> {
-    this.#holds.drain(() => replyTo(this.self, from, null));
+  protected override onCall({ isFinal }: DrainRequest, from: From<null>): CallResult<null, null> {
+    this.#holds.drain(isFinal, () => replyTo(this.self, from, null));
     return Next.noreply(null);
   }
 
@@ -113,10 +114,10 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
   }
 }
 
-/** For a node that stops: resolves when no code on it works under a lock any more, or time is up. */
-export async function drainLocks(self: Self): Promise<void> {
+/** For a node that stops: resolves when the code that works under a lock now has finished, or time is up (drain.ts). */
+export async function drainLocks(self: Self, isFinal = false): Promise<void> {
   try {
-    await callServer(self, LOCK_SERVER, { kind: 'drain' } satisfies DrainRequest, DRAIN_MS);
+    await callServer(self, LOCK_SERVER, { kind: 'drain', isFinal } satisfies DrainRequest, DRAIN_MS);
   } catch (error) {
     if (!(error instanceof CallError)) throw error;
   }

@@ -22,7 +22,7 @@ export const LOCK_BUCKET = 'Paxtor';
 export const LOCK_SERVER: Atom = nameAtom('Paxtor.Locks');
 /** Registered on another thread for as long as that server comes back when its own is lost. */
 export const LOCK_STAND_IN = 'Paxtor.Locks.StandIn';
-/** Registered when the node begins to stop, and gives no more locks: all threads see it at once. */
+/** Registered when the node begins to stop: all threads see it at once. */
 export const STOPPING = 'Paxtor.Stopping';
 
 export interface AcquireCast {
@@ -37,6 +37,8 @@ export interface AcquireCast {
   readonly manner: Manner;
   /** Hand over as soon as the connection is lost: who writes elsewhere checks the token. */
   readonly isFenced: boolean;
+  /** Of a leader, a singleton or a schedule: a node that stops leaves these to others at once. */
+  readonly isRole: boolean;
 }
 
 export interface ReleaseCast {
@@ -64,6 +66,7 @@ export const isLockCast: Shape = union({
     permits: isCount,
     manner: isManner,
     isFenced: isFlag,
+    isRole: isFlag,
   },
   release: { id: isCount, pid: isPid },
   check: { client: isPid },

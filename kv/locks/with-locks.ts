@@ -7,6 +7,7 @@ import { accepted } from '../operations/kv-options.ts';
 import type { Key } from '../paxos/messages.ts';
 import { presentScheduler } from '../operations/run-request.ts';
 import type { Hold, TicketHold } from './hold.ts';
+import type { Wanted } from './lock-client.ts';
 import { readWithLockOptions, type WithLockOptions } from './lock-options.ts';
 import { obtain } from './obtain.ts';
 
@@ -19,6 +20,7 @@ export async function runWithLocks<T>(
   keys: readonly unknown[],
   options: WithLockOptions,
   fn: LockedFunction<T, readonly Hold[] | null>,
+  role?: Wanted['role'],
 ): Promise<T> {
   const encoded = keys.map((key) => accepted(of, encodeKey(key)));
   const wanted = readWithLockOptions(of, options);
@@ -41,7 +43,7 @@ export async function runWithLocks<T>(
     // all take them in the same order, so that nobody waits for somebody who waits for him
     for (const key of [...new Set(encoded)].sort()) {
       const wait = { ...signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
-      const one = { key: keys[encoded.indexOf(key)], owner: null, worker, ...wanted, isFenced, onLost };
+      const one = { key: keys[encoded.indexOf(key)], owner: null, worker, ...wanted, isFenced, onLost, role };
       const hold = await obtain(of, at, wait, one);
       if (hold === null) return false;
       held.set(key, hold);

@@ -44,6 +44,7 @@ import { explainStopped, isServing, isSettled, STARTING, type Health } from './h
 import { serveHealth } from './health-server.ts';
 import { metricsText } from './metric-families.ts';
 import { bucketMetrics, peerMetrics, type Metrics } from './metrics.ts';
+import { leaveWaiting } from '../locks/lock-client.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { whenReady, type Ready } from './ready.ts';
 import { Observatory } from '../observe/observatory.ts';
@@ -360,6 +361,7 @@ class RunningQuorate implements Quorate {
 
   stop({ endsProgram = false } = {}): Promise<void> {
     this.#stopping.begin(endsProgram);
+    if (endsProgram) leaveWaiting(this.node.scheduler);
     this.#stopped ??= this.#stop();
     return this.#stopped;
   }

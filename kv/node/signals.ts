@@ -2,8 +2,11 @@
  * SIGTERM and SIGINT for programs that do not handle them: their nodes stop in order, and then the program ends as it
  * would have. So a plain `kill` of one node after the other costs no value, which it would if two died at once.
  */
+import { inspect } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
 import { realEnv } from '../../runtime/env.ts';
+import { hasCode } from '../../runtime/errors.ts';
+import { writeOrLose } from '../../runtime/log.ts';
 
 interface Stoppable {
   /** `endsProgram`: what waits for the node need not hear of its end. */
@@ -11,6 +14,7 @@ interface Stoppable {
 }
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
+const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
 const ECHO_MS = 1000;
 const running: Set<Stoppable> = new Set();
 
@@ -34,12 +38,21 @@ function onSignal(signal: NodeJS.Signals): void {
   const company = (): void => undefined;
   process.on(signal, company);
   realEnv.setTimer(ECHO_MS, () => process.off(signal, company), true);
+  if (process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', outlive);
   const stopped = Array.from(running, (node) => {
     // a later signal ends the program at once
     forget(node);
     return node.stop({ endsProgram: true });
   });
-  void Promise.allSettled(stopped).then(() => process.off(signal, company).kill(process.pid, signal));
+  void Promise.allSettled(stopped).then(() =>
+    process.off(signal, company).off('uncaughtException', outlive).kill(process.pid, signal),
+  );
+}
+
+/** The stop aborts the program's work, which may not catch that. It ends anyway: not in the middle of the hand-over. */
+function outlive(error: unknown): void {
+  const isOfStop = [error, (error as Error | null)?.cause].some((one) => OF_STOP.some((code) => hasCode(one, code)));
+  if (!isOfStop) writeOrLose(`${inspect(error)}\n`);
 }
 
 /** Of `signal-exit` 3 and 4, as in execa and many others: like ours, they leave it to whoever else listens. */

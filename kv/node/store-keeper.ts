@@ -127,9 +127,11 @@ export class StoreKeeper {
     if (!this.#node.isStopping) spawnShut(this.#node, standIn, { name: STOPPING });
     const look = repeat(AGAIN_MS, () => this.#endIfStuck());
     try {
-      // each waits for answers in a process of its own
-      const leaving = this.#tree.locks === null ? [] : [leaveNames, drainLocks];
-      await Promise.all(leaving.map((leave) => runShielded(this.#node.scheduler, leave)));
+      if (this.#tree.locks !== null) {
+        // each waits for answers in a process of its own
+        await Promise.all([leaveNames, drainLocks].map((leave) => runShielded(this.#node.scheduler, leave)));
+        await runShielded(this.#node.scheduler, (self) => drainLocks(self, true));
+      }
       await runShielded(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#say));
     } finally {
       look.cancel();

@@ -6,7 +6,7 @@ import { showSafely } from '../../runtime/term/describe.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
-import { runWithLocks } from '../locks/with-locks.ts';
+import { runWithLocks, type LockedFunction } from '../locks/with-locks.ts';
 import { pause, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { begin, decide, bury, end, giveBack, runOf, type Outcome, type Run, type ScheduleRecord } from './record.ts';
@@ -62,7 +62,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
   const failures: unknown[] = [];
   let hasBegun = false;
   try {
-    await runWithLocks('Schedule', [lockKeyOf(name, run.lock)], {}, async (holds) => {
+    await underLock(lockKeyOf(name, run.lock), async (holds) => {
       // whoever had the lock before may have taken this run for dead; and ticks that came while it waited for a
       // quorum are decided on first, as it was not in their way
       const record = await change((taken) => begin(decide(taken, presentScheduler().env.systemTime()), run));
@@ -97,6 +97,10 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
     await (hasBegun ? ended('died') : back()).catch(unlessOfStore);
   }
   if (failures.length > 0) throw failures[0];
+}
+
+function underLock<T>(key: unknown, fn: LockedFunction<T, readonly Hold[] | null>): Promise<T> {
+  return runWithLocks('Schedule', [key], {}, fn, 'schedule');
 }
 
 /** A run that the copy does not know of would be begun again when all nodes were lost. */
@@ -149,7 +153,7 @@ function overdue(told: AbortSignal): Promise<never> {
 export async function takeForDead(self: Self, name: string, run: Run): Promise<void> {
   const { env } = presentScheduler();
   try {
-    await runWithLocks('Schedule', [lockKeyOf(name, run.lock)], {}, () =>
+    await underLock(lockKeyOf(name, run.lock), () =>
       changeRecord(self, name, (record) => record && bury(record, run, env.systemTime())),
     );
   } catch (error) {

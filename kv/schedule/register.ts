@@ -131,7 +131,9 @@ function linesOf(news: readonly Past[]): Line[] {
   const lines = news.flatMap(({ id, outcome, node, error }): Line[] => {
     if (outcome === 'skipped') return [{ level: 'info', text: `${id}: skipped, since the run before still goes on` }];
     if (outcome === 'died')
-      return [{ level: 'error', text: `${id} had not ended on ${node ?? ''}: ${error ?? 'the node was lost'}` }];
+      return [
+        { level: 'error', text: `${id} had not ended on ${node ?? ''}: ${error ?? 'the node was lost or stopped'}` },
+      ];
     return [];
   });
   const [first] = missed;

@@ -16,11 +16,12 @@ import { isTagged } from '../../runtime/term/tuple.ts';
 import { StartError } from '../../supervisors/index.ts';
 import { KeyMap } from '../key-map.ts';
 import { StoreError } from '../errors.ts';
+import { STOPPING } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { pause } from '../operations/run-request.ts';
 import { isTakenFrom, MOVE, NAMES_SERVER, WHERE } from './messages.ts';
 import { castTo, tellTrouble } from '../server/cast.ts';
-import { placeFor, type SingletonPlacement } from './placement.ts';
+import { otherNodeFor, placeFor, type SingletonPlacement } from './placement.ts';
 import { runWhenAsked } from './runner.ts';
 import { AGAIN_MS_MAX, AGAIN_MS_MIN, askRunner, runnerOf, startOn } from './runners.ts';
 import type { Job } from './spec.ts';
@@ -205,7 +206,10 @@ async function findOrStart(self: Self, named: Named): Promise<{ readonly pid: Pi
 
 async function startRunner(self: Self, named: Named, timeoutMs: number): Promise<Pid | null> {
   const { key, sent, placement } = named;
-  const node = sent === null ? self.nodeAtom : await placeFor(self, key, sent, placement);
+  let node: Atom | null = sent === null ? self.nodeAtom : await placeFor(self, key, sent, placement);
+  if (node === self.nodeAtom && self.whereis(STOPPING) !== undefined) node = await otherNodeFor(self, named);
+  if (node === null)
+    throw new StoreError('stopped', 'not-applied', `this node stops, and no other can start ${describeValue(key)}`);
   if (node === self.nodeAtom) return self.spawn((own) => runWhenAsked(own, named, false));
   return startOn(self, node, named, timeoutMs);
 }

@@ -12,7 +12,13 @@ import { markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import type { Start } from '../../supervisors/index.ts';
-import { argsAfter, askToHandOver, readHandedOver, type HandedOver } from '../../supervisors/server/hand-over.ts';
+import {
+  argsAfter,
+  askToHandOver,
+  hurryHandOver,
+  readHandedOver,
+  type HandedOver,
+} from '../../supervisors/server/hand-over.ts';
 import { loadFunction } from '../../supervisors/start/load.ts';
 import { isRunnable } from '../../supervisors/start/start-class.ts';
 import { argumentOf, endChild } from '../../supervisors/supervisor/start-child.ts';
@@ -26,6 +32,8 @@ import type { Job } from './spec.ts';
 const HANDED_OVER: Atom = nameAtom('$handed_over');
 /** For members that are busy. Without a quorum the lock is lost before. */
 const WRITE_MS = 10_000;
+/** So long it goes on with what was in its mailbox; the rest is for the next one. */
+const BACKLOG_MS_MAX = 1000;
 
 const keyOf = (key: unknown): unknown => tuple2(HANDED_OVER, key);
 
@@ -43,7 +51,12 @@ export async function endHandingOver(self: Self, pid: Pid, { key, shutdown }: Jo
   const ref = askToHandOver(self, pid, 0, shutdown);
   const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
   const timeoutMs = typeof shutdown === 'number' ? shutdown : Infinity;
-  const answer = await self.receive(isAnswer, { timeoutMs, otherwise: null });
+  const backlogMs = Math.min(BACKLOG_MS_MAX, timeoutMs / 2);
+  let answer = await self.receive(isAnswer, { timeoutMs: backlogMs, otherwise: null });
+  if (answer === null) {
+    hurryHandOver(self, pid);
+    answer = await self.receive(isAnswer, { timeoutMs: timeoutMs - backlogMs, otherwise: null });
+  }
   tellIfKilled(self, key, await endChild(self, pid, answer === null ? 'brutalKill' : shutdown));
   return answer === null ? null : readHandedOver(answer);
 }
@@ -51,7 +64,7 @@ export async function endHandingOver(self: Self, pid: Pid, { key, shutdown }: Jo
 /** Told to end in order, it is killed only when that takes too long. */
 export function tellIfKilled(self: Self, key: unknown, reason: unknown): void {
   if (reason !== Exit.killed) return;
-  const text = `${describeValue(key)} did not end within its shutdown time, and was killed: see its handOver and terminate`;
+  const text = `${describeValue(key)} did not end within its shutdown time, and was killed: see its handOver and terminate, and what it did before`;
   castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
 }
 

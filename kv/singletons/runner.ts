@@ -18,7 +18,7 @@ import { startChildProcess } from '../../supervisors/supervisor/start-child.ts';
 import type { Hold, TicketHold } from '../locks/hold.ts';
 import { obtain } from '../locks/obtain.ts';
 import type { Manner } from '../paxos/tickets.ts';
-import { castTerm, castTo } from '../server/cast.ts';
+import { castTerm, castTo, tellTrouble } from '../server/cast.ts';
 import { guard, runShielded } from '../server/gate.ts';
 import { endHandingOver, findKept, forgetKept, keep, startAfter, tellIfKilled } from './hand-over.ts';
 import {
@@ -112,7 +112,7 @@ export class Runner {
     const self = this.#self;
     const key = lockKeyOf(this.#job.key);
     const wanted = { key, owner: self.pid, permits: 1, manner, isFenced: false, onLost: () => this.#endNow() };
-    return obtain('Paxtor.name', innerOf(self).scheduler, { timeoutMs }, wanted);
+    return obtain('Paxtor.name', innerOf(self).scheduler, { timeoutMs }, { ...wanted, role: 'singleton' });
   }
 
   /** Starts it, serves until it has ended, and gives the lock back. Resolves to why it ended. */
@@ -211,6 +211,10 @@ export class Runner {
   /** The lock is lost: what runs here has to be gone at once, whatever it does and whether it traps exits. */
   #endNow(): void {
     this.#tree.kill();
+    tellTrouble(
+      innerOf(this.#self).scheduler,
+      'singletons of this node have lost their locks, and end without handing over',
+    );
     innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
   }
 }

@@ -12,7 +12,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple3, type Tuple } from '../../runtime/term/tuple.ts';
 import { GEN_CALL, OK, SYSTEM } from '../atoms.ts';
@@ -45,6 +45,26 @@ export function readArgs(args: unknown): readonly [args: unknown, handed?: unkno
 export function askToHandOver(self: Self, server: Pid, idleMs: number, shutdown: Shutdown): Ref {
   const leaveMs = shutdown === 'infinity' ? null : shutdown === 'brutalKill' ? 0 : shutdown;
   return sendRequestTo(self, server, SYSTEM, tuple3(HAND_OVER, idleMs, leaveMs));
+}
+
+/** After `askToHandOver`, of a server of this node: it begins no more calls and casts before it does. */
+export function hurryHandOver(self: Self, server: Pid): void {
+  const thread = pidThread(server);
+  if (thread === pidThread(self.pid)) putBacklogLast(self, server);
+  // where that fails, as with its thread, it is only not hurried
+  else self.spawn(import.meta.url, 'putBacklogLast', [server], { thread }).catch(() => undefined);
+}
+
+/**
+ * On the server's thread. From outside, so that no server has to look through its mailbox for the request.
+ *
+ * @public
+ */
+export function putBacklogLast(self: Self, server: Pid): void {
+  const process = innerOf(self).scheduler.find(server);
+  if (process === undefined || process.gate !== null) return;
+  const isWork = (message: unknown): message is Tuple => isCast(message) || isTagged(message, GEN_CALL, 3);
+  for (const message of process.takeAll(isWork, null)) process.deliver(message);
 }
 
 /** What the answer says; null when the server ended without one, or does not know the question. */
@@ -120,6 +140,12 @@ export function takeCast(self: Self, cast: Tuple): unknown {
 
 /** The last thing that a server does, all in one go: nothing can come in between and be lost. */
 export function endHandedOver(self: Self, from: From, handed: unknown, reason: Atom = Exit.shutdown): void {
+  giveHanded(self, from, handed);
+  innerOf(self).end(reason);
+}
+
+/** Answers the request, and passes on what is in the mailbox. */
+export function giveHanded(self: Self, from: From, handed: unknown): void {
   const { messages } = self.processInfo();
   let bytes = 0;
   // the others are sent again by who has not heard that they were taken
@@ -132,7 +158,6 @@ export function endHandedOver(self: Self, from: From, handed: unknown, reason: A
   replyTo(self, from, tuple3(HANDED_OVER, handed, casts));
   for (const message of messages)
     if (isTagged(message, GEN_CALL, 3) && isFrom(message[1])) refuse(self, message[1] as From);
-  innerOf(self).end(reason);
 }
 
 /** The caller sees what he would have seen had he called a moment later. */

@@ -19,7 +19,7 @@ import { Pid, samePid } from '../../runtime/term/pid.ts';
 import { isTagged, Tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { BAD_RETURN_VALUE, EXIT, GEN_CALL, SYSTEM, TIMEOUT } from '../atoms.ts';
 import { replyTo } from './call.ts';
-import { endHandedOver, limitEnd, readArgs, readHandOver, Rest, takeCast } from './hand-over.ts';
+import { endHandedOver, giveHanded, limitEnd, readArgs, readHandOver, Rest, takeCast } from './hand-over.ts';
 import { Outcome, type After, type AnyOutcome, type From } from './gen-server-types.ts';
 import type { ServerName } from '../start/names.ts';
 import { isAfter, outcomeTerm } from './outcome-term.ts';
@@ -329,7 +329,13 @@ class ServerProcess implements ServerFace, SystemTarget {
       this.#assertAlive();
       return this.#terminate(reasonOf(thrown), thrown);
     }
-    await this.#leave(Exit.shutdown);
+    try {
+      await this.#leave(Exit.shutdown);
+    } catch (failure) {
+      this.#assertAlive();
+      giveHanded(this.self, from, handed);
+      throw failure;
+    }
     endHandedOver(this.self, from, handed);
   }
 

@@ -51,3 +51,20 @@ test('the same signal once more, as from a parent that passes it on, does not cu
   }));`;
   assert.match((await end(t, echo)).join(), /^SIGTERM,.*goes on/s);
 });
+
+test('neither a wait for a lock nor an abort that nobody catches cuts the stop short', async (t) => {
+  const careless = `
+    const { setTimeout: delay } = await import('node:timers/promises');
+    const { Leader } = await import('${KV}');
+    const leadership = await Leader.campaign('office', 1);
+    leadership.hold.signal.onabort = () => Paxtor.withLock('aborted', () => leadership.resign());
+    Leader.campaign('office', 2).catch(() => process.exit(1));
+    await new Promise((held) => void Paxtor.withLock('aborted', ({ signal }) => delay(60_000, held(), { signal })));`;
+  assert.deepEqual(await end(t, careless), ['SIGTERM', 'works\nis told\n']);
+});
+
+test('another error in that time is shown', async (t) => {
+  const faulty = `await new Promise((held) => void Paxtor.withLock('other', ({ signal }) =>
+    new Promise((_, reject) => held(signal.addEventListener('abort', () => reject(new Error('a bug')))))));`;
+  assert.match((await end(t, faulty)).join(), /^SIGTERM,.*Error: a bug/s);
+});
