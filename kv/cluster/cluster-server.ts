@@ -41,7 +41,7 @@ import { RecordKeeper } from './record/record-keeper.ts';
 import { assertOwner } from './record/record-storage.ts';
 import { createRecord, isOwn, keeping, keptBoot, type BootRecord } from './record/record.ts';
 import { copyState, type ClusterEffect, type ClusterInput, type ClusterState } from './state.ts';
-import { statusLine, type Sight } from './status-line.ts';
+import { sightAfter, statusLine, type Sight } from './status-line.ts';
 import { statusOf, type ClusterStatus } from './status.ts';
 import { isSystemTerm, readSystemTerm, systemTerm, type SystemMessage } from './messages/system-messages.ts';
 import { viewOf } from './view-of.ts';
@@ -352,8 +352,9 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #tellStatus(status: ClusterStatus): void {
     if (equalTerms(status, this.#told)) return;
     this.#told = status;
-    const sight = { status, stuck: explainStuck(this.#state) };
-    const line = statusLine(this.#sight, sight);
+    const sight = sightAfter(this.#sight, status, explainStuck(this.#state));
+    // a node that stops no longer sees what its buckets waited for
+    const line = this.#state.isStopping ? null : statusLine(this.#sight, sight);
     if (line !== null) {
       this.#sight = sight;
       this.#log('info', line);

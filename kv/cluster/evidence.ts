@@ -262,6 +262,15 @@ export function stateHolders(state: ClusterState, own: Config, bucket: string): 
   return [...new Set(holders.map(({ name }) => name))].sort();
 }
 
+/** Connected nodes that are known to have a bucket's values: they vote, or did when all last had merged. */
+export function knownHolders(state: ClusterState, bucket: string): readonly NodeName[] {
+  const chain = chainOf(state.record, bucket);
+  const [complete, newest] = [chain.configs.find(({ epoch }) => epoch >= completeSince(chain)), chain.configs.at(-1)];
+  if (complete === undefined || newest === undefined) return [];
+  const holders = [...presentMembers(state, bucket, complete), ...votingMembers(state, bucket, newest)];
+  return [...new Set(holders.map(({ name }) => name))].sort();
+}
+
 /** Of all configurations back to the newest complete one. */
 function formerMembers(state: ClusterState, bucket: string): readonly Incarnation[] {
   const chain = chainOf(state.record, bucket);

@@ -50,6 +50,8 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
   }
   if (bootstrap !== undefined && bootstrap !== 'new' && bootstrap !== 'join')
     throw new BadArgumentError(`bootstrap must be 'new' or 'join', not ${String(bootstrap)}`);
+  if (stateDir === '')
+    throw new BadArgumentError('stateDir is empty: give a folder, or leave it out for the default one');
   for (const [option, names] of Object.entries({ founders: options.founders, join })) {
     if (names === undefined || (Array.isArray(names) && names.every(isNodeName))) continue;
     throw new BadArgumentError(`${option} must be an array of node names, like ['n1@127.0.0.1']`);
@@ -76,7 +78,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
     founders,
     join: join.filter((name) => name !== nodeName),
     // the program may go to another folder later
-    stateDir: typeof stateDir === 'string' && stateDir !== '' ? resolve(stateDir) : stateDir,
+    stateDir: typeof stateDir === 'string' ? resolve(stateDir) : stateDir,
     mayFound: bootstrap !== 'join',
     takesAnySize: isJoiner && options.clusterSize === undefined,
   };

@@ -13,6 +13,7 @@ import {
   isComplete,
   isGone,
   isKept,
+  knownHolders,
   newcomers,
   ownBoot,
   presentMembers,
@@ -328,9 +329,21 @@ function force(
       `cannot reset by force with [${members.join(', ')}]: give 1 to ${own.seats} different nodes`,
     );
   }
+  const waste = explainWaste(state, members);
+  if (waste !== null) return refusal('badarg', `cannot reset by force with [${members.join(', ')}]: ${waste}`);
   const salt = Math.floor(context.random() * FORCE_SALTS);
   learn(state, CLUSTER_CHAIN, [nextConfig(own, { kind: 'force', members: M, salt })], effects);
   return DONE;
+}
+
+/** A reset that would empty a bucket whose values are within reach. Locks are forgotten by any. */
+function explainWaste(state: ClusterState, members: readonly NodeName[]): string | null {
+  for (const bucket of Object.keys(state.record.buckets)) {
+    const holders = bucket === state.settings.locks?.bucket ? [] : knownHolders(state, bucket);
+    if (holders.length === 0 || holders.some((name) => members.includes(name))) continue;
+    return `the values of bucket ${bucket} are on ${holders.join(', ')} only, and would be deleted: name that among the members, or stop it first`;
+  }
+  return null;
 }
 
 function connected(state: ClusterState, own: Config, name: NodeName): Incarnation | null {

@@ -3,12 +3,18 @@
  * left.
  */
 import { list } from './list-names.ts';
-import type { BucketStatus, ClusterStatus } from './status.ts';
+import { isAnswered, type BucketStatus, type ClusterStatus } from './status.ts';
 
 export interface Sight {
   readonly status: ClusterStatus;
   /** What a bucket of this node waits for, with a quorum of nodes, that may never come. */
   readonly stuck: string | null;
+}
+
+/** A store that was stuck is so until it answers: the reason may have gone out of sight, with a node that stops. */
+export function sightAfter(before: Sight | null, status: ClusterStatus, stuck: string | null): Sight {
+  const wasStuck = before !== null && before.status.hasQuorum && !isWorking(before);
+  return { status, stuck: stuck ?? (wasStuck && !isAnswered(status) ? 'too few members vote' : null) };
 }
 
 /**

@@ -74,7 +74,7 @@ export function readWithLockOptions(of: string, options: WithLockOptions): ReadW
   return { permits: permits ?? (mode === 'shared' ? SHARED : 1), manner };
 }
 
-function assertWait(of: string, options: WaitForLock, known: readonly string[]): void {
+export function assertWait(of: string, options: WaitForLock, known: readonly string[] = OF_WAIT): void {
   if (typeof options !== 'object' || options === null) throw refuseOption(of, '', 'options must be an object');
   const unknown = findUnknownOption(options, known);
   if (unknown !== null) throw refuseOption(of, unknown.name, unknown.text);

@@ -6,7 +6,7 @@ import { StoreError } from '../errors.ts';
 import { encodeValue, encodeKey, invalid } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import type { Hold } from '../locks/hold.ts';
-import type { WaitForLock } from '../locks/lock-options.ts';
+import { assertWait, type WaitForLock } from '../locks/lock-options.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { runWithLocks } from '../locks/with-locks.ts';
@@ -45,6 +45,7 @@ export async function once<T>(
   const key = tuple2(RESULT, name);
   accepted(of, encodeKey(name));
   if (typeof fn !== 'function') accepted(of, invalid('fn', 'takes a function to run, after the name'));
+  assertWait(of, options);
   const { takeover: _, ...wait } = options;
   const known = await Register.get<Done<T>>(key, { bucket: LOCK_BUCKET, noQuorum: 'retry', ...wait });
   if (known !== null) return known.value;

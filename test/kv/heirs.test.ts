@@ -242,3 +242,22 @@ test('a bucket that a deploy has left behind is no quorum in the log, and is bla
     await back.ready();
     assert.equal(await back.registers.get('key'), 1);
   }));
+
+test('a reset by force is refused that would delete the only values within reach', () =>
+  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
+    const [member, client] = [cluster.node('n1'), cluster.node('n4')];
+    await member.run(() => Register.set('key', 1));
+    await cluster.advance(1000);
+    for (const name of ['n2', 'n3']) cluster.crash(name);
+    await cluster.advance(1000);
+    const resetTo = (...nodes: TestNode[]): Promise<unknown> =>
+      client.run(() =>
+        Cluster.forceReset({
+          cluster: client.quorate.status?.cluster ?? '',
+          members: nodes.map(({ quorate }) => quorate.node.name),
+        }),
+      );
+    await assert.rejects(resetTo(client), /bucket PaxosKV are on n1@\S+ only/);
+    await resetTo(member, client);
+    assert.equal(await client.run(() => Register.get('key', { noQuorum: 'retry' })), 1);
+  }));

@@ -86,3 +86,14 @@ test('the last node says that its singletons could not hand over', () =>
     for (const node of cluster.nodes) await cluster.stop(node);
     assert.match(lines.join('\n'), /end without handing over/);
   }));
+
+test('a node whose store is stuck does not log a quorum as it stops', () =>
+  simulate({ nodes: 3 }, async (cluster) => {
+    const lines: string[] = [];
+    cluster.node('n1').quorate.on('log', (_, text) => lines.push(text));
+    for (const name of ['n2', 'n3']) cluster.crash(name);
+    cluster.restart('n2').catch(() => undefined); // it never gets ready
+    await cluster.advance(3000);
+    await cluster.stop('n1');
+    assert.match(lines.findLast((line) => line.includes('[quorum:')) ?? '', /quorum:no/);
+  }));

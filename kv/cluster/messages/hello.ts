@@ -205,7 +205,8 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
   const { clusterSize } = settings;
   return (
     `this node was started with clusterSize ${clusterSize}, but the cluster it belongs to has agreed on ${own.seats}, and that counts: to change ` +
-    `it, resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); to found another, forget this one on all nodes (quorate reset)`
+    `it, resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); to found another, forget this one on each node ` +
+    '(quorate reset --state-dir <its state folder>)'
   );
 }
 

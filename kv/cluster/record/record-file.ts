@@ -3,8 +3,8 @@
  * process's at a time: two nodes with one record would vote twice.
  */
 import { createHash } from 'node:crypto';
-import { open, readdir, readFile, rename, rm, utimes } from 'node:fs/promises';
-import { join } from 'node:path';
+import { open, readdir, readFile, rename, rm, rmdir, utimes } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { realEnv } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { StateError } from '../../errors.ts';
@@ -17,6 +17,9 @@ import { makeFolder, syncFolder } from '../../../runtime/files.ts';
 const RECORD_FILE = 'record.json';
 /** Beside it: what this node keeps of buckets that are on disk. */
 export const BUCKETS_FOLDER = 'buckets';
+const BUCKET = /^(?!lost\+found$)/;
+/** As kv/bucket/disk names them. */
+const VALUES_FILE = /^(?:(?:log|checkpoint|shared)-\d+(?:\.new)?|synced-\d+-\d+|damaged)$/;
 
 /**
  * Takes a folder, made when it is missing. Rejects with `state_in_use` when another process still has it after some
@@ -114,7 +117,7 @@ export async function removeRecord(stateDir: string): Promise<boolean> {
     await rm(path, { force: true });
     await syncFolder(stateDir);
     // the values of the member that this node was
-    await rm(join(stateDir, BUCKETS_FOLDER), { recursive: true, force: true });
+    await removeValues(join(stateDir, BUCKETS_FOLDER));
   } catch (error) {
     const why = `cannot remove all of the state in ${stateDir} (${(error as Error).message})`;
     throw new StateError('state_unusable', `${why}: ${remedyOf(error)}reset it again then`, { cause: error });
@@ -131,10 +134,23 @@ export async function ownerOf(stateDir: string): Promise<string | null> {
 
 /** By the names that kv/bucket/disk gives its files: the folder may have the application's too. */
 export async function hasValues(stateDir: string): Promise<boolean> {
-  for (const bucket of await pathsIn(join(stateDir, BUCKETS_FOLDER), /^(?!lost\+found$)/))
+  for (const bucket of await pathsIn(join(stateDir, BUCKETS_FOLDER), BUCKET))
     for (const partition of await pathsIn(bucket, /^\d+$/))
       if ((await pathsIn(partition, /^checkpoint-\d+$/)).length > 0) return true;
   return false;
+}
+
+/** Our files alone, and the folders that are empty then: the others may be the application's, mounted, or links. */
+async function removeValues(buckets: string): Promise<void> {
+  const removeIfEmpty = (folder: string): Promise<void> => rmdir(folder).catch(() => undefined);
+  for (const bucket of await pathsIn(buckets, BUCKET)) {
+    for (const folder of basename(bucket) === '$log' ? [bucket] : await pathsIn(bucket, /^\d+$/)) {
+      for (const file of await pathsIn(folder, VALUES_FILE)) await rm(file, { force: true });
+      await removeIfEmpty(folder);
+    }
+    await removeIfEmpty(bucket);
+  }
+  await removeIfEmpty(buckets);
 }
 
 /** Rejects with `state_unusable`: a folder that cannot be read is not empty. */

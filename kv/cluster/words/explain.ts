@@ -213,7 +213,7 @@ function hasWhatWasDecided(state: ClusterState, own: Config, bucket: string, new
   );
 }
 
-/** What a bucket of this node waits for that may never come: members that hold what others forgot, or that have left. */
+/** What a bucket of this node waits for that may never come: members that left, or hold what others forgot. */
 export function explainStuck(state: ClusterState): string | null {
   const own = newestOf(state.record.system);
   if (own === null) return null;

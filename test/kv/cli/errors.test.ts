@@ -1,7 +1,7 @@
 /** Each foreseeable failure of the command: one line that names the remedy, and its exit code. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -177,7 +177,14 @@ test('reset deletes values only where a folder is named, and the advice for a da
   assert.match((await run('PaxosKV.get(1)')).stdout, /kept/);
   writeFileSync(join(own, 'record.json'), 'damaged');
   assert.ok((await run('1')).stderr.includes(`(quorate reset --state-dir ${own})`));
+  mkdirSync(join(own, 'buckets/photos/2026'), { recursive: true });
+  writeFileSync(join(own, 'buckets/photos/2026/cat.jpg'), '');
   assert.match((await machine.run(['reset', '--state-dir', own])).stdout, /is forgotten, and its values are deleted/);
+  assert.deepEqual(readdirSync(join(own, 'buckets'), { recursive: true }), [
+    'photos',
+    'photos/2026',
+    'photos/2026/cat.jpg',
+  ]);
 });
 
 test('variables that the command does not go by are named, and wrong ones are no bug', async (context) => {
