@@ -1,7 +1,7 @@
 /**
  * The end of a node's locks, in two steps. In the first, code that works under one may finish and singletons leave;
- * they may need other locks for that, so these are still given. In the final one none is, and who got one meanwhile
- * may finish too.
+ * they may need other locks for that, so these are still given. In the final one who got one meanwhile may finish
+ * too, and nobody else gets any.
  */
 import { samePid } from '../../runtime/term/pid.ts';
 import type { Needs } from '../bucket/partition.ts';
@@ -29,8 +29,8 @@ export class Drain {
     this.#onDrained = onDrained;
   }
 
-  refuses({ isRole }: AcquireCast): boolean {
-    return this.#isFinal || isRole;
+  refuses({ isRole, isNested }: AcquireCast): boolean {
+    return isRole || (this.#isFinal && !isNested);
   }
 
   look(): void {

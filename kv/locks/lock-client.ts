@@ -44,6 +44,7 @@ export interface Wanted extends HoldWish {
   readonly isFenced: boolean;
   /** Who asks, if not a piece of the program's work. */
   readonly role?: 'leader' | 'singleton' | 'schedule' | undefined;
+  readonly isNested?: boolean;
 }
 
 /** A lock that was asked for. */
@@ -76,10 +77,6 @@ const ending: WeakSet<Scheduler> = new WeakSet();
 export function leaveWaiting(at: Scheduler): void {
   ending.add(at);
 }
-
-/** A schedule has to hear of it: it gives its tick back. */
-const isLeftWaiting = (at: Scheduler, { owner, role }: Wanted): boolean =>
-  ending.has(at) && owner === null && role !== 'schedule';
 
 const nodeStops = (): StoreError =>
   new StoreError('stopped', 'not-applied', 'this node stops, and takes no more locks');
@@ -168,7 +165,8 @@ class LockClient implements Tidings {
       known = { wanted, pid, settle, fail, hold: null, monitor, onReleased: null, again: null };
       this.#known.set(id, known);
     });
-    const { permits, manner, isFenced, role } = wanted;
+    const { permits, manner, isFenced, role, isNested = false } = wanted;
+    const isRole = role !== undefined;
     this.#cast({
       kind: 'acquire',
       client: this.#pid,
@@ -178,7 +176,8 @@ class LockClient implements Tidings {
       permits,
       manner,
       isFenced,
-      isRole: role !== undefined,
+      isRole,
+      isNested,
     });
     return { hold, cancel: () => (known.again === null ? void this.#release(id) : known.again.cancel()) };
   }
@@ -295,11 +294,17 @@ class LockClient implements Tidings {
       case 'released':
         this.#forget(id);
         // without its asking for that: the node stops
-        if (known.hold === null && !isLeftWaiting(this.#scheduler, wanted)) known.fail(nodeStops());
+        if (known.hold === null && !this.#isLeftWaiting(wanted)) known.fail(nodeStops());
         return known.onReleased?.();
       default:
         return known.hold?.onEvent(event);
     }
+  }
+
+  /** Not work that may have another lock, which it has to give back; nor a schedule, which gives back its tick. */
+  #isLeftWaiting({ owner, role }: Wanted): boolean {
+    const isIdle = role === undefined && owner === null && this.#heldCount === 0;
+    return ending.has(this.#scheduler) && (role === 'leader' || isIdle);
   }
 
   /** Who waits goes on with that if the server comes back with its thread. */

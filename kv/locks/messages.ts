@@ -39,6 +39,8 @@ export interface AcquireCast {
   readonly isFenced: boolean;
   /** Of a leader, a singleton or a schedule: a node that stops leaves these to others at once. */
   readonly isRole: boolean;
+  /** For work under another lock that was let in while the node stops. */
+  readonly isNested: boolean;
 }
 
 export interface ReleaseCast {
@@ -67,6 +69,7 @@ export const isLockCast: Shape = union({
     manner: isManner,
     isFenced: isFlag,
     isRole: isFlag,
+    isNested: isFlag,
   },
   release: { id: isCount, pid: isPid },
   check: { client: isPid },

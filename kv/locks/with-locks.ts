@@ -1,4 +1,5 @@
 /** Code that runs while locks are held, one or several: for code outside of processes too. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { StoreError } from '../errors.ts';
@@ -9,10 +10,14 @@ import { presentScheduler } from '../operations/run-request.ts';
 import type { Hold, TicketHold } from './hold.ts';
 import type { Wanted } from './lock-client.ts';
 import { readWithLockOptions, type WithLockOptions } from './lock-options.ts';
+import { STOPPING } from './messages.ts';
 import { obtain } from './obtain.ts';
 
 /** What runs while the lock is held; `H` is null when it was asked for `ifAvailable`, and is not. */
 export type LockedFunction<T, H> = (hold: H) => T | PromiseLike<T>;
+
+/** Work that began while its node stops (drain.ts). Not used before, as it makes each promise dearer on Node 20. */
+const lateWork = new AsyncLocalStorage<true>();
 
 /** `fn` gets the holds in the order of the keys; null when not all of them were free and nobody was to wait. */
 export async function runWithLocks<T>(
@@ -36,6 +41,7 @@ export async function runWithLocks<T>(
     waiting?.abort(error);
   };
   const caller = currentSelf()?.pid;
+  const isNested = lateWork.getStore() === true;
   const take = async (at: Scheduler): Promise<boolean> => {
     // one that has ended only lends its context, as to the handlers of a web server
     const worker = caller !== undefined && at.find(caller) !== undefined ? caller : undefined;
@@ -43,7 +49,7 @@ export async function runWithLocks<T>(
     // all take them in the same order, so that nobody waits for somebody who waits for him
     for (const key of [...new Set(encoded)].sort()) {
       const wait = { ...signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
-      const one = { key: keys[encoded.indexOf(key)], owner: null, worker, ...wanted, isFenced, onLost, role };
+      const one = { key: keys[encoded.indexOf(key)], owner: null, worker, ...wanted, isFenced, onLost, role, isNested };
       const hold = await obtain(of, at, wait, one);
       if (hold === null) return false;
       held.set(key, hold);
@@ -54,7 +60,11 @@ export async function runWithLocks<T>(
     await Promise.all(Array.from(held.values(), (hold) => hold.release()));
   };
   const run = async (): Promise<T> => {
-    if (await take(presentScheduler())) return fn(encoded.map((key) => held.get(key) as Hold));
+    const at = presentScheduler();
+    if (await take(at)) {
+      const holds = encoded.map((key) => held.get(key) as Hold);
+      return at.whereis(STOPPING) === undefined ? fn(holds) : lateWork.run(true, fn, holds);
+    }
     await giveBack();
     return fn(null);
   };

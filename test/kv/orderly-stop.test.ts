@@ -97,3 +97,20 @@ test('a node whose store is stuck does not log a quorum as it stops', () =>
     await cluster.stop('n1');
     assert.match(lines.findLast((line) => line.includes('[quorum:')) ?? '', /quorum:no/);
   }));
+
+test('under steady traffic all work that is let in gets its second lock', () =>
+  simulate({ nodes: 3, seeds: 3 }, async (cluster) => {
+    let [begun, done] = [0, 0];
+    const order = async (): Promise<void> => {
+      const item = ['item', begun++];
+      await new Promise((resolve) => setTimeout(resolve, 50));
+      await Paxtor.withLock(item, () => done++);
+    };
+    await cluster.node('n1').run(() => {
+      for (let i = 0; i < 100; i++) setTimeout(() => void Paxtor.withLock(i, order).catch(() => undefined), 10 * i);
+    });
+    await cluster.advance(200);
+    await cluster.stop('n1');
+    assert.ok(begun > 10 && begun < 100, `${begun} began`);
+    assert.equal(done, begun);
+  }));

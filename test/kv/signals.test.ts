@@ -68,3 +68,15 @@ test('another error in that time is shown', async (t) => {
     new Promise((_, reject) => held(signal.addEventListener('abort', () => reject(new Error('a bug')))))));`;
   assert.match((await end(t, faulty)).join(), /^SIGTERM,.*Error: a bug/s);
 });
+
+test('who has one of two locks, and is refused the other, hears so and gives it back', async (t) => {
+  const half = `
+    const { spawn } = await import('${new URL('../../runtime/index.js', import.meta.url).href}');
+    await new Promise((held) => spawn((self) => Paxtor.lock('b', { self }).then(held).then(() => self.receive())));
+    await new Promise((held) => Paxtor.withLock('c', async ({ signal }) => {
+      await new Promise((resolve) => held(signal.addEventListener('abort', resolve)));
+      Paxtor.withLocks(['a', 'b'], () => undefined).catch(({ code }) => console.log(code));
+      while (!(await Paxtor.query()).some(({ waiters }) => waiters.length > 0));
+    }));`;
+  assert.deepEqual(await end(t, half), ['SIGTERM', 'works\nis told\nstopped\n']);
+});
