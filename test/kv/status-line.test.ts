@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { statusLine, type Sight } from '../../kv/cluster/status-line.ts';
+import { sightAfter, statusLine, type Sight } from '../../kv/cluster/status-line.ts';
 import { isAnswered } from '../../kv/cluster/status.ts';
 import type { ClusterStatus, MemberStatus } from '../../kv/index.ts';
 
@@ -62,4 +62,15 @@ test('a bucket whose members are all missing counts when somebody runs it', () =
   const left = { bucket: 'jobs', epoch: 1, seats: 1, quorum: 1, members: [{ name: 'n9', state: 'missing' }] } as const;
   assert.equal(isAnswered({ ...status, buckets: [{ ...left, merging: [] }] }), true);
   assert.equal(isAnswered({ ...status, buckets: [{ ...left, merging: [{ name: 'n1', merged: 0 }] }] }), false);
+});
+
+test('a store that was stuck is so until enough members vote, also when the reason is out of sight', () => {
+  const { status } = sight([2, 3]);
+  const after = (state: MemberStatus['state']): string | null => {
+    const bucket = { bucket: 'jobs', epoch: 1, seats: 1, quorum: 1, members: [{ name: 'n2', state }], merging: [] };
+    const before = { status, stuck: 'a full disk' };
+    return statusLine(before, sightAfter(before, { ...status, buckets: [bucket] }, null));
+  };
+  assert.equal(after('merging'), null);
+  assert.match(after('active') ?? '', /^Quorum reached/);
 });
