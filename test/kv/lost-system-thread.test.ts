@@ -124,7 +124,7 @@ test('a stop does not wait for it for long, and says why', async (t) => {
   const log: string[] = [];
   const a = await start(t, { logger: (_level, text) => log.push(text) });
   await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread: a.node.systemThread }));
-  await until(() => !a.health().ready);
+  await until(() => a.health().waits.some((text) => text.includes('stands still')));
   t.mock.method(realEnv, 'now', () => performance.now() + 10_000);
   const beganMs = performance.now();
   await a.stop();
