@@ -1,14 +1,15 @@
 /**
  * The swaps of one key that one thread makes take turns. Of n at once all but one would fail and begin again: n² in
- * all, and a load that never drains. It is for speed alone; a swap out of turn is as safe as any.
+ * all, and a load that never drains. It is for speed alone; a swap out of turn is as safe as any. So do
+ * the callers of one `once`.
  */
 import { onAbort } from '../../runtime/on-abort.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 
-/** Tells one that waits that it is its turn; false when it does not take it. */
-type Offer = () => boolean;
+/** Tells one that waits that it is its turn, or that it needs none; false when it does not take it. */
+type Offer = (isNeeded: boolean) => boolean;
 
 /** With less time left a turn is not taken: under overload each would else begin too late, and none be done. */
 const SPARE_MS_MAX = 250;
@@ -40,7 +41,7 @@ export class Turn {
     return this.#isHeld;
   }
 
-  /** After `take` has failed. False when the time is up, or the signal aborts, before the turn has come. */
+  /** After `take` has failed. False when the time is up, the signal aborts, or no turn is needed any more. */
   wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
     const { env } = this.#at;
     const line = this.#lines.get(this.#name) as Set<Offer>;
@@ -52,9 +53,9 @@ export class Turn {
         unlisten();
         resolve(this.#isHeld);
       };
-      const offer: Offer = () => {
-        this.#isHeld = env.now() <= latestMs;
-        if (this.#isHeld) end();
+      const offer: Offer = (isNeeded) => {
+        this.#isHeld = isNeeded && env.now() <= latestMs;
+        if (this.#isHeld || !isNeeded) end();
         return this.#isHeld;
       };
       const timer = timeoutMs === Infinity ? null : env.setTimer(timeoutMs, end);
@@ -64,14 +65,14 @@ export class Turn {
     });
   }
 
-  /** Hands it on, if this one has it. */
-  pass(): void {
+  /** Hands it on, if this one has it. Not `isNeeded`: what all wait for is done. */
+  pass(isNeeded = true): void {
     if (!this.#isHeld) return;
     this.#isHeld = false;
     const line = this.#lines.get(this.#name) as Set<Offer>;
     for (const offer of line) {
       line.delete(offer);
-      if (offer()) return;
+      if (offer(isNeeded)) return;
     }
     this.#lines.delete(this.#name);
   }

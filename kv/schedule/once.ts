@@ -1,8 +1,10 @@
 /** Work that is done once in the whole cluster, and whose result everybody gets. */
+import { hasCode } from '../../runtime/errors.ts';
+import { currentSelf } from '../../runtime/process/context.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
-import { StoreError } from '../errors.ts';
+import { aborted, stopped, StoreError } from '../errors.ts';
 import { encodeValue, encodeKey, invalid } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import type { Hold } from '../locks/hold.ts';
@@ -11,7 +13,12 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { runWithLocks } from '../locks/with-locks.ts';
 import { Register } from '../keys/register.ts';
+import { Turn } from '../keys/turns.ts';
+import { keepsLocks } from '../locks/lock-client.ts';
+import { presentScheduler } from '../operations/run-request.ts';
 
+const OF = 'once';
+const WAITING = { bucket: LOCK_BUCKET, noQuorum: 'retry' } as const;
 const ONCE = nameAtom('$once');
 const RESULT = nameAtom('$result');
 
@@ -41,27 +48,53 @@ export async function once<T>(
   fn: (hold: Hold) => T | PromiseLike<T>,
   options: WaitForLock = {},
 ): Promise<T> {
-  const of = 'once';
-  const key = tuple2(RESULT, name);
-  accepted(of, encodeKey(name));
-  if (typeof fn !== 'function') accepted(of, invalid('fn', 'takes a function to run, after the name'));
-  assertWait(of, options);
+  const encoded = accepted(OF, encodeKey(name));
+  if (typeof fn !== 'function') accepted(OF, invalid('fn', 'takes a function to run, after the name'));
+  assertWait(OF, options);
+  const at = presentScheduler();
+  const self = currentSelf();
+  const caller = self && at.find(self.pid);
   const { takeover: _, ...wait } = options;
-  const known = await Register.get<Done<T>>(key, { bucket: LOCK_BUCKET, noQuorum: 'retry', ...wait });
-  if (known !== null) return known.value;
-  return runWithLocks(of, [tuple2(ONCE, name)], options, async (holds) => {
-    const [hold] = holds as readonly [Hold];
-    const waiting = { bucket: LOCK_BUCKET, noQuorum: 'retry' } as const;
+  const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
+  const leftMs = (): number => Math.max(0, deadlineMs - at.env.now());
+  // one of this thread asks for the lock: in its queue all would learn of the result one after the other
+  const turn = new Turn(at, ONCE.name, encoded);
+  do {
+    const known = await Register.get<Done<T>>(tuple2(RESULT, name), { ...WAITING, ...wait, timeoutMs: leftMs() });
+    if (known !== null) return known.value;
+    if (turn.take() || (await turn.wait(leftMs(), options.signal))) {
+      try {
+        if (!keepsLocks(at)) throw stopped(LOCK_BUCKET, 'not-applied');
+        if (caller?.isCutShort === true) throw aborted('not-applied');
+        const rest = { ...options, timeoutMs: leftMs() };
+        const value = await runWithLocks(OF, [tuple2(ONCE, name)], rest, (holds) => run(name, fn, holds?.[0] as Hold));
+        turn.pass(false);
+        return value;
+      } finally {
+        turn.pass();
+      }
+    }
+  } while (leftMs() > 1);
+  throw new StoreError('timeout', 'not-applied', `${OF}: ${describeValue(name)} was not done in time`);
+}
+
+/** Under the lock. */
+async function run<T>(name: unknown, fn: (hold: Hold) => T | PromiseLike<T>, hold: Hold): Promise<T> {
+  const key = tuple2(RESULT, name);
+  try {
     // who had the lock before, and was cut off, may still try to say that it is done
-    await untilKnown(() => hold.fence(key, { ...waiting, signal: hold.signal }));
-    const before = await Register.get<Done<T>>(key, { ...waiting, signal: hold.signal });
+    await untilKnown(() => hold.fence(key, { ...WAITING, signal: hold.signal }));
+    const before = await Register.get<Done<T>>(key, { ...WAITING, signal: hold.signal });
     if (before !== null) return before.value;
-    const value = (await fn(hold)) ?? (null as T);
-    const encoded = encodeValue({ value });
-    // it is done, whatever its result is; and without the signal, which also aborts when the node begins to stop
-    await untilKnown(() => Register.set(key, { value: encoded.ok ? value : null }, { ...waiting, holding: hold }));
-    if (encoded.ok) return value;
-    const text = `${of}: ${describeValue(name)} is done, but others get null for its result: ${encoded.message}`;
-    throw new StoreError('invalid_value', 'applied', text);
-  });
+  } catch (error) {
+    // not by the caller; and of a lock that is lost he has heard already
+    throw hasCode(error, 'aborted') ? stopped(LOCK_BUCKET, 'not-applied') : error;
+  }
+  const value = (await fn(hold)) ?? (null as T);
+  const encoded = encodeValue({ value });
+  // it is done, whatever its result is; and without the signal, which also aborts when the node begins to stop
+  await untilKnown(() => Register.set(key, { value: encoded.ok ? value : null }, { ...WAITING, holding: hold }));
+  if (encoded.ok) return value;
+  const text = `${OF}: ${describeValue(name)} is done, but others get null for its result: ${encoded.message}`;
+  throw new StoreError('invalid_value', 'applied', text);
 }

@@ -18,7 +18,8 @@ import { givenBy, Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { isTagged, isTuple, tuple, tuple2, tuple3 } from '../term/tuple.ts';
 import { keepRunning, replyToCall } from './net-kernel.ts';
-import { GEN_CALL, GEN_CAST } from '../process/message.ts';
+import { innerOf } from '../process/inner.ts';
+import { GEN_CALL, GEN_CAST, isDown } from '../process/message.ts';
 
 const REX = nameAtom('rex');
 const CALL = nameAtom('call');
@@ -94,12 +95,19 @@ async function rex(self: Self, modules: ModuleTable): Promise<void> {
     const [label, from, request] = message as readonly unknown[];
     if (label === GEN_CALL && isTuple(from) && from[0] instanceof Pid) {
       const [caller, tag] = from as readonly [Pid, unknown];
-      serve(self, modules, request, (other, answer) => replyToCall(other, caller, tag, answer));
+      const call = serve(self, modules, request, (other, answer) => replyToCall(other, caller, tag, answer));
+      if (call !== null && isTagged(request, BLOCK_CALL, 5)) await untilEnded(self, call);
     } else if (label === GEN_CAST && isTagged(from, CAST, 5)) {
       serve(self, modules, from, () => undefined);
     } else if (label instanceof Pid && label.giver === null && message.length === 2)
       serveOld(self, modules, label, from);
   }
+}
+
+function untilEnded(self: Self, pid: Pid): Promise<unknown> {
+  const mark = innerOf(self).expectReply();
+  const ref = self.monitor(pid);
+  return innerOf(self).receiveReply(mark, [ref], isDown(ref), Infinity);
 }
 
 /** `{From, Request}`, answered by `{rex, Result}`. */
@@ -116,12 +124,17 @@ function passOn(self: Self, from: Pid, name: unknown, message: unknown): void {
   self.send(from, tuple3(REX, self.nodeAtom, pid === undefined ? tuple2(NONEXISTING_NAME, name) : self.nodeAtom));
 }
 
-/** Runs the call in a process of its own, so that it holds up no other. */
-function serve(self: Self, modules: ModuleTable, request: unknown, reply: (self: Self, answer: unknown) => void): void {
-  if (!isTuple(request) || request.length !== 5) return;
+/** Runs the call in a process of its own, so that it need hold up no other. Null: it is none. */
+function serve(
+  self: Self,
+  modules: ModuleTable,
+  request: unknown,
+  reply: (self: Self, answer: unknown) => void,
+): Pid | null {
+  if (!isTuple(request) || request.length !== 5) return null;
   const [what, module, fn, args] = request as readonly unknown[];
-  if (what !== CALL && what !== BLOCK_CALL && what !== CAST) return;
-  self.spawn(async (other) => reply(other, answerOf(await apply(modules, other, module, fn, args))), {
+  if (what !== CALL && what !== BLOCK_CALL && what !== CAST) return null;
+  return self.spawn(async (other) => reply(other, answerOf(await apply(modules, other, module, fn, args))), {
     implicitSelf: true,
   });
 }

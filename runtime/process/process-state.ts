@@ -80,6 +80,8 @@ export abstract class ProcessState extends Receiver {
   aliases: Set<number> | null = null;
   /** Has, or had, a relation to a process elsewhere. */
   tracked = false;
+  /** It has ended, and not with `normal`: work that it had asked for is not to begin. */
+  isCutShort = false;
   abort: AbortController | null = null;
   /** Whether its code can find it with `self()`. */
   implicit = false;

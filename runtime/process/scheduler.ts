@@ -331,6 +331,7 @@ export class Scheduler {
 
   #end(process: ProcessState, reason: unknown): void {
     process.alive = false;
+    process.isCutShort = reason !== Exit.normal;
     this.exits[kindOfExit(reason)] += 1;
     process.pid.target = null;
     this.#table.delete(process.count);

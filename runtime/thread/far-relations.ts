@@ -114,7 +114,7 @@ export class FarRelations {
     why.term(reason, 'reason');
     noproc.term(Exit.noproc, 'reason');
     for (const [node, ends] of nodes ?? []) {
-      for (const [end, wasDead] of ends) {
+      for (const [end, wasDead] of [...ends].sort(([a], [b]) => rankOf(a) - rankOf(b))) {
         const control = Buffer.from(end, 'latin1');
         const operation = control[OPERATION_AT];
         const hasReason = operation === Op.PAYLOAD_EXIT || operation === Op.PAYLOAD_MONITOR_P_EXIT;
@@ -150,6 +150,9 @@ export class FarRelations {
     this.#threads.get(thread)?.get(node)?.delete(end);
   }
 }
+
+/** As at any end of a process, its links are told before its monitors. */
+const rankOf = (end: string): number => (end.startsWith(BREAK_LINK) ? 0 : 1);
 
 function headOf(size: number, operation: number): string {
   return String.fromCharCode(Tag.SMALL_TUPLE, size, Tag.SMALL_INTEGER, operation);

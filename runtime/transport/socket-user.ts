@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 /** That of `fs/promises` ends at the first short read in Node 20.12, and /proc gives a page at a time. */
 const readFile = promisify(readFileThen);
 const TABLES: readonly string[] = ['/proc/net/tcp', '/proc/net/tcp6'];
+const LOOPBACK_6 = '01000000'.padStart(32, '0');
 
 let reading: Promise<string> | null = null;
 let next: Promise<string> | null = null;
@@ -28,7 +29,8 @@ export async function userOfSocket(socket: Socket): Promise<number | null> {
 
 function endText(address = '', port = 0): string | null {
   const bytes = /(?:\d+\.){3}\d+$/.exec(address)?.[0].split('.').map(Number).reverse();
-  return bytes ? `${Buffer.from(bytes).toString('hex')}:${port.toString(16).padStart(4, '0')}`.toUpperCase() : null;
+  const host = address === '::1' ? LOOPBACK_6 : bytes && Buffer.from(bytes).toString('hex');
+  return host === undefined ? null : `${host}:${port.toString(16).padStart(4, '0')}`.toUpperCase();
 }
 
 /** As they are from now on. One reading at a time, however many ask: the tables are as long as others make them. */

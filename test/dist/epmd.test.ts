@@ -185,6 +185,15 @@ test('a connection that its program has closed does not pass for one of root', l
   }
 });
 
+test('users are told apart on ::1 too', linux, async (t) => {
+  const server = createServer().listen(0, '::1');
+  if (!(await once(server, 'listening').catch(() => false))) return t.skip('this machine has no IPv6');
+  const dialled = connect((server.address() as AddressInfo).port, '::1');
+  const [socket] = (await once(server, 'connection')) as [Socket];
+  t.after(() => [dialled.destroy(), socket.destroy(), server.close()]);
+  assert.equal(await userOfSocket(socket), process.getuid?.());
+});
+
 test('a directory serves EPMD itself when none runs, and a second one uses it', async () => {
   const port = await freePort();
   const options = { transport: tcpTransport, env: realEnv, port };

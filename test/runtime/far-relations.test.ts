@@ -20,5 +20,5 @@ test('who links to or monitors a process that has ended before its thread gets n
     relations.take(1, Exit.killed),
     ({ payload }) => payload && new TermReader(payload).term(),
   );
-  assert.deepEqual(reasons, [Exit.killed, Exit.killed, Exit.noproc, Exit.noproc]);
+  assert.deepEqual(reasons, [Exit.killed, Exit.noproc, Exit.killed, Exit.noproc]);
 });

@@ -63,8 +63,10 @@ async function watchDeath(self: Self, how: string, options: object): Promise<voi
   self.demonitor(given);
   const linker = self.spawn(async (other) => {
     other.trapExit(true);
+    other.monitor(pid);
     other.link(pid);
-    other.send(self.pid, tuple(atom('saw'), (await other.receive(isExit(pid), PATIENCE)).reason));
+    const first = await other.receive(PATIENCE);
+    other.send(self.pid, tuple(atom('saw'), isExit(pid)(first) ? first.reason : 'its DOWN came first'));
   });
   await until(async () => (await self.processInfo(linker))?.links.length === 1);
   self.send(pid, 'now');

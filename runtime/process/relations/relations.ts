@@ -118,18 +118,15 @@ export class Relations {
 
   onLinkExit(from: Pid, to: Pid, reason: unknown): void {
     const self = this.#scheduler.find(to);
-    if (self !== undefined) this.breakLink(self, this.#scheduler.keyOf(from), from, reason);
+    if (self !== undefined) this.#breakLink(self, this.#scheduler.keyOf(from), from, reason);
   }
 
   /** The other end of a link is gone: acts only while this side still holds it active. */
-  breakLink(self: ProcessState, key: number | string, from: Pid, reason: unknown): void {
+  #breakLink(self: ProcessState, key: number | string, from: Pid, reason: unknown): void {
     const link = self.links?.get(key);
     if (link === undefined) return;
     self.links?.delete(key);
-    if (link.active) this.#onLinkBroken(self, from, reason);
-  }
-
-  #onLinkBroken(self: ProcessState, from: Pid, reason: unknown): void {
+    if (!link.active) return;
     const effect = effectOfLinkExit(reason, self.trapping);
     if (effect.kind === 'message') self.deliver(createExitMessage(from, reason));
     else if (effect.kind === 'terminate') this.#scheduler.terminate(self, effect.reason);
@@ -343,30 +340,33 @@ export class Relations {
 
   /** Nobody ends before all is cut: an end would tell those there of it, and so have the node dialled again. */
   #onLost(place: number | Atom, reason: unknown): void {
-    const broken = [...this.#faraway.take(place)].flatMap((self) => (self.alive ? this.#cut(self, place, reason) : []));
-    for (const { self, from } of broken) if (self.alive) this.#onLinkBroken(self, from, reasonFor(self, reason));
+    const doomed = [...this.#faraway.take(place)].filter((self) => self.alive && this.#cut(self, place, reason));
+    for (const self of doomed) this.#scheduler.terminate(self, reasonFor(self, reason));
   }
 
-  /** Gives the links that were active. */
-  #cut(self: ProcessState, place: number | Atom, reason: unknown): { self: ProcessState; from: Pid }[] {
+  /** True when that is to end it. */
+  #cut(self: ProcessState, place: number | Atom, reason: unknown): boolean {
     for (const [key, watcher] of self.watchers ?? []) {
       if (this.#faraway.isAt(watcher.from, place) && self.watchers?.delete(key) === true) this.#byName.delete(key);
+    }
+    const cut = [...(self.links ?? [])].filter(([, link]) => this.#faraway.isAt(link.pid, place));
+    const isFatal = effectOfLinkExit(reason, self.trapping).kind === 'terminate';
+    for (const [key, { pid }] of cut) {
+      if (isFatal) self.links?.delete(key);
+      else this.#breakLink(self, key, pid, reasonFor(self, reason));
     }
     for (const held of [...(self.monitors?.values() ?? [])]) {
       const there = held.target === null ? held.node === place : this.#faraway.isAt(held.target, place);
       if (there) this.onDown(held.ref, self.pid, reasonFor(self, reason));
     }
-    const cut = [...(self.links ?? [])].filter(([, link]) => this.#faraway.isAt(link.pid, place));
-    for (const [key] of cut) self.links?.delete(key);
-    return cut.flatMap(([, link]) => (link.active ? [{ self, from: link.pid }] : []));
+    return isFatal && cut.some(([, link]) => link.active);
   }
 
   // The end of a process
 
-  /** Tells everybody who is linked to or monitors a process that it ended, and forgets what it held. */
+  /** Tells of the end of a process, by its links first and then its monitors, and forgets what it held. */
   onEnd(self: ProcessState, reason: unknown): void {
     const scheduler = this.#scheduler;
-    this.#calls.onEnd(self, reason);
     if (self.aliases !== null) for (const count of self.aliases) this.#aliases.forget(count);
     if (self.monitors !== null) {
       for (const [count, held] of self.monitors) {
@@ -378,21 +378,22 @@ export class Relations {
       this.#faraway.forget(self);
       this.#nodeWatchers.forget(self);
     }
+    if (self.links !== null) {
+      for (const link of self.links.values()) {
+        if (!link.active) continue;
+        const other = scheduler.find(link.pid);
+        if (other !== undefined)
+          this.#breakLink(other, self.count, self.pid, other.trapping ? reasonFor(other, reason) : reason);
+        else scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
+      }
+    }
+    this.#calls.onEnd(self, reason);
     if (self.watchers !== null) {
       for (const [key, { ref, from, name }] of self.watchers) {
         if (name !== null) this.#byName.delete(key);
         const other = scheduler.find(from);
         if (other !== undefined) this.onDown(ref, from, reasonFor(other, reason));
         else scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
-      }
-    }
-    if (self.links !== null) {
-      for (const link of self.links.values()) {
-        if (!link.active) continue;
-        const other = scheduler.find(link.pid);
-        if (other !== undefined)
-          this.breakLink(other, self.count, self.pid, other.trapping ? reasonFor(other, reason) : reason);
-        else scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
       }
     }
     self.aliases = self.monitors = self.watchers = self.links = null;

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { atom, tuple, type Self } from '../../runtime/index.ts';
+import { startRex } from '../../runtime/node/rpc.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+import { GenServer } from '../../supervisors/index.ts';
+import { inProcess } from '../kit/scheduler.ts';
+import { until } from '../kit/wait.ts';
+
+for (const [kind, expected] of Object.entries({ call: [1, 2, 3], block_call: [1, 1, 1] })) {
+  test(
+    `three of rpc:${kind} find ${expected.join(', ')} at work`,
+    inProcess(async (self) => {
+      let working = 0;
+      const work = async (own: Self): Promise<number> => {
+        const found = ++working;
+        await own.receive({ timeoutMs: 20, otherwise: null });
+        working -= 1;
+        return found;
+      };
+      startRex(innerOf(self).scheduler, { host: { work } });
+      await until(() => self.whereis('rex') !== undefined);
+      const request = tuple(atom(kind), atom('host'), atom('work'), [], self.pid);
+      assert.deepEqual(await Promise.all(expected.map(() => GenServer.call('rex', request, { self }))), expected);
+    }),
+  );
+}
