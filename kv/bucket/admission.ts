@@ -15,8 +15,6 @@ const FIRST_READS = 32;
 /** For so long a burst of reads is taken for one that goes on. */
 const BURST_MS = 1000;
 const NOTED_BYTES = 1024;
-/** How often those that wait are looked through for what is late. */
-const LOOK_MS = 50;
 
 const sizes: WeakMap<Operation, number> = new WeakMap();
 
@@ -41,7 +39,6 @@ export class Admission {
   /** A moving average. */
   #answerBytes = 0;
   #burstUntilMs = -Infinity;
-  #lookedMs = 0;
 
   /** Without a quorum nothing is sent, and all are answered at once. */
   constructor(hasQuorum: () => boolean, own: () => Acceptor | null = () => null) {
@@ -83,13 +80,6 @@ export class Admission {
   /** Takes out one that waits; false when it does not. */
   remove(operation: Operation): boolean {
     return this.#waiting.delete(operation);
-  }
-
-  /** Those that wait and whose time is up. */
-  late(nowMs: number): readonly Operation[] {
-    if (this.#waiting.size === 0 || nowMs - this.#lookedMs < LOOK_MS) return [];
-    this.#lookedMs = nowMs;
-    return [...this.#waiting].filter(({ deadlineMs }) => nowMs >= deadlineMs);
   }
 
   #hasRoom({ kind }: Operation, nowMs: number): boolean {

@@ -3,6 +3,7 @@
  * records. The value that a register answers is a configuration: what an earlier vote holds, else the proposer's own.
  * Only a decided one is adopted.
  */
+import { equalTerms } from '../../runtime/term/equal.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { compareBallots, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { hasRecord } from './config.ts';
@@ -15,8 +16,10 @@ import type { VotedMessage, VoteMessage } from './messages/system-messages.ts';
 
 const TURN_MS = 150;
 const GRACE_MS = 100;
-const ROUND_MS = 1500;
-const BACK_OFF_MAX_MS = 2000;
+const ASK_AGAIN_MS = 1500;
+/** After a refusal: up to so many turns, each as long as that attempt took. One that took longer than this had hung. */
+const BACK_OFF_TURNS_MAX = 12;
+const TURN_MS_MAX = 3000;
 
 /** Starts rounds whose turn has come, moves those that have their promises or votes, drops those that are pointless. */
 export function advanceRounds(state: ClusterState, context: StepContext, effects: ClusterEffect[], learn: Learn): void {
@@ -49,20 +52,31 @@ function dropPointless(state: ClusterState, plans: readonly Plan[], context: Ste
     const { chain } = round.plan;
     const stale =
       epochOf(chainOf(state.record, chain)) !== round.epoch || epochOf(state.record.system) !== round.ballot.epoch;
-    const planned = plans.some((plan) => plan.chain === chain);
-    if (stale || !planned) state.rounds.delete(chain);
-    else if (context.now >= round.deadline) retryLater(state, round, context);
+    const planned = plans.find((plan) => plan.chain === chain);
+    if (stale || planned === undefined) state.rounds.delete(chain);
+    else if (context.now >= round.askAgainAt && !mayStillWin(state, round, planned))
+      retryLater(state, round, context, TURN_MS);
   }
 }
 
+/**
+ * No round ends by time alone: its voters may have slow disks, and a new ballot would have them save all again. They
+ * are asked again, which costs them nothing if they have voted.
+ */
+function mayStillWin(state: ClusterState, round: Round, plan: Plan): boolean {
+  const { voters } = electorate(state, plan);
+  return round.refusals.size === 0 && plan.step.kind === round.plan.step.kind && equalTerms(voters, round.voters);
+}
+
 /** An attempt failed: the next one comes after a random time, longer each time. */
-function retryLater(state: ClusterState, round: Round, context: StepContext): void {
+function retryLater(state: ClusterState, round: Round, context: StepContext, turnMs: number): void {
   dropRound(state, round);
   const pending = state.pending.get(round.plan.chain);
   if (pending === undefined) return;
   pending.attempts += 1;
   pending.retryAt =
-    context.now + TURN_MS / 3 + context.random() * Math.min(BACK_OFF_MAX_MS, TURN_MS * 2 ** pending.attempts);
+    context.now + turnMs / 3 + context.random() * turnMs * Math.min(BACK_OFF_TURNS_MAX, 2 ** pending.attempts);
+  pending.failedIn = round.epoch;
 }
 
 export function dropRound(state: ClusterState, round: Round): void {
@@ -71,14 +85,15 @@ export function dropRound(state: ClusterState, round: Round): void {
 
 function startWhenDue(state: ClusterState, plan: Plan, context: StepContext, effects: ClusterEffect[]): void {
   const pending = pendingFor(state, plan, context);
-  const dueAt = Math.max(pending.since + plan.delayMs, pending.retryAt);
+  const epoch = epochOf(chainOf(state.record, plan.chain));
+  const dueAt = Math.max(pending.since + plan.delayMs, pending.failedIn === epoch ? pending.retryAt : 0);
   if (state.rounds.has(plan.chain) || context.now < dueAt) return;
   const { voters, quorum } = electorate(state, plan);
   if (voters.length < quorum) return;
   state.round += 1;
   const round: Round = {
     plan,
-    epoch: epochOf(chainOf(state.record, plan.chain)),
+    epoch,
     // $c<epoch> by its own number, buckets under the cluster's epoch: the same number
     ballot: { epoch: epochOf(state.record.system), round: state.round, proposer: state.proposer },
     voters,
@@ -88,8 +103,8 @@ function startWhenDue(state: ClusterState, plan: Plan, context: StepContext, eff
     refused: false,
     accepts: new Set(),
     value: null,
-    graceUntil: context.now + GRACE_MS,
-    deadline: context.now + ROUND_MS,
+    since: context.now,
+    askAgainAt: context.now + ASK_AGAIN_MS,
   };
   state.rounds.set(plan.chain, round);
   sendVotes(state, round, effects);
@@ -98,12 +113,12 @@ function startWhenDue(state: ClusterState, plan: Plan, context: StepContext, eff
 function pendingFor(state: ClusterState, plan: Plan, context: StepContext): Pending {
   const known = state.pending.get(plan.chain);
   if (known !== undefined) return known;
-  const pending: Pending = { plan, since: context.now, retryAt: 0, attempts: 0 };
+  const pending: Pending = { plan, since: context.now, retryAt: 0, failedIn: null, attempts: 0 };
   state.pending.set(plan.chain, pending);
   return pending;
 }
 
-/** Prepare, or Accept when the round has its value, to every voter; the own record votes at once. */
+/** Prepare, or Accept when the round has its value, to every voter who has not said yes; the own record votes at once. */
 function sendVotes(state: ClusterState, round: Round, effects: ClusterEffect[]): void {
   const { chain } = round.plan;
   const base = newestOf(chainOf(state.record, chain));
@@ -116,6 +131,7 @@ function sendVotes(state: ClusterState, round: Round, effects: ClusterEffect[]):
     config: round.value,
   };
   for (const name of round.voters) {
+    if ((round.value === null ? round.promises : round.accepts).has(name)) continue;
     if (name !== state.record.name) effects.push({ kind: 'send', to: name, message });
     else count(state, round, name, state.record.id, vote(state, message));
   }
@@ -123,12 +139,18 @@ function sendVotes(state: ClusterState, round: Round, effects: ClusterEffect[]):
 
 function goOn(state: ClusterState, round: Round, context: StepContext, effects: ClusterEffect[]): void {
   if (state.rounds.get(round.plan.chain) !== round) return;
-  if (round.refused) return retryLater(state, round, context);
+  // who has overtaken it needs about as long for each of his phases
+  const turnMs = Math.min(TURN_MS_MAX, Math.max(TURN_MS, 2 * (context.now - round.since)));
+  if (round.refused) return retryLater(state, round, context, turnMs);
+  if (context.now >= round.askAgainAt) {
+    round.askAgainAt = context.now + ASK_AGAIN_MS;
+    sendVotes(state, round, effects);
+  }
   if (round.value !== null || round.promises.size < round.quorum) return;
   const heard = round.promises.size + round.refusals.size;
-  if (heard < round.voters.length && context.now < round.graceUntil) return;
+  if (heard < round.voters.length && context.now < round.since + GRACE_MS) return;
   round.value = boundValue(round) ?? proposal(state, round, context.newId);
-  if (round.value === null) return retryLater(state, round, context);
+  if (round.value === null) return retryLater(state, round, context, TURN_MS);
   sendVotes(state, round, effects);
 }
 

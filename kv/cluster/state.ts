@@ -77,17 +77,17 @@ export interface Round {
   refused: boolean;
   /** Set when the second phase began. */
   value: Config | null;
-  /** No longer waits for more promises than a quorum after this. */
-  readonly graceUntil: number;
-  readonly deadline: number;
+  readonly since: number;
+  askAgainAt: number;
 }
 
 /** A plan that waits for its turn: the nodes that could take it up do so one after the other. */
 export interface Pending {
   readonly plan: Plan;
   readonly since: number;
-  /** Not before this, after a failed attempt. */
+  /** Not before this, after a failed attempt, as long as the chain stands at that epoch. */
   retryAt: number;
+  failedIn: number | null;
   attempts: number;
 }
 

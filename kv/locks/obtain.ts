@@ -13,14 +13,18 @@ import { LOCK_BUCKET } from './messages.ts';
  * The hold, null when the lock was wanted at once and is not free. Whoever gives up at the very moment in which it is
  * granted gives it back.
  */
-export function obtain(of: string, at: Scheduler, wait: WaitForLock, wanted: Wanted): Promise<TicketHold | null> {
-  return asOperation(LOCK_BUCKET, 'lock', wanted.key, () =>
-    waitFor(of, at, wait, wanted.key, () => askForLock(of, at, wanted)),
-  );
+export function obtain(
+  of: string,
+  at: Scheduler,
+  wait: WaitForLock,
+  wanted: Wanted,
+  ask = (): Asked => askForLock(of, at, wanted),
+): Promise<TicketHold | null> {
+  return asOperation(LOCK_BUCKET, 'lock', wanted.key, () => waitFor(of, at, wait, wanted.key, ask));
 }
 
 /** Waits no longer than that for what was asked for. Rejects with `timeout` and `aborted`. */
-export function waitFor(
+function waitFor(
   of: string,
   at: Scheduler,
   { signal, timeoutMs = Infinity }: WaitForLock,

@@ -8,13 +8,13 @@ import type { Key } from '../paxos/messages.ts';
 import { fenceKey } from './fence.ts';
 import type { HoldState } from '../operations/holding.ts';
 import type { Hold, TicketHold } from './hold.ts';
-import type { Wanted } from './lock-client.ts';
+import { askForLock, type Asked, type Wanted } from './lock-client.ts';
 import type { WaitForLock } from './lock-options.ts';
-import { obtain, waitFor } from './obtain.ts';
+import { obtain } from './obtain.ts';
 
 interface Own {
-  readonly hold: Promise<TicketHold>;
-  /** Holds of the process that were not released. */
+  readonly asked: Asked;
+  /** Calls of the process that wait for it, or have it. */
   count: number;
 }
 
@@ -23,35 +23,19 @@ const locksOf: WeakMap<Self, Map<Key, Own>> = new WeakMap();
 export async function lockOnce(of: string, self: Self, options: WaitForLock, wanted: Wanted): Promise<Hold> {
   const key = accepted(of, encodeKey(wanted.key));
   const at = innerOf(self).scheduler;
-  const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
-  let locks = locksOf.get(self);
-  if (locks === undefined) locksOf.set(self, (locks = new KeyMap()));
-  for (;;) {
-    const rest = { ...options, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
-    const known = locks.get(key);
-    const own = known ?? { hold: obtain(of, at, rest, wanted) as Promise<TicketHold>, count: 0 };
-    if (known === undefined) locks.set(key, own);
-    let hold: TicketHold | null;
-    try {
-      // another part of the process waits for it already, or has it, and may give up
-      hold = await (known === undefined
-        ? own.hold
-        : waitFor(of, at, rest, wanted.key, () => ({ hold: own.hold.catch(() => null), cancel: () => undefined })));
-    } catch (error) {
-      if (known === undefined) locks.delete(key);
-      throw error;
-    }
-    if (hold === null || locks.get(key) !== own) continue; // it gave up, or was released meanwhile
-    own.count += 1;
-    return new OwnHold(hold, () => giveBack(locks, key, own, hold));
-  }
-}
-
-function giveBack(locks: Map<Key, Own>, key: Key, own: Own, hold: TicketHold): Promise<void> {
-  own.count -= 1;
-  if (own.count > 0) return Promise.resolve();
-  locks.delete(key);
-  return hold.release();
+  const locks = locksOf.get(self) ?? new KeyMap<Own>();
+  locksOf.set(self, locks);
+  let own: Own;
+  const forget = (): boolean => locks.get(key) === own && locks.delete(key);
+  /** True: this was the last. */
+  const leave = (): boolean => --own.count === 0 && forget();
+  const hold = (await obtain(of, at, options, wanted, () => {
+    own = locks.get(key) ?? { asked: askForLock(of, at, wanted), count: 0 };
+    locks.set(key, own);
+    if (own.count++ === 0) own.asked.hold.catch(forget);
+    return { hold: own.asked.hold, cancel: () => void (leave() && own.asked.cancel()) };
+  })) as TicketHold;
+  return new OwnHold(hold, () => (leave() ? hold.release() : Promise.resolve()));
 }
 
 class OwnHold implements Hold {

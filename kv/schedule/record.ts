@@ -235,11 +235,15 @@ export function idByHand(name: string, nowMs: number): string {
   return tickOf(name, nowMs).id + BY_HAND;
 }
 
-/** One run more, now, whatever the plan says; the same record when it was done before. */
+/** One run more, now, whatever the plan says; the same record when it was done before, or too many wait. */
 export function runNow(record: ScheduleRecord, nowMs: number): ScheduleRecord {
   const byHand = { ...tickOf(record.name, nowMs), id: idByHand(record.name, nowMs) };
-  const isKnown = [...record.due, ...record.running, ...record.past].some((one) => one.id === byHand.id);
-  return isKnown ? record : { ...record, due: [...record.due, byHand] };
+  if (hasTick(record, byHand.id) || record.due.length >= DUE_MAX) return record;
+  return { ...record, due: [...record.due, byHand] };
+}
+
+export function hasTick({ due, running, past }: ScheduleRecord, id: string): boolean {
+  return [...due, ...running, ...past].some((one) => one.id === id);
 }
 
 /** What would have begun while it is paused never was. What was missed before is still made up for. */

@@ -2,6 +2,7 @@
  * Schedules: a job that runs once in the whole cluster at each planned time, on whichever instance comes first. No
  * instance is more than the others, and none of them has to be there for the next tick.
  */
+import { QuorateError } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
@@ -21,7 +22,7 @@ import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { readPlan, type ScheduleOptions } from './options.ts';
-import { idByHand, pauseOrResume, runNow, type ScheduleRecord } from './record.ts';
+import { DUE_MAX, hasTick, idByHand, pauseOrResume, runNow, type ScheduleRecord } from './record.ts';
 import { changeRecord, getRecord, keepCopy, recordKeyOf, removeRecord, SCHEDULE } from './register.ts';
 import { pastTickOf, statusOf, type PastTick, type ScheduleStatus } from './status.ts';
 import { readRecord } from './read-record.ts';
@@ -162,19 +163,21 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
   const nowMs = presentScheduler().env.systemTime();
   if (options.signal?.aborted) throw aborted('not-applied');
   // an instance may have it already when the change is known to be done
-  const { plan: agreed } = await new Promise<ScheduleRecord>((resolve, reject) => {
+  const agreed = await new Promise<ScheduleRecord>((resolve, reject) => {
     const unlisten = onAbort(options.signal, () => reject(aborted('unknown')));
     void changed(of, name, (record) => runNow(record, nowMs))
       .then(resolve, reject)
       .finally(unlisten);
   });
-  if (isInRunOf(name) && agreed.overlap !== 'allow')
+  const id = idByHand(name, nowMs);
+  if (!hasTick(agreed, id))
+    throw new QuorateError('system_limit', `${of}: ${DUE_MAX} runs of ${name} wait already, and no more are queued`);
+  if (isInRunOf(name) && agreed.plan.overlap !== 'allow')
     throw new StoreError(
       'unknown',
       'unknown',
       `${of}: ${name} runs again when this run, which asked for it, has ended`,
     );
-  const id = idByHand(name, nowMs);
   for await (const event of PaxosKV.watch({ key: recordKeyOf(name) }, { bucket: LOCK_BUCKET, ...options })) {
     if (event.kind !== 'value' && event.kind !== 'erased') continue;
     const record = event.kind === 'value' ? readRecord(event.value) : null;

@@ -91,9 +91,14 @@ export class FaultyDisk {
     return opened;
   }
 
-  powerLoss(): void {
+  /** The program ends, and the machine goes on: the next one reads also what has never reached the disk. */
+  endLife(): void {
     this.#lives += 1;
     this.#open.clear();
+  }
+
+  powerLoss(): void {
+    this.endLife();
     const names = new Map(this.#syncedNames);
     for (const name of new Set([...names.keys(), ...this.#names.keys()])) {
       if (this.#random.chance(0.5)) continue; // this change of the folder was not written yet

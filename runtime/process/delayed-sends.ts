@@ -28,7 +28,6 @@ export class DelayedSends {
   readonly #scheduler: Sender;
   /** By the count of the reference. */
   readonly #delayed = new Map<number, Delayed>();
-  readonly #byReceiver = new Map<ProcessState, Set<number>>();
 
   constructor(scheduler: Sender) {
     this.#scheduler = scheduler;
@@ -51,8 +50,7 @@ export class DelayedSends {
       if (!isName || scheduler.whereis(to) !== undefined) scheduler.send(from, to, copy);
     });
     this.#delayed.set(count, { timer, receiver });
-    if (receiver !== undefined)
-      this.#byReceiver.set(receiver, (this.#byReceiver.get(receiver) ?? new Set()).add(count));
+    if (receiver !== undefined) (receiver.delayed ??= new Set()).add(count);
     return ref;
   }
 
@@ -67,16 +65,13 @@ export class DelayedSends {
   }
 
   onEnd(process: ProcessState): void {
-    if (this.#byReceiver.size > 0) for (const count of this.#byReceiver.get(process) ?? []) this.#take(count);
+    if (process.delayed !== null) for (const count of process.delayed) this.#take(count);
   }
 
   #take(count: number): number | false {
     const { timer, receiver } = this.#delayed.get(count) ?? {};
     this.#delayed.delete(count);
-    if (receiver !== undefined) {
-      const counts = this.#byReceiver.get(receiver) as Set<number>;
-      if (counts.delete(count) && counts.size === 0) this.#byReceiver.delete(receiver);
-    }
+    if (receiver?.delayed?.delete(count) === true && receiver.delayed.size === 0) receiver.delayed = null;
     return timer !== undefined && this.#scheduler.timers.cancel(timer);
   }
 }

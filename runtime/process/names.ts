@@ -3,6 +3,7 @@
  * node on one thread; with several threads they share one (`thread/shared-names.ts`), so that registering stays atomic
  * and immediate.
  */
+import { SteadyMap } from '../steady-map.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 
@@ -17,8 +18,8 @@ export interface NameTable {
 }
 
 export function createNameTable(): NameTable {
-  const pids = new Map<Atom, Pid>();
-  const names = new Map<string, Atom>();
+  const pids = new SteadyMap<Atom, Pid>();
+  const names = new SteadyMap<string, Atom>();
   return {
     register(name, pid) {
       if (pids.has(name)) return false;
@@ -34,6 +35,6 @@ export function createNameTable(): NameTable {
     },
     whereis: (name) => pids.get(name),
     nameOf: (pid) => names.get(pid.key),
-    names: () => [...pids.keys()],
+    names: () => Array.from(pids, ([name]) => name),
   };
 }

@@ -78,6 +78,8 @@ export abstract class ProcessState extends Receiver {
   call: LocalCall | null = null;
   callers: LocalCall | null = null;
   aliases: Set<number> | null = null;
+  /** What `sendAfter` will send to it, by the count of the reference. */
+  delayed: Set<number> | null = null;
   /** Has, or had, a relation to a process elsewhere. */
   tracked = false;
   /** It has ended, and not with `normal`: work that it had asked for is not to begin. */

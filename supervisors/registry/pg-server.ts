@@ -3,6 +3,7 @@
  * Groups}`; after that each tells the others `{join, Scope, Group, Pids}` and `{leave, Scope, Pids, Groups}`, and
  * monitors them: with a scope or its node go its members.
  */
+import { SteadyMap } from '../../runtime/steady-map.ts';
 import { canBeWrapped } from '../start/can-be-wrapped.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -60,7 +61,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   #scope: Atom = nameAtom('pg');
   readonly #all = new Groups();
   readonly #local = new Groups();
-  readonly #monitors = new Map<string, { readonly pid: Pid; readonly ref: Ref }>();
+  readonly #monitors = new SteadyMap<string, { readonly pid: Pid; readonly ref: Ref }>();
   readonly #peers = new Map<string, Peer>();
   readonly #watchers = new PidTable<Watcher>();
   readonly #watchersByRef = new Map<string, Watcher>();

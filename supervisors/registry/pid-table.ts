@@ -2,6 +2,7 @@
  * Entries of processes under keys, found by either in the order in which they came. A change costs no more the larger
  * the table is.
  */
+import { SteadyMap } from '../../runtime/steady-map.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 
 export interface PidEntry {
@@ -13,8 +14,8 @@ export interface PidEntry {
 const NONE: ReadonlySet<never> = new Set<never>();
 
 export class PidTable<Entry extends PidEntry> {
-  readonly #byId = new Map<string, Set<Entry>>();
-  readonly #byPid = new Map<string, Set<Entry>>();
+  readonly #byId = new SteadyMap<string, Set<Entry>>();
+  readonly #byPid = new SteadyMap<string, Set<Entry>>();
 
   add(entry: Entry): void {
     addTo(this.#byId, entry.id, entry);
@@ -53,13 +54,13 @@ export class PidTable<Entry extends PidEntry> {
   }
 }
 
-function addTo<Entry>(sets: Map<string, Set<Entry>>, key: string, entry: Entry): void {
+function addTo<Entry>(sets: SteadyMap<string, Set<Entry>>, key: string, entry: Entry): void {
   const found = sets.get(key);
   if (found === undefined) sets.set(key, new Set([entry]));
   else found.add(entry);
 }
 
-function deleteFrom<Entry>(sets: Map<string, Set<Entry>>, key: string, entry: Entry): void {
+function deleteFrom<Entry>(sets: SteadyMap<string, Set<Entry>>, key: string, entry: Entry): void {
   const found = sets.get(key);
   found?.delete(entry);
   if (found?.size === 0) sets.delete(key);

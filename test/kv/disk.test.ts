@@ -11,7 +11,7 @@ import type { Folder } from '../../runtime/files.ts';
 import { until } from '../kit/wait.ts';
 import { Member, type Control } from './kit/disk-member.ts';
 
-/** Lives of one member, each of which ends with a loss of power. */
+/** Lives of one member, each of which ends with a loss of power, or is killed. */
 async function live(seed: number, lives: number, control: Control = null): Promise<Member> {
   const member = new Member(seed, control);
   for (let life = 0; life < lives; life++) {
@@ -23,7 +23,8 @@ async function live(seed: number, lives: number, control: Control = null): Promi
     await member.run(member.random.below(120));
     member.disk.freeBytes = Infinity;
     await member.run(member.random.below(40));
-    member.disk.powerLoss();
+    if (member.random.chance(0.4)) member.disk.endLife();
+    else member.disk.powerLoss();
     member.disk.failure = 0;
   }
   await member.start();
@@ -49,6 +50,24 @@ test('an acceptor that loses power again and again knows all that it has told', 
   assert.ok(troubles > 20, `${troubles} troubles`);
   assert.ok(syncs > 1000, `${syncs} syncs`);
 });
+
+for (const then of ['reads', 'writes'] as const) {
+  test(`a batch whose sync failed is in the cache only: who finds it after a restart, and ${then}, keeps it`, async () => {
+    const member = new Member(1);
+    await member.start();
+    await member.write('before', 'told');
+    member.disk.failure = 1;
+    void member.write('failed', 'not told');
+    await until(() => member.trouble !== null);
+    member.disk.endLife();
+    member.disk.failure = 0;
+    await member.start();
+    await (then === 'reads' ? member.synced() : member.write('after', 'told'));
+    member.disk.powerLoss();
+    await member.start();
+    assert.equal(member.acceptor.keys.get('failed')?.cell?.value, 'not told');
+  });
+}
 
 const controls: readonly (readonly [Control, string])[] = [
   ['repliesEarly', 'a reply before the sync'],

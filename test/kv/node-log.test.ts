@@ -113,6 +113,15 @@ async function live(seed: number, control: Control = null): Promise<Machine> {
     await machine.run(200);
     for (const disk of machine.disks) disk.freeBytes = Infinity;
     await machine.run(60);
+    // killed while its syncs fail, and started before they all work again
+    while (random.chance(0.4)) {
+      for (const disk of machine.disks) disk.failure = random.pick([0, 0.5, 1]);
+      await machine.run(60);
+      for (const disk of machine.disks) disk.endLife();
+      for (const disk of machine.disks) disk.failure = random.pick([0, 0, 0.5]);
+      await machine.start();
+      await machine.run(60);
+    }
     machine.powerLoss();
     // and again, while it is settled
     if (random.chance(0.3)) {

@@ -3,6 +3,7 @@
  * sees is filed as this acceptor's own observation; the erase is asked of the upkeep, and again by a slow sweep while
  * the key is still there. It holds nothing that cannot be made again from the table.
  */
+import { SteadyMap } from '../../../runtime/steady-map.ts';
 import { isDown, isNodeDown } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
@@ -39,7 +40,7 @@ function momentsOf(until: number): number[] {
 
 /** What keys are bound to, of one kind: each is watched once, for as long as it has any. */
 class Causes<Id, Watch> {
-  readonly all: Map<Id, { readonly keys: BoundKeys; readonly watch: Watch }> = new Map();
+  readonly all: SteadyMap<Id, { readonly keys: BoundKeys; readonly watch: Watch }> = new SteadyMap();
   readonly #unwatch: (watch: Watch) => void;
 
   constructor(unwatch: (watch: Watch) => void) {
@@ -196,10 +197,10 @@ export class LifetimeWatch {
   }
 
   #lookAtOther(other: Key): void {
-    this.#others.get(other)?.all.forEach(({ watch: created }) => {
+    for (const { watch: created } of this.#others.get(other)?.all.values() ?? []) {
       if (this.#far.isFar(other)) this.#far.ask(other, created);
       else if (isIncarnationGone(this.#witness.core, other, created)) this.#onOtherGone(other, created);
-    });
+    }
   }
 
   #onOtherGone(other: Key, created: Ballot): void {

@@ -135,16 +135,13 @@ export class AcceptorDisk {
   }
 
   /** Goes on in a new log, after a restart that found the others whole. */
-  async resume({ checkpointBytes, uncountedBytes, logBytes, last }: Former): Promise<void> {
+  async resume({ checkpointBytes, uncountedBytes, logBytes, last, unsure }: Former): Promise<void> {
     this.#checkpointBytes = checkpointBytes;
     this.#uncountedBytes = uncountedBytes;
     this.#last = last;
     this.#isWhole = true;
-    try {
-      this.#log = await this.#beginLog();
-    } catch (error) {
-      this.#fail(error);
-    }
+    if (unsure !== null) this.#putBack(unsure);
+    this.#log = (await this.#beginLog().catch((error: unknown) => this.#fail(error))) ?? null;
     this.#logBytes = logBytes;
   }
 

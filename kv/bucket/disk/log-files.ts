@@ -11,8 +11,13 @@ export interface Former {
   readonly uncountedBytes: number;
   /** Of the logs since. */
   readonly logBytes: number;
-  /** The last log that holds anything, and how many of its batches count. */
+  /** So far they are on the disk for certain. */
   readonly last: LogEnd;
+  /**
+   * A batch behind that, with which the next log has to begin. Its sync may have failed: then Linux gives it to readers
+   * until the next boot, and no later sync writes it (Rebello et al., "Can Applications Recover from fsync Failures?").
+   */
+  readonly unsure: Uint8Array | null;
 }
 
 /** An empty file in the folder of an acceptor: the log of the node was damaged, and what is here may not be all. */

@@ -36,28 +36,30 @@ export async function recover(folder: Folder): Promise<Recovered | null> {
     return null;
   }
   const recovery = new Recovery();
-  const { end, size } = await readFile(folder, `checkpoint-${newest}`, recovery);
-  if (end !== 'whole' || !recovery.isWhole) throw new DamagedError(`${folder.place}/checkpoint-${newest} is damaged`);
+  const { end: how, size } = await readFile(folder, `checkpoint-${newest}`, recovery);
+  if (how !== 'whole' || !recovery.isWhole) throw new DamagedError(`${folder.place}/checkpoint-${newest} is damaged`);
   const uncountedBytes = size - (recovery.acceptor?.keys.bytes ?? 0);
   const damaged = (name: string): Error => new DamagedError(`${folder.place}/${name} is damaged`);
   const batchesOf = new Map<number, number>();
-  let last = NO_LOG;
+  let end: Pick<Former, 'last' | 'unsure'> = { last: NO_LOG, unsure: null };
   let logBytes = number - newest > LOGS_MAX ? Infinity : 0;
   for (let log = newest; log <= number; log++) {
     const name = `log-${log}`;
     if (!names.includes(name)) throw damaged(name);
-    const { end: logEnd, size: bytes, batches, after } = await readFile(folder, name, recovery);
+    const { end: logEnd, size: bytes, batches, after, tail } = await readFile(folder, name, recovery);
     if (logEnd === 'damaged') throw damaged(name);
     if (after !== null) known.push(after);
     batchesOf.set(log, batches);
-    if (batches > 0) last = { log, batches };
+    const isSure = known.some((mark) => mark.log === log && mark.batches >= batches);
+    const before = batches > 1 ? { log, batches: batches - 1 } : (after ?? NO_LOG);
+    if (tail !== null) end = isSure ? { last: { log, batches }, unsure: null } : { last: before, unsure: tail };
     logBytes += bytes;
   }
   const short = known.find(({ log, batches }) => log >= newest && (batchesOf.get(log) ?? 0) < batches);
   if (short !== undefined) throw damaged(`log-${short.log}`);
   const acceptor = recovery.end();
   if (acceptor === null) return null;
-  return { acceptor, doubts: recovery.doubts, checkpointBytes: size, uncountedBytes, logBytes, last };
+  return { acceptor, doubts: recovery.doubts, checkpointBytes: size, uncountedBytes, logBytes, ...end };
 }
 
 /** The highest number of a file of that kind; -1: there is none. */
@@ -72,22 +74,29 @@ async function sizeOf(folder: Folder, name: string): Promise<number> {
   return file.size;
 }
 
-/** What is read here was not necessarily synced: it is, when this resolves. */
-async function readFile(
-  folder: Folder,
-  name: string,
-  recovery: Recovery,
-): Promise<{ readonly end: End; readonly size: number; readonly batches: number; readonly after: LogEnd | null }> {
+interface Read {
+  readonly end: End;
+  readonly size: number;
+  readonly batches: number;
+  readonly after: LogEnd | null;
+  /** Its last batch. */
+  readonly tail: Uint8Array | null;
+}
+
+/** What its writer has not come to sync is synced when this resolves; not so what he has tried in vain. */
+async function readFile(folder: Folder, name: string, recovery: Recovery): Promise<Read> {
   const file = await folder.open(name);
   try {
     let batches = 0;
+    let tail: Uint8Array | null = null;
     recovery.after = null;
     const end = await readBatches(name, file, (content) => {
       recovery.take(content);
       batches += 1;
+      tail = content;
     });
     await file.sync();
-    return { end, size: file.size, batches, after: recovery.after };
+    return { end, size: file.size, batches, after: recovery.after, tail };
   } finally {
     await file.close();
   }

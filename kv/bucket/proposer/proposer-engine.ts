@@ -44,6 +44,9 @@ const TICK_MS = 2;
  * ... and while all that runs only waits. Those that wait for their turn are told so much later that it is too late.
  */
 const QUIET_MS = 20;
+/** The more of them wait, the less often they are looked through; and heartbeats get their turn while they are told. */
+const LOOK_MS_EACH = 0.002;
+const LATE_AT_ONCE = 4096;
 const EFFECTS_KEPT = 64;
 /** Nothing was done: the successor of this proposer may be asked. */
 const NOT_DONE: Settled = { kind: 'no_quorum' };
@@ -70,6 +73,7 @@ export class ProposerEngine implements LocalProposer {
   #flushArmed = false;
   #tick: TimerHandle | null = null;
   #tickAtMs = 0;
+  #lookAtMs = 0;
   #isClosed = false;
   view: BucketView | null = null;
   readonly #forgetting: Forgetting;
@@ -173,13 +177,13 @@ export class ProposerEngine implements LocalProposer {
   }
 
   get runningCount(): number {
-    return this.core.running.size + this.#changes.count + this.#admission.waiting.size;
+    return this.core.running.size + this.#changes.waiting.size + this.#admission.waiting.size;
   }
 
   close(): void {
     this.#isClosed = true;
     this.#tick?.cancel();
-    for (const operation of [...this.#changes.all(), ...this.#admission.waiting]) this.#settle(operation, ENDED);
+    for (const operation of [...this.#changes.waiting, ...this.#admission.waiting]) this.#settle(operation, ENDED);
     this.#forgetting.close();
     for (const operation of this.core.running.values()) {
       // one that collects has had its answer
@@ -337,13 +341,20 @@ export class ProposerEngine implements LocalProposer {
     // a Map that has grown old keeps all that passes through it from being collected early
     if (this.core.running.size <= AT_ONCE) this.core.running = new Map(this.core.running);
     stepTime(this.core, this.#look(), this.#effects);
-    for (const operation of this.#changes.late(this.#nowMs)) this.cancel(operation);
-    for (const operation of this.#admission.late(this.#nowMs)) this.cancel(operation);
+    if (this.#nowMs >= this.#lookAtMs) this.#cancelLate();
     this.#startWaiting();
     if (this.#carried < this.#effects.length) this.#pump();
     else if (this.runningCount > 0) this.#armTick(this.#quietMs());
     this.#flush();
   };
+
+  /** Of those that wait for their turn. */
+  #cancelLate(): void {
+    const waiting = [...this.#changes.waiting, ...this.#admission.waiting];
+    const late = waiting.filter(({ deadlineMs }) => this.#nowMs >= deadlineMs);
+    for (const operation of late.slice(0, LATE_AT_ONCE)) this.cancel(operation);
+    if (late.length <= LATE_AT_ONCE) this.#lookAtMs = this.#nowMs + waiting.length * LOOK_MS_EACH;
+  }
 
   /** Until something that runs has to be woken. */
   #quietMs(): number {

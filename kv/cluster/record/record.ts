@@ -145,6 +145,7 @@ export function voteOn(record: BootRecord, request: VoteRequest, mayVote: boolea
   }
   const refusal = stepRefusal(newestOf(chain), request.config);
   if (refusal !== null) return { record, reply: { kind: 'inactive' } };
+  if (compareBallots(request.ballot, vote.acceptedAt) === 0) return { record, reply: { kind: 'accepted' } };
   const vote2: Vote = {
     promised: maxBallot(vote.promised, request.ballot),
     acceptedAt: request.ballot,

@@ -203,10 +203,7 @@ export class Relations {
       return;
     }
     const other = scheduler.find(target);
-    if (other !== undefined) {
-      other.addWatcher(scheduler.countOf(ref), { ref, from: self.pid, name: null });
-      return;
-    }
+    if (other !== undefined) return other.addWatcher(scheduler.countOf(ref), { ref, from: self.pid, name: null });
     const place = scheduler.locate(target);
     if (place === GONE || place === scheduler.thread) this.onDown(ref, self.pid, Exit.noproc);
     else {
@@ -249,9 +246,8 @@ export class Relations {
     }
     const other = scheduler.find(target);
     if (other !== undefined) other.watchers?.delete(this.#scheduler.countOf(ref));
-    else if (scheduler.locate(target) !== scheduler.thread) {
+    else if (scheduler.locate(target) !== scheduler.thread)
       scheduler.route(target, { kind: 'demonitor', from: self.pid, to: target, ref });
-    }
   }
 
   onMonitor(from: Pid, to: Pid | Atom, ref: Ref): void {
@@ -364,7 +360,7 @@ export class Relations {
 
   // The end of a process
 
-  /** Tells of the end of a process, by its links first and then its monitors, and forgets what it held. */
+  /** Tells of the end of a process, who has both by his link before his monitors, and forgets what it held. */
   onEnd(self: ProcessState, reason: unknown): void {
     const scheduler = this.#scheduler;
     if (self.aliases !== null) for (const count of self.aliases) this.#aliases.forget(count);
@@ -378,24 +374,28 @@ export class Relations {
       this.#faraway.forget(self);
       this.#nodeWatchers.forget(self);
     }
-    if (self.links !== null) {
-      for (const link of self.links.values()) {
-        if (!link.active) continue;
-        const other = scheduler.find(link.pid);
-        if (other !== undefined)
-          this.#breakLink(other, self.count, self.pid, other.trapping ? reasonFor(other, reason) : reason);
-        else scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
-      }
-    }
+    for (let call = self.callers; call !== null; call = call.next) this.#tellLink(self, call.caller.count, reason);
     this.#calls.onEnd(self, reason);
     if (self.watchers !== null) {
       for (const [key, { ref, from, name }] of self.watchers) {
         if (name !== null) this.#byName.delete(key);
+        this.#tellLink(self, scheduler.keyOf(from), reason);
         const other = scheduler.find(from);
         if (other !== undefined) this.onDown(ref, from, reasonFor(other, reason));
         else scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
       }
     }
+    if (self.links !== null) for (const key of self.links.keys()) this.#tellLink(self, key, reason);
     self.aliases = self.monitors = self.watchers = self.links = null;
+  }
+
+  #tellLink(self: ProcessState, key: number | string, reason: unknown): void {
+    const link = self.links?.get(key);
+    if (link?.active !== true) return;
+    self.links?.delete(key);
+    const other = this.#scheduler.find(link.pid);
+    if (other === undefined)
+      this.#scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
+    else this.#breakLink(other, self.count, self.pid, other.trapping ? reasonFor(other, reason) : reason);
   }
 }

@@ -1,0 +1,48 @@
+/**
+ * A map in which one key may come and go again and again beside many that stay. A Map of V8 keeps each deleted entry in
+ * the chain of its hash until it is laid out anew, so there that costs as much as the Map is large. Here a key that is
+ * deleted keeps its entry, and its place in the order, until half of all are such.
+ */
+export class SteadyMap<K, V extends object> {
+  readonly #entries: Map<K, V | undefined> = new Map();
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  has(key: K): boolean {
+    return this.get(key) !== undefined;
+  }
+
+  get(key: K): V | undefined {
+    return this.#entries.get(key);
+  }
+
+  set(key: K, value: V): void {
+    if (!this.has(key)) this.#size += 1;
+    this.#entries.set(key, value);
+  }
+
+  delete(key: K): boolean {
+    if (!this.has(key)) return false;
+    this.#entries.set(key, undefined);
+    this.#size -= 1;
+    if (this.#entries.size > 2 * this.#size)
+      for (const [gone, value] of this.#entries) if (value === undefined) this.#entries.delete(gone);
+    return true;
+  }
+
+  clear(): void {
+    this.#entries.clear();
+    this.#size = 0;
+  }
+
+  *values(): Generator<V, void> {
+    for (const value of this.#entries.values()) if (value !== undefined) yield value;
+  }
+
+  *[Symbol.iterator](): Generator<readonly [K, V], void> {
+    for (const [key, value] of this.#entries) if (value !== undefined) yield [key, value];
+  }
+}
