@@ -4,6 +4,7 @@
  */
 import { constants } from 'node:fs';
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
+import { constants as system } from 'node:os';
 import { dirname, join } from 'node:path';
 import { hasCode } from './errors.ts';
 
@@ -201,5 +202,10 @@ export async function syncFolder(path: string): Promise<void> {
 
 /** Is it the error of a disk without room? */
 export function isFull(error: unknown): boolean {
-  return hasCode(error, 'ENOSPC') || hasCode(error, 'EDQUOT');
+  return hasCode(error, 'ENOSPC') || isOverQuota(error);
+}
+
+/** Node has no code for it: it says "Unknown system error". */
+export function isOverQuota(error: unknown): boolean {
+  return (error as NodeJS.ErrnoException | null)?.errno === -system.errno.EDQUOT;
 }

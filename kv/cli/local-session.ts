@@ -109,7 +109,7 @@ async function openSession(quorate: Quorate, events: SessionEvents, historyFile:
 
 /** How often a newcomer asks again when its attempt and the other's met. */
 const PROBES_MAX = 3;
-const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknown'];
+const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknown', 'host_silent'];
 
 /**
  * A newcomer whose cookie is not that of the others gives up. Only a newcomer: a node that has served for a while must

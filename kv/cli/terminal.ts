@@ -3,6 +3,8 @@
  * bound. Typed code runs in the shell's process. Lines of news appear above the prompt, which keeps what was typed so
  * far.
  */
+import { statSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { start } from 'node:repl';
 import type { Readable, Writable } from 'node:stream';
 import { bindGlobals, runTyped } from './evaluator.ts';
@@ -37,13 +39,23 @@ export function runTerminal({ session, input, output, signal, onShow }: Terminal
   noteInterrupts(server);
   runTyped(server, (fn) => session.runInside(() => interruptibly(fn)));
   // A history that cannot be kept is no reason not to work.
-  if (server.terminal) server.setupHistory(session.historyFile, () => {});
+  if (server.terminal && isPrivate(dirname(session.historyFile))) server.setupHistory(session.historyFile, () => {});
   onShow((line) => {
     output.write(server.terminal ? `\r\x1b[K${line}\n` : `${line}\n`);
     server.displayPrompt(true);
   });
   signal.addEventListener('abort', () => server.close(), { once: true });
   return new Promise((resolve) => server.once('exit', () => resolve()));
+}
+
+/** Elsewhere another user could put a link in the place of the history, which Node would follow. */
+function isPrivate(folder: string): boolean {
+  try {
+    const { uid, mode } = statSync(folder);
+    return process.getuid === undefined || (uid === process.getuid() && (mode & 0o022) === 0);
+  } catch {
+    return false;
+  }
 }
 
 /** Ctrl-C can end a piece of code that never returns only while nobody else listens for it. */

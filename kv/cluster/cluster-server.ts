@@ -96,7 +96,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const name = this.self.node;
     const record = (await storage.load()) ?? (await this.#firstRecord(name));
     assertOwner(storage, record, name);
-    this.#keeper = new RecordKeeper(storage, record, env);
+    this.#keeper = new RecordKeeper(storage, record, env, (text) => this.#log('info', text));
     this.#state = createCluster({
       record,
       running: new Map([...args.running].map(([name, { bucket }]) => [name, bucket])),

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { quorumSize, SEATS_MAX } from '../paxos/quorum.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 
 export interface ClusterOptions {
   /**
@@ -53,8 +54,11 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
   if (stateDir === '')
     throw new BadArgumentError('stateDir is empty: give a folder, or leave it out for the default one');
   for (const [option, names] of Object.entries({ founders: options.founders, join })) {
-    if (names === undefined || (Array.isArray(names) && names.every(isNodeName))) continue;
-    throw new BadArgumentError(`${option} must be an array of node names, like ['n1@127.0.0.1']`);
+    if (names === undefined || (Array.isArray(names) && names.every(isDialable))) continue;
+    const also = option === 'join' ? ', or dns:HOST or srv:NAME' : '';
+    throw new BadArgumentError(
+      `${option} must be an array of node names, like ['n1@127.0.0.1'], without ports${also}, not ${describeValue(names, 200)}`,
+    );
   }
   // a cluster of one that names nobody to join is this node alone, whatever number its name ends in
   const isAlone = clusterSize === 1 && join.length === 0;
@@ -87,6 +91,11 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
 /** Also in `startQuorate`, which needs one to begin with. */
 export function isNodeName(name: unknown): name is NodeName {
   return typeof name === 'string' && /^[^@]+@[^@]+$/.test(name);
+}
+
+/** Not with the quotes of a file of variables, nor with one colon: an IPv6 address has more. */
+function isDialable(name: unknown): boolean {
+  return isNodeName(name) && !/["'\s]|@[^:]*:\d+$/.test(name);
 }
 
 /** As `web1` that is to join `n1`: it is no founder, with `web2` or otherwise, and knows only of those. */

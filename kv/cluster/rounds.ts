@@ -118,7 +118,7 @@ function pendingFor(state: ClusterState, plan: Plan, context: StepContext): Pend
   return pending;
 }
 
-/** Prepare, or Accept when the round has its value, to every voter who has not said yes; the own record votes at once. */
+/** Prepare, or Accept when the round has its value, to all who have not said yes; the own record votes at once. */
 function sendVotes(state: ClusterState, round: Round, effects: ClusterEffect[]): void {
   const { chain } = round.plan;
   const base = newestOf(chainOf(state.record, chain));

@@ -198,7 +198,7 @@ function explainLateStart(self: Self, tree: TreeOptions, storage: RecordStorage)
   const what = begun === undefined ? 'the cluster service' : `bucket ${begun.bucket}`;
   return (
     `the store of ${self.node} has not started within ${START_MS} ms: it waited for ${what}; ` +
-    `see whether the boot record in ${storage.place} can be read and written`
+    `see whether the disk with ${storage.place}, or with a folder in it, hangs or is slow`
   );
 }
 

@@ -16,6 +16,7 @@ import { isNodeName, type ClusterOptions } from '../cluster/options.ts';
 import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import type { Discovery } from './discovery.ts';
 import type { HealthListen } from './health-server.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 
 /** `storage: redis([...])`: its members are those servers, and this node is a client of them. */
 export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'partitions' | 'storage'>;
@@ -112,7 +113,7 @@ function assertHealth(health: HealthListen): void {
   assertKnown(health, { port: true, host: true }, 'startQuorate: health');
   const { port, host } = health;
   if (!Number.isInteger(port) || port < 0 || port > 65_535)
-    throw new BadArgumentError(`startQuorate: health.port must be a port, not ${String(port)}`);
+    throw new BadArgumentError(`startQuorate: health.port must be a port, not ${describeValue(port)}`);
   if (host !== undefined && typeof host !== 'string')
     throw new BadArgumentError(`startQuorate: health.host must be an address or a name, not ${String(host)}`);
 }

@@ -105,7 +105,7 @@ function addressOf(text: string, variable: string): NonNullable<QuorateOptions['
   const [, bracketed, plain, port] =
     /^(?:\[([\da-f:.]+)\]|([^:[\]]*|[\da-f:.]*:[\da-f.]*:[\da-f:.]*))(?::(\d{1,5}))?$/i.exec(text) ?? [];
   const host = bracketed ?? plain;
-  if (host === undefined || Number(port ?? 0) > 65_535)
+  if (host === undefined || /^[1-9]\d*$/.test(host) || Number(port ?? 0) > 65_535)
     throw new BadArgumentError(`${variable} must be HOST, HOST:PORT or :PORT, not ${text}`);
   return { ...(host === '' ? {} : { host }), ...(port === undefined ? {} : { port: Number(port) }) };
 }

@@ -1,6 +1,7 @@
 /** The options of `quorate.observe`, checked before anything starts. */
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { assertFlags, assertKnown } from '../../runtime/process/assert-options.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 
 export interface ObserveOptions {
   /** Default: a free one, which `url` has. */
@@ -38,7 +39,7 @@ export function assertObserveOptions(options: ObserveOptions): void {
   assertKnown(options, NAMES, 'observe');
   assertFlags(options, ['actions'], 'observe');
   const { port = 0, host, hosts = [], token, signal } = options;
-  if (!Number.isInteger(port) || port < 0 || port > 65_535) refuse(`port must be a port, not ${String(port)}`);
+  if (!Number.isInteger(port) || port < 0 || port > 65_535) refuse(`port must be a port, not ${describeValue(port)}`);
   if (host !== undefined && (typeof host !== 'string' || host === ''))
     refuse(`host must be an address or a name, not ${String(host)}`);
   if (!Array.isArray(hosts) || hosts.some((name) => typeof name !== 'string'))

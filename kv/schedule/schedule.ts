@@ -148,6 +148,7 @@ async function resume(name: string): Promise<void> {
  *
  * Rejects as `pause` does, with `aborted` when `signal` is aborted (the run is not), and with `unknown` when the
  * schedule is removed meanwhile, or when a job asks for a run that begins after its own: that need not be waited for.
+ * With `system_limit` when a hundred runs wait already.
  */
 function run(name: string, options: Pick<WatchOptions, 'signal'> = {}): Promise<PastTick> {
   const ended = runOnce(name, options);

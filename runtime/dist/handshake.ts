@@ -93,6 +93,8 @@ export interface HandshakeStep<State> {
   readonly effects: readonly HandshakeEffect[];
 }
 
+const OWN_NAME =
+  'another has it too, or this one has dialled itself; without EPMD run one node per host, or give resolve';
 const DONE = { phase: 'done' } as const;
 
 /** The dialler speaks first. */
@@ -174,7 +176,7 @@ export function decideAcceptor(
     case 'alive':
       return { state: { phase: 'stillAlive', claim }, effects };
     case 'not_allowed':
-      return failed('not_allowed', `${claim.name} may not connect`, effects);
+      return failed('not_allowed', `${claim.name} is this node's own name: ${OWN_NAME}`, effects);
   }
 }
 

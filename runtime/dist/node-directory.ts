@@ -56,6 +56,7 @@ export function createResolveDirectory(resolve: ResolveNode): NodeDirectory {
 /** Where to dial, or why that is not known. */
 export async function findAddress(directory: NodeDirectory, node: Atom): Promise<Address | CloseReason> {
   const found = await directory.lookup(node);
-  // a host that is down says as little of its nodes as one that has none
-  return typeof found !== 'string' || isOutOfHandles(found) ? found : UNKNOWN_NODE;
+  if (typeof found !== 'string' || isOutOfHandles(found) || found === 'host_unknown') return found;
+  // a host without an EPMD has no nodes
+  return found === 'timeout' || found === 'unreachable' ? 'host_silent' : UNKNOWN_NODE;
 }

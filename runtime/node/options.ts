@@ -11,6 +11,7 @@ import type { EpmdOptions, WireLimits } from '../thread/control.ts';
 import { assertLogger, type Logger } from '../log.ts';
 import type { TlsOptions } from '../transport/tls.ts';
 import type { Transport } from '../transport/transport.ts';
+import { describeValue } from '../term/describe-value.ts';
 
 export interface NodeOptions {
   /** `name@host`, ASCII. Without it the node is not distributed: it knows no others and opens no port. */
@@ -182,7 +183,7 @@ function assertPlaces(of: string, { listen = {}, modules = {}, epmd, tls, ...tim
   assertKnown(tls, TLS, `${of}: tls`);
   const { port } = listen;
   if (port !== undefined && (!Number.isInteger(port) || port < 0 || port > 65_535)) {
-    throw new BadArgumentError(`${of}: listen.port must be a port from 0 to 65535, not ${String(port)}`);
+    throw new BadArgumentError(`${of}: listen.port must be a port from 0 to 65535, not ${describeValue(port)}`);
   }
   for (const name of ['netTicktimeMs', 'silenceMs'] as const) {
     const ms: unknown = times[name];

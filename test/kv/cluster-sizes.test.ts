@@ -83,6 +83,8 @@ test('options that could not work are refused before anything starts', async () 
     await refused({ port: 4000 } as never, /there is no option port; it is listen: { port }/);
     // taken for the other word it would found a second cluster
     await refused({ bootstrap: 'Join' as never }, /bootstrap must be 'new' or 'join', not Join/);
+    await refused({ founders: ['n1@127.0.0.1:7000'] }, /without ports, not \["n1@127.0.0.1:7000"\]/);
+    await refused({ join: ['"n1@127.0.0.1"'] }, /or dns:HOST/);
     await refused({ founders: ['n1'] }, /founders must be an array of node names/);
     await refused({ buckets: 'sessions' as never }, /buckets must be an array/);
     await refused({ globalNames: 'no' as never }, /globalNames must be true or false/);
@@ -135,7 +137,9 @@ test('nodes that are to join others of another name found no cluster of their ow
     const [web] = (await Promise.all(starting)) as [Quorate, Quorate];
     await assert.rejects(web.waitForQuorum({ timeoutMs: 1000 }), /connected to none of n1@127.0.0.1 yet/);
     const first = await cluster.start(1);
-    await eventually(() => /connected to n1@127.0.0.1, where none is founded/.test(web.health().waits.join()));
+    await eventually(() =>
+      /connected to n1@127.0.0.1, where none is founded.*that is for its founders/.test(web.health().waits.join()),
+    );
     await (await cluster.start(2)).waitForQuorum();
     await first.waitForQuorum();
     await eventually(() => /a seat is kept for the founder n3/.test(web.status?.waits.join() ?? ''));

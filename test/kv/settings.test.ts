@@ -35,7 +35,7 @@ test('an address has a host, a port, or both', () => {
   assert.deepEqual(listen(':7000'), { port: 7000 });
   assert.deepEqual(listen('::1'), { host: '::1' });
   assert.deepEqual(listen('[::1]:7000'), { host: '::1', port: 7000 });
-  for (const wrong of ['server:port', 'server:70000', '[::1'])
+  for (const wrong of ['server:port', 'server:70000', '[::1', '7000'])
     assert.throws(() => listen(wrong), { code: 'badarg', message: /^QUORATE_LISTEN must be HOST, HOST:PORT/ });
 });
 

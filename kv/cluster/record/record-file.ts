@@ -12,7 +12,7 @@ import { FolderInUse, isLockThere, lockFolder, type FolderLock } from './folder-
 import { endsInTime, HANGS } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
-import { makeFolder, syncFolder } from '../../../runtime/files.ts';
+import { isOverQuota, makeFolder, syncFolder } from '../../../runtime/files.ts';
 
 const RECORD_FILE = 'record.json';
 /** Beside it: what this node keeps of buckets that are on disk. */
@@ -52,7 +52,7 @@ export async function openRecordFile(stateDir: string, lockName?: string): Promi
     place: stateDir,
     folder: stateDir,
     lockName: lock.name,
-    load: () => inTurn(async () => (last = (await loadRecord(stateDir)) ?? (await assertBlank(stateDir)))),
+    load: () => inTurn(async () => (last = (await loadDurable(stateDir)) ?? (await assertBlank(stateDir)))),
     save: (record) => inTurn(() => save(record)),
     release: () =>
       inTurn(() =>
@@ -180,6 +180,15 @@ async function assertBlank(stateDir: string): Promise<null> {
   );
 }
 
+/** Who wrote it may have been killed before its name was synced. */
+async function loadDurable(stateDir: string): Promise<BootRecord | null> {
+  const loaded = syncFolder(stateDir)
+    .catch(() => undefined) // the next save says what is wrong there
+    .then(() => loadRecord(stateDir));
+  if (await endsInTime(loaded, realEnv)) return loaded;
+  throw new StateError('state_unusable', `cannot read the boot record in ${stateDir} (${HANGS}): see to that disk`);
+}
+
 async function loadRecord(stateDir: string): Promise<BootRecord | null> {
   const path = join(stateDir, RECORD_FILE);
   const text = await readIfThere(path);
@@ -249,7 +258,6 @@ async function writeNew(path: string, text: string): Promise<void> {
 
 const REMEDIES: Readonly<Record<string, string>> = {
   ENOSPC: 'free some space there; ',
-  EDQUOT: 'free some space there, or raise the quota; ',
   EMFILE: 'this process has too many files open, see ulimit -n; ',
   ENFILE: 'the system has too many files open; ',
   EROFS: 'mount it for writing; ',
@@ -258,6 +266,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
 /** What would help, with a semicolon; empty when that is not known. */
 export function remedyOf(error: unknown, access = 'write'): string {
   if (hasCode(error, 'EACCES') || hasCode(error, 'EPERM')) return `let this user ${access} there; `;
+  if (isOverQuota(error)) return 'free some space there, or raise the quota; ';
   return REMEDIES[(error as NodeJS.ErrnoException).code ?? ''] ?? '';
 }
 

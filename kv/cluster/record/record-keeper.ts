@@ -6,17 +6,23 @@ import type { RecordStorage } from './record-storage.ts';
 
 const AGAIN_MS = 500;
 const AGAIN_MAX_MS = 8000;
+/** So many saves in a row that take so long are worth a line. */
+const SLOW_SAVES = 3;
+const SLOW_MS = 500;
 
 export class RecordKeeper {
   /** What the storage holds. */
   saved: BootRecord;
   readonly #storage: RecordStorage;
   readonly #env: Env;
+  readonly #say: (text: string) => void;
+  #slowSaves = 0;
   #failures = 0;
   #dueAt = 0;
   #isSaving = false;
 
-  constructor(storage: RecordStorage, saved: BootRecord, env: Env) {
+  constructor(storage: RecordStorage, saved: BootRecord, env: Env, say: (text: string) => void) {
+    this.#say = say;
     this.#storage = storage;
     this.saved = saved;
     this.#env = env;
@@ -30,6 +36,7 @@ export class RecordKeeper {
   /** Null when it is durable; else why not, in words. */
   async save(record: BootRecord): Promise<string | null> {
     const isNew = record !== this.saved;
+    const beganMs = this.#env.now();
     try {
       await this.#saveInTime(record);
     } catch (error) {
@@ -38,9 +45,17 @@ export class RecordKeeper {
       return `${(error as Error).message}; ${TRIED_AGAIN}, and until then this node keeps its values, but gives no votes on who is a member`;
     }
     this.saved = record;
+    this.#noteTime(this.#env.now() - beganMs);
     // an old record may fit where a new one does not: that is no reason to be quick again
     if (isNew) this.#failures = 0;
     return null;
+  }
+
+  #noteTime(tookMs: number): void {
+    this.#slowSaves = tookMs < SLOW_MS ? 0 : this.#slowSaves + 1;
+    if (this.#slowSaves !== SLOW_SAVES) return;
+    const took = `saving the boot record in ${this.#storage.place} takes ${Math.round(tookMs)} ms`;
+    this.#say(`${took}: starts and changes of members wait for that many times; see to that disk`);
   }
 
   /** One that is given up may still be written, as may one that fails: the storage holds this record or the former. */

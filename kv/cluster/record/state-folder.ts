@@ -1,5 +1,5 @@
 /** Where nodes keep what they remember. */
-import { homedir } from 'node:os';
+import { homedir, userInfo } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { StateError } from '../../errors.ts';
 
@@ -15,7 +15,7 @@ export function userStateFolder(environment: NodeJS.ProcessEnv = process.env): s
 
 function home(): string {
   try {
-    return homedir();
+    return isAbsolute(homedir()) ? homedir() : userInfo().homedir;
   } catch (cause) {
     const remedy = 'give one by stateDir or QUORATE_STATE_DIR, to the command by --state-dir, or set XDG_STATE_HOME';
     throw new StateError('state_unusable', `this user has no home for a state folder: ${remedy}`, { cause });

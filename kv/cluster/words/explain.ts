@@ -131,14 +131,23 @@ function explainFounding(state: ClusterState): string {
     if (there.some((other) => state.peers.get(other)?.refusal != null))
       return `${name} waits for a cluster that it fits`;
     if (there.length > 0)
-      return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet`;
-    return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet`;
+      return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet${foundersText(state)}`;
+    return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet${obstaclesText(state, known)}`;
   }
   const needed = quorumSize(clusterSize);
   const there = `no cluster yet: ${here.length} of ${founders.length} founders are here`;
   if (here.length >= needed) return `${there}, and about to found it`;
   const missing = founders.filter((founder) => !here.includes(founder));
+  if (missing.length === 0) return `${there}, ${needed} nodes are needed; start others that name this founder`;
   return `${there}, ${needed} are needed${startText(state, missing)}`;
+}
+
+/** As when nodes have new names at each deploy, and all have stopped. */
+function foundersText(state: ClusterState): string {
+  const { founders } = state.settings;
+  if (founders.includes(state.record.name)) return "; with bootstrap: 'join' it founds none";
+  const gone = 'only if those and their cluster are gone for good, give all nodes one list of founders that run';
+  return `; that is for its founders, ${list(founders)}: ${gone}`;
 }
 
 /** Those of them that run are named elsewhere: by `explainUnreachable`, `explainNoQuorum`, or as refused. */
@@ -146,8 +155,26 @@ function startText(state: ClusterState, missing: readonly NodeName[]): string {
   const absent = missing.filter(
     (name) => (unreachableText(state, name) ?? state.peers.get(name)?.refusal) == null && !isBlank(state, name),
   );
-  return absent.length === 0 ? '' : `; start ${list(absent)}`;
+  return absent.length === 0 ? '' : `; start ${list(absent)}${obstaclesText(state, absent)}`;
 }
+
+function obstaclesText(state: ClusterState, absent: readonly NodeName[]): string {
+  const found = OBSTACLES.flatMap(([reasons, words]) => {
+    const names = absent.filter((name) => reasons.includes(state.unreachable.get(name) ?? ''));
+    return names.length === 0 ? [] : `${list(names)}: ${words}`;
+  });
+  return found.length === 0 ? '' : ` (${found.join('; ')})`;
+}
+
+/** What a dial finds when a machine is off, and also when the node runs. */
+const OBSTACLES: readonly (readonly [reasons: readonly string[], words: string])[] = [
+  [['host_unknown'], 'no address is found for the host, see DNS'],
+  [['host_silent'], "the host does not answer at EPMD's port, see whether it is up and a firewall lets that in"],
+  [
+    ['setup_timeout', 'timeout', 'unreachable'],
+    "no answer at the node's own port, see whether a firewall lets that in",
+  ],
+];
 
 /** Nodes that answer and cannot be connected, each with what would help. */
 export function explainUnreachable(state: ClusterState): readonly string[] {

@@ -124,9 +124,8 @@ export class Relations {
   /** The other end of a link is gone: acts only while this side still holds it active. */
   #breakLink(self: ProcessState, key: number | string, from: Pid, reason: unknown): void {
     const link = self.links?.get(key);
-    if (link === undefined) return;
     self.links?.delete(key);
-    if (!link.active) return;
+    if (link?.active !== true) return;
     const effect = effectOfLinkExit(reason, self.trapping);
     if (effect.kind === 'message') self.deliver(createExitMessage(from, reason));
     else if (effect.kind === 'terminate') this.#scheduler.terminate(self, effect.reason);

@@ -1,5 +1,8 @@
 /** In a program of its own, since it sends itself the signal. */
 import assert from 'node:assert/strict';
+import { chmodSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -39,4 +42,17 @@ test('Ctrl-C ends a loop that awaits what the package answers', async () => {
   assert.equal(asked, before + 2);
   input.end();
   await ended;
+});
+
+test('no history is kept where another user could put a link in its place', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-history-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const session = { name: 'n1', bindings: {}, historyFile: join(folder, 'h'), runInside: (fn: () => void) => fn() };
+  for (const mode of [0o777, 0o700]) {
+    chmodSync(folder, mode);
+    const [input, output] = [new PassThrough(), Object.assign(new PassThrough(), { isTTY: true }).resume()];
+    input.end();
+    await runTerminal({ session, input, output, signal: new AbortController().signal, onShow: () => undefined });
+    assert.equal(existsSync(session.historyFile), mode === 0o700);
+  }
 });

@@ -121,6 +121,13 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       faults: { hangDisk: [1, 3], replace: [0, 2], grow: [0, 1], crash: [0, 3], killBucket: [0, 1], break: [0, 2] },
     },
   ),
+  createClusterScenario('slow-disks', 'whole nodes whose votes on members take seconds, and are asked for again', {
+    isLong: true,
+    surplus: [1, 1],
+    busyMs: [8000, 15_000],
+    saveMs: [[300, 1200]],
+    faults: { replace: [0, 2], grow: [0, 1], crash: [0, 3], stop: [0, 1], break: [0, 3], partition: [0, 1] },
+  }),
   createClusterScenario('membership', 'whole nodes that get and lose seats: growing, shrinking, one for another', {
     isLong: true,
     surplus: [1, 2],
