@@ -21,6 +21,8 @@ import { World } from './world.ts';
 
 /** Virtual time within which a phase must have come to its end. */
 const PATIENCE_MS = 60_000;
+/** With slow disks: five nodes that found three buckets and take their seats one by one save about a hundred times. */
+const SAVES_MAX = 150;
 
 class Run {
   readonly world: World;
@@ -102,7 +104,7 @@ class Run {
 
   async #until(isOver: () => boolean, describe: () => string): Promise<void> {
     const { world } = this;
-    await world.run(world.nowMs + PATIENCE_MS, () => {
+    await world.run(world.nowMs + Math.max(PATIENCE_MS, SAVES_MAX * world.parameters.saveMs[1]), () => {
       this.#check();
       return isOver();
     });
