@@ -14,19 +14,24 @@ export interface ModuleStart {
   readonly args?: readonly unknown[];
 }
 
-/** For what is about to be copied, after which nothing tells where it came from. @throws `notsup` */
-export function assertOwn(start: ModuleStart, what: string): void {
+/** Also for what is about to be copied, after which nothing tells where it came from. @throws `notsup` */
+export function assertOwn(start: object, what: string): void {
   if (isForeign(start)) throw new QuorateError('notsup', `${what}: its module was named by another node`);
 }
 
 type AnyFunction = (...args: unknown[]) => unknown;
 
-/** `what` begins the message of an error. @throws (rejects) `module_not_found`, `module_failed`, `undef`, `badarg` */
-export async function loadFunction(self: Self, { module, exported }: ModuleStart, what: string): Promise<AnyFunction> {
-  const { spawner } = innerOf(self).scheduler;
-  return (await spawner.loadFunction(module, exported, what)) as AnyFunction;
+/**
+ * `what` begins the message of an error.
+ *
+ * @throws (rejects) `module_not_found`, `module_failed`, `undef`, `badarg`, `notsup`
+ */
+export async function loadFunction(self: Self, start: ModuleStart, what: string): Promise<AnyFunction> {
+  assertOwn(start, what);
+  return (await innerOf(self).scheduler.spawner.loadFunction(start.module, start.exported, what)) as AnyFunction;
 }
 
-export function loadExport(self: Self, { module, exported }: ModuleStart, what: string): Promise<unknown> {
-  return innerOf(self).scheduler.spawner.loadExport(module, exported, what);
+export async function loadExport(self: Self, start: ModuleStart, what: string): Promise<unknown> {
+  assertOwn(start, what);
+  return innerOf(self).scheduler.spawner.loadExport(start.module, start.exported, what);
 }

@@ -17,7 +17,7 @@ import { describeTerm } from '../../runtime/term/describe.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
 import { Pid } from '../../runtime/term/pid.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { loadExport } from './load.ts';
+import { assertOwn, loadExport } from './load.ts';
 import { canonicalId } from './canonical-id.ts';
 
 /** What a name of a `{ via }` is looked up in. All of it works on any thread that has the registry. */
@@ -218,6 +218,7 @@ export function keptTerm(ref: ViaName | GlobalName): unknown {
 /** A name as it can be sent to another thread. @throws `badarg` for a registry without `module` */
 export function packName(name: ServerName | undefined): unknown {
   if (name === undefined || !isKeptName(name) || 'global' in name) return name;
+  assertOwn(name.via, 'a registry of names');
   const { module, name: own, exported = own } = name.via;
   if (module !== undefined && exported !== undefined) return { via: { module, exported }, name: name.name };
   throw new BadArgumentError(

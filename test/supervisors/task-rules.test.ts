@@ -4,6 +4,8 @@ import { test } from 'node:test';
 import { atom, Exit, isDown, type Pid, type Self } from '../../runtime/index.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
 import { Agent, Pg, Task, TaskSupervisor } from '../../supervisors/index.ts';
+import { loadExport, loadFunction } from '../../supervisors/start/load.ts';
+import { packName } from '../../supervisors/start/names.ts';
 import { createTestNode } from './kit.ts';
 
 const node = createTestNode();
@@ -59,6 +61,19 @@ test('what is from a peer names no module for an agent or a task', () =>
     await assert.rejects(Agent.get(agent, named), { code: 'notsup' });
     await assert.rejects(TaskSupervisor.startTask(tasks, named), { code: 'notsup' });
     await assert.rejects(Task.asyncPlaced(named), { code: 'notsup' });
+  }));
+
+test('nor does it by the extraArguments of a supervisor, or as a registry', () =>
+  node.run(async (self) => {
+    self.trapExit(true);
+    const named = { module: 'data:text/javascript,export const f = () => 1', exported: 'f' };
+    const args = { extraArguments: [named, null] };
+    markForeign(args);
+    await assert.rejects(TaskSupervisor.startLink(args), /extra_?arguments/i);
+    // whichever way it takes to where modules are loaded
+    await assert.rejects(loadFunction(self, named, 'task'), { code: 'notsup' });
+    await assert.rejects(loadExport(self, named, 'task'), { code: 'notsup' });
+    assert.throws(() => packName({ via: named as never, name: 1 }), { code: 'notsup' });
   }));
 
 test('nobody may join a group; what is no pid cannot leave one', () =>

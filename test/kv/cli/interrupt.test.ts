@@ -50,8 +50,9 @@ test('no history is kept where another user could put a link in its place', asyn
   const session = { name: 'n1', bindings: {}, historyFile: join(folder, 'h'), runInside: (fn: () => void) => fn() };
   for (const mode of [0o777, 0o700]) {
     chmodSync(folder, mode);
-    const [input, output] = [new PassThrough(), Object.assign(new PassThrough(), { isTTY: true }).resume()];
-    input.end();
+    const [input, output] = [new PassThrough(), Object.assign(new PassThrough(), { isTTY: true })];
+    output.on('data', (text) => String(text).includes('42000') && input.end());
+    input.write('6000 * 7\n');
     await runTerminal({ session, input, output, signal: new AbortController().signal, onShow: () => undefined });
     assert.equal(existsSync(session.historyFile), mode === 0o700);
   }
