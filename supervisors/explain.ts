@@ -24,7 +24,7 @@ const RIGHT_FLAGS: ReadonlyMap<string, string> = new Map([
   ['invalid_period', 'periodMs is a number of milliseconds above 0'],
   ['invalid_auto_shutdown', "it is 'never', 'anySignificant' or 'allSignificant'"],
   ['invalid_max_children', 'it is a whole number from 0, or Infinity'],
-  ['invalid_extra_arguments', 'they are a list'],
+  ['invalid_extra_arguments', 'they are a list, and not from another node'],
 ]);
 
 const about = (what: string, why: Explained): Explained => ({ ...why, text: `${what}: ${why.text}` });

@@ -293,6 +293,7 @@ export function readReplies(
   batch: ReplyBatch,
   asked: ReadonlyMap<number, Asked>,
   take: (message: RegisterReply) => void,
+  onLate?: (round: number) => void,
 ): void {
   const { epoch, bytes, roundMax } = batch;
   const reader = new FieldReader(bytes, roundMax);
@@ -302,6 +303,7 @@ export function readReplies(
     const question = asked.get(round);
     const reply = readReply(reader, batch, code, question?.ballot ?? { epoch, round, proposer: 0 });
     if (question !== undefined || code === OLD_EPOCH || code === BEHIND) take(reply);
+    else onLate?.(round);
   }
 }
 

@@ -1,14 +1,16 @@
 /** Who gets the seat of a member that stops or is gone, and how long one that stops stays for that. */
+import { isZero } from '../paxos/ballot.ts';
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { hasMember, hasRecord, memberNamed } from './config.ts';
 import { bucketThere, isKept, newcomers, ownBoot, presentMembers, votingMembers } from './evidence.ts';
 import { mergingMembers } from './merging.ts';
 import { isGuest } from './messages/hello.ts';
-import { bucketsThatList, chainOf, isRetired, newestOf } from './record/record.ts';
+import { bucketsThatList, chainOf, epochOf, isRetired, newestOf } from './record/record.ts';
 import type { ClusterState, OpenRequest, StepContext } from './state.ts';
 
-/** For how long a node that stops stays when its heir gets no further. */
+/** For how long a node that stops stays when its heir gets no further: longer when all has been slow so far. */
 const HAND_OVER_MS = 15_000;
+const HAND_OVER_MS_MAX = 60_000;
 
 /** Nodes without a seat; first those that run most of the buckets that run here, as only they can take values over. */
 export function heirs(state: ClusterState, own: Config): readonly Incarnation[] {
@@ -72,8 +74,12 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   const buckets = [...state.running.keys()];
   const merging = buckets.flatMap((bucket) => mergingMembers(state, own, bucket));
   if (merging.length === 0 && !isRetired(state.record) && newcomers(state, own).length === 0) return;
-  const progress = JSON.stringify([own.epoch, merging]);
-  if (progress !== open.progress) open.until = now + HAND_OVER_MS;
+  // each of these takes a save, which may take seconds; and none changes for ever, as ballots may
+  const chains = [state.record.system, ...buckets.map((bucket) => chainOf(state.record, bucket))];
+  const steps = chains.map((chain) => [epochOf(chain), isZero(chain.vote.promised), chain.vote.config === null]);
+  const progress = JSON.stringify([steps, merging]);
+  const patienceMs = Math.min(HAND_OVER_MS_MAX, Math.max(HAND_OVER_MS, 4 * (now - open.sinceMs)));
+  if (progress !== open.progress) open.until = now + patienceMs;
   open.progress = progress;
 }
 

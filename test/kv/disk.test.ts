@@ -69,6 +69,17 @@ for (const then of ['reads', 'writes'] as const) {
   });
 }
 
+test('one that nobody writes to does not gather a log with each start', async () => {
+  const member = new Member(1);
+  await member.start();
+  await member.write('key', 'value');
+  for (let life = 0; life < 40; life++) {
+    await member.close();
+    await member.start();
+    await until(() => member.disk.names().length < 22, 'a checkpoint', 5000);
+  }
+});
+
 const controls: readonly (readonly [Control, string])[] = [
   ['repliesEarly', 'a reply before the sync'],
   ['syncsAgain', 'a failed sync that is tried again'],

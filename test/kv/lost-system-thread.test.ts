@@ -200,8 +200,8 @@ test('a thread that dies again while it dials leaves one store, and its peers ar
   const a = await startQuorate({ ...options, stateDir, resolve });
   t.after(() => a.stop().then(() => rmSync(stateDir, { recursive: true })));
   await a.ready();
-  await a.node.connect(other.name);
-  await until(() => a.node.nodes().includes(other.name));
+  // those are dialled again of which the program was told
+  await Promise.all([new Promise((told) => a.node.on('nodeup', told)), a.node.connect(other.name)]);
   const told: string[] = [];
   a.node.on('thread', (_, what) => told.push(what));
   await loseThread(a);

@@ -1,6 +1,7 @@
 /** A vote on who is a member is saved before it is given: however long that takes, the members come to agree. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { PaxosKV } from '../../kv/index.ts';
 import { SlowWorld } from './kit/slow-world.ts';
 
 for (const [nodes, saveMs] of [
@@ -22,3 +23,26 @@ for (const [nodes, saveMs] of [
     assert.ok((await world.untilReady(30 * saveMs)) < Infinity, 'it does not vote');
   });
 }
+
+for (const [who, place] of Object.entries({ 'a member': 0, 'a node without a seat': 3 })) {
+  test(`${who} writes although a sync takes longer than an attempt is waited for at first`, async (t) => {
+    const world = new SlowWorld(1, 1, 4, { clusterSize: 3, storage: 'disk' });
+    t.after(() => world.end());
+    await world.slowDownTo(1200);
+    for (const key of [1, 2, 3]) {
+      const put = world.sites[place]?.quorate?.node.run(() => PaxosKV.put(key, 'value'));
+      assert.deepEqual(await world.settled(put), { ok: true, value: 'value' });
+    }
+  });
+}
+
+test('the only member stays until its heir has the values, while each step takes seconds', async (t) => {
+  const world = new SlowWorld(1, 1, 2, { clusterSize: 1, founders: ['n1@127.0.0.1'] });
+  t.after(() => world.end());
+  await world.slowDownTo(7000);
+  const [member, heir] = world.sites;
+  assert.ok(member && heir?.quorate);
+  await world.settled(heir.quorate.node.run(() => PaxosKV.put('key', 1)));
+  await world.settled(world.stop(member));
+  assert.deepEqual(await world.settled(heir.quorate.node.run(() => PaxosKV.get('key'))), { ok: true, value: 1 });
+});

@@ -69,7 +69,7 @@ test('nor does it by the extraArguments of a supervisor, or as a registry', () =
     const named = { module: 'data:text/javascript,export const f = () => 1', exported: 'f' };
     const args = { extraArguments: [named, null] };
     markForeign(args);
-    await assert.rejects(TaskSupervisor.startLink(args), /extra_?arguments/i);
+    await assert.rejects(TaskSupervisor.startLink(args), /extra arguments .* not from another node/);
     // whichever way it takes to where modules are loaded
     await assert.rejects(loadFunction(self, named, 'task'), { code: 'notsup' });
     await assert.rejects(loadExport(self, named, 'task'), { code: 'notsup' });

@@ -143,6 +143,7 @@ export class AcceptorDisk {
     if (unsure !== null) this.#putBack(unsure);
     this.#log = (await this.#beginLog().catch((error: unknown) => this.#fail(error))) ?? null;
     this.#logBytes = logBytes;
+    this.#arm(); // one that nobody writes to would gather a log with each start
   }
 
   /**

@@ -95,7 +95,7 @@ async function readFile(folder: Folder, name: string, recovery: Recovery): Promi
       batches += 1;
       tail = content;
     });
-    await file.sync();
+    if (file.size > 0) await file.sync();
     return { end, size: file.size, batches, after: recovery.after, tail };
   } finally {
     await file.close();

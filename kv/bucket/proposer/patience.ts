@@ -1,16 +1,66 @@
-/**
- * Replies wait behind each other. While large ones arrive, an attempt that has none yet is slow and not lost: to make
- * it again would put its value on the wire once more, and the line would never get shorter.
- */
+/** How long an attempt waits for its replies: one that is slow is not lost, and the next would be no quicker. */
 import type { RegisterReply } from '../../paxos/messages.ts';
-import type { Proposer } from '../../paxos/proposer-state.ts';
+import type { Operation } from '../../paxos/operation.ts';
+import { PROPOSER_LIMITS, type Proposer, type ProposerLimits } from '../../paxos/proposer-state.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 
 const LARGE_BYTES = 16 * 1024;
 /** After so long it is lost, whatever else arrives. */
 const ATTEMPT_MS_MAX = 20_000;
+const GIVEN_UP_MAX = 1024;
+/** With each write that was quicker. */
+const DECAY = 0.9;
+const FORGET_MS = 60_000;
 
-export function waitBehind({ running, config, limits }: Proposer, reply: RegisterReply, nowMs: number): void {
+/**
+ * Limits that follow slow disks and long links. Only replies make them longer, never silence: after a partition a
+ * proposer is as quick to try again as before.
+ */
+export class Patience {
+  readonly limits: ProposerLimits & { attemptMs: number } = { ...PROPOSER_LIMITS };
+  /** By round, how long those attempts were waited for whose time ran out. */
+  readonly #givenUp: Map<number, number> = new Map();
+  #measuredMs = 0;
+
+  onBackOff({ ballot, sentAtMs }: Operation, nowMs: number): void {
+    if (nowMs - sentAtMs < this.limits.attemptMs) return;
+    this.#measuredMs = nowMs;
+    if (this.#givenUp.size >= GIVEN_UP_MAX) this.#givenUp.clear();
+    this.#givenUp.set(ballot.round, this.limits.attemptMs);
+  }
+
+  onReply(proposer: Proposer, reply: RegisterReply, nowMs: number): void {
+    waitBehind(proposer, reply, nowMs);
+    this.onHeard(reply.ballot.round);
+  }
+
+  readonly onHeard = (round: number): void => {
+    const waitedMs = this.#givenUp.size === 0 ? undefined : this.#givenUp.get(round);
+    if (waitedMs === undefined) return;
+    this.#givenUp.delete(round);
+    this.#allow(Math.max(this.limits.attemptMs, 3 * waitedMs));
+  };
+
+  /** The time of a read says nothing: it waits for no disk. */
+  onDone({ isExposed, sentAtMs }: Operation, nowMs: number): void {
+    const { attemptMs } = this.limits;
+    if (attemptMs === PROPOSER_LIMITS.attemptMs) return;
+    if (isExposed) {
+      this.#measuredMs = nowMs;
+      this.#allow(Math.max(DECAY * attemptMs, 3 * Math.min(attemptMs, nowMs - sentAtMs)));
+    } else if (nowMs - this.#measuredMs > FORGET_MS) this.#allow(0);
+  }
+
+  #allow(wantedMs: number): void {
+    this.limits.attemptMs = Math.max(PROPOSER_LIMITS.attemptMs, Math.floor(Math.min(wantedMs, ATTEMPT_MS_MAX)));
+  }
+}
+
+/**
+ * Replies wait behind each other. To make an attempt again while large ones arrive would put its value on the wire once
+ * more, and the line would never get shorter.
+ */
+function waitBehind({ running, config, limits }: Proposer, reply: RegisterReply, nowMs: number): void {
   const value = reply.kind === 'state' || reply.kind === 'promise' ? reply.cell?.value : undefined;
   if (typeof value !== 'string' || value.length < LARGE_BYTES || config === null) return;
   for (const operation of running.values()) {

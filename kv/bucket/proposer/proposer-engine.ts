@@ -32,7 +32,7 @@ import { ChangeQueue } from './change-queue.ts';
 import { Forgetting } from './forgetting.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
-import { waitBehind } from './patience.ts';
+import { Patience } from './patience.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
 import type { LocalProposer, Needs } from '../partition.ts';
@@ -66,6 +66,7 @@ export class ProposerEngine implements LocalProposer {
     () => this.hasQuorum(),
     () => (this.#ownPlace < 0 ? null : this.#shared.table.core),
   );
+  readonly #patience: Patience = new Patience();
   #isPumping = false;
   #nowMs = 0;
   #batches: Batches | null = null;
@@ -84,7 +85,7 @@ export class ProposerEngine implements LocalProposer {
     this.#self = self;
     const { env } = shared;
     this.#forgetting = new Forgetting(env, (messages) => this.#forget(messages));
-    this.core = createProposer(Math.floor(env.random() * 2 ** 53));
+    this.core = createProposer(Math.floor(env.random() * 2 ** 53), this.#patience.limits);
     this.#overtaken = new Overtaken(shared, this.core);
   }
 
@@ -117,16 +118,17 @@ export class ProposerEngine implements LocalProposer {
     if (this.#batches?.isAsked(batch) !== true) return;
     const now = this.#look();
     stepClock(this.core, batch.clock);
-    readReplies(batch, this.core.running, (reply) => {
-      waitBehind(this.core, reply, now);
+    const take = (reply: RegisterReply): void => {
+      this.#patience.onReply(this.core, reply, now);
       stepReply(this.core, reply, now, this.#effects);
       this.#pump();
-    });
+    };
+    readReplies(batch, this.core.running, take, this.#patience.onHeard);
   }
 
   heard(reply: RegisterReply): void {
     if (this.#isClosed) return;
-    waitBehind(this.core, reply, this.#look());
+    this.#patience.onReply(this.core, reply, this.#look());
     stepReply(this.core, reply, this.#nowMs, this.#effects);
     this.#pump();
   }
@@ -248,6 +250,7 @@ export class ProposerEngine implements LocalProposer {
         return this.#hint(effect.message);
       case 'answer':
         this.#admission.leave(effect.operation, effect.outcome, this.#nowMs);
+        if (effect.outcome.kind === 'ok') this.#patience.onDone(effect.operation, this.#nowMs);
         this.#overtaken.delete(effect.operation.key);
         this.#settle(effect.operation, effect.outcome);
         if (effect.operation.kind === 'change') this.#startNextChange(effect.operation.key);
@@ -255,6 +258,7 @@ export class ProposerEngine implements LocalProposer {
       case 'backOff': {
         const { leastMs, mostMs, operation } = effect;
         operation.wakeAtMs = this.#nowMs + leastMs + this.#shared.env.random() * (mostMs - leastMs);
+        this.#patience.onBackOff(operation, this.#nowMs);
         this.#overtaken.add(operation);
         // it may be decided already
         if (this.#overtaken.take(operation.key) !== null) wake(this.core, operation, this.#nowMs, this.#effects);

@@ -3,18 +3,37 @@ import { startQuorate, type QuorateOptions } from '../../../kv/index.ts';
 import { SimulatedWorld } from '../../../kv/testing/world.ts';
 import { Exit } from '../../../runtime/index.ts';
 
+const around = (ms: number): [number, number] => [ms * 0.9, ms * 1.1];
+
 export class SlowWorld extends SimulatedWorld {
   readonly #options: QuorateOptions;
+  readonly #saveMs: [number, number];
 
   constructor(seed: number, saveMs: number, nodes: number, options: QuorateOptions) {
     const system = { startQuorate, Exit };
-    super({ system, seed, latencyMs: [0.1, 2], saveMs: [saveMs * 0.9, saveMs * 1.1], print: null });
+    const range = around(saveMs);
+    super({ system, seed, latencyMs: [0.1, 2], saveMs: range, print: null });
     this.#options = options;
+    this.#saveMs = range;
     for (let i = 0; i < nodes; i++) this.addSite({ skewMs: 0, rate: 1, lateMs: 0 });
   }
 
   protected override optionsOf(): QuorateOptions {
     return this.#options;
+  }
+
+  /** All start with quick disks. A save of the boot record is two syncs. */
+  async slowDownTo(saveMs: number): Promise<void> {
+    for (const site of this.sites) this.start(site);
+    await this.untilReady(60_000);
+    this.#saveMs.splice(0, 2, ...around(saveMs));
+  }
+
+  async settled<T>(work: Promise<T> | undefined): Promise<T | undefined> {
+    let isOver = false;
+    const watched = work?.finally(() => (isOver = true));
+    await this.run(Infinity, () => isOver);
+    return watched;
   }
 
   /** Lets time run until all that were started are ready, and gives how long that took; Infinity: too long. */
