@@ -3,7 +3,7 @@
  * that runs in no process. It ends with the server, and then nobody on this thread has a lock any more.
  */
 import { isDown, type Down } from '../../runtime/process/message.ts';
-import type { Resident } from '../../runtime/process/process-state.ts';
+import type { ProcessState, Resident } from '../../runtime/process/process-state.ts';
 import type { Env, TimerHandle } from '../../runtime/env.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -39,7 +39,7 @@ export interface Wanted extends HoldWish {
    * Whose code works under it without being its owner. Who is ended by force may never come to give it back; who ends
    * in order may leave others at work.
    */
-  readonly worker?: Pid | undefined;
+  readonly worker?: ProcessState | undefined;
   readonly manner: Manner;
   readonly isFenced: boolean;
   /** Who asks, if not a piece of the program's work. */
@@ -158,7 +158,7 @@ class LockClient implements Tidings {
   ask(key: Key, wanted: Wanted): Asked {
     const id = (this.#ids = (this.#ids + 1) % 2 ** 53);
     const pid = wanted.owner ?? this.#pid;
-    const monitor = wanted.worker === undefined ? null : this.#process.monitor(wanted.worker);
+    const monitor = wanted.worker === undefined ? null : this.#process.monitor(wanted.worker.pid);
     if (monitor !== null) this.#workers.set(monitor.key, id);
     let known: Known;
     const hold = new Promise<TicketHold | null>((settle, fail) => {
@@ -227,7 +227,9 @@ class LockClient implements Tidings {
   #onWorkerEnd({ ref, reason }: Down): void {
     const id = this.#workers.get(ref.key);
     const known = id === undefined ? undefined : this.#known.get(id);
-    if (id === undefined || known === undefined || reason === Exit.normal) return;
+    if (id === undefined || known === undefined) return;
+    // what it has left at work keeps the lock, and so must not wait for an answer that cannot reach it
+    if (reason === Exit.normal) return known.wanted.worker?.refuseWaits?.();
     if (known.hold === null) known.fail(aborted('not-applied'));
     known.hold?.onEvent({ kind: 'lost', reason: 'ended' });
     void this.#release(id);

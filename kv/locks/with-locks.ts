@@ -44,7 +44,7 @@ export async function runWithLocks<T>(
   const isNested = lateWork.getStore() === true;
   const take = async (at: Scheduler): Promise<boolean> => {
     // one that has ended only lends its context, as to the handlers of a web server
-    const worker = caller !== undefined && at.find(caller) !== undefined ? caller : undefined;
+    const worker = caller && at.find(caller);
     const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
     // all take them in the same order, so that nobody waits for somebody who waits for him
     for (const key of [...new Set(encoded)].sort()) {

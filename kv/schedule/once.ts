@@ -1,5 +1,4 @@
 /** Work that is done once in the whole cluster, and whose result everybody gets. */
-import { hasCode } from '../../runtime/errors.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
@@ -63,14 +62,18 @@ export async function once<T>(
     const known = await Register.get<Done<T>>(tuple2(RESULT, name), { ...WAITING, ...wait, timeoutMs: leftMs() });
     if (known !== null) return known.value;
     if (turn.take() || (await turn.wait(leftMs(), options.signal))) {
+      const over = new AbortController();
       try {
         if (!keepsLocks(at)) throw stopped(LOCK_BUCKET, 'not-applied');
         if (caller?.isCutShort === true) throw aborted('not-applied');
         const rest = { ...options, timeoutMs: leftMs() };
-        const value = await runWithLocks(OF, [tuple2(ONCE, name)], rest, (holds) => run(name, fn, holds?.[0] as Hold));
+        const value = await runWithLocks(OF, [tuple2(ONCE, name)], rest, (holds) =>
+          run(name, fn, holds?.[0] as Hold, over.signal),
+        );
         turn.pass(false);
         return value;
       } finally {
+        over.abort();
         turn.pass();
       }
     }
@@ -78,21 +81,22 @@ export async function once<T>(
   throw new StoreError('timeout', 'not-applied', `${OF}: ${describeValue(name)} was not done in time`);
 }
 
-/** Under the lock. */
-async function run<T>(name: unknown, fn: (hold: Hold) => T | PromiseLike<T>, hold: Hold): Promise<T> {
+/** Under the lock. `signal` is not that of the hold, which also aborts when the node begins to stop. */
+async function run<T>(
+  name: unknown,
+  fn: (hold: Hold) => T | PromiseLike<T>,
+  hold: Hold,
+  signal: AbortSignal,
+): Promise<T> {
   const key = tuple2(RESULT, name);
-  try {
-    // who had the lock before, and was cut off, may still try to say that it is done
-    await untilKnown(() => hold.fence(key, { ...WAITING, signal: hold.signal }));
-    const before = await Register.get<Done<T>>(key, { ...WAITING, signal: hold.signal });
-    if (before !== null) return before.value;
-  } catch (error) {
-    // not by the caller; and of a lock that is lost he has heard already
-    throw hasCode(error, 'aborted') ? stopped(LOCK_BUCKET, 'not-applied') : error;
-  }
+  // who had the lock before, and was cut off, may still try to say that it is done
+  await untilKnown(() => hold.fence(key, { ...WAITING, signal }));
+  const before = await Register.get<Done<T>>(key, { ...WAITING, signal });
+  if (before !== null) return before.value;
+  if (hold.state === 'lost') throw hold.signal.reason;
   const value = (await fn(hold)) ?? (null as T);
   const encoded = encodeValue({ value });
-  // it is done, whatever its result is; and without the signal, which also aborts when the node begins to stop
+  // it is done, whatever its result is
   await untilKnown(() => Register.set(key, { value: encoded.ok ? value : null }, { ...WAITING, holding: hold }));
   if (encoded.ok) return value;
   const text = `${OF}: ${describeValue(name)} is done, but others get null for its result: ${encoded.message}`;

@@ -84,6 +84,8 @@ export abstract class ProcessState extends Receiver {
   tracked = false;
   /** It has ended, and not with `normal`: work that it had asked for is not to begin. */
   isCutShort = false;
+  /** It has ended with `normal` while other code of it waited, which hangs unless somebody calls this. */
+  refuseWaits: (() => void) | null = null;
   abort: AbortController | null = null;
   /** Whether its code can find it with `self()`. */
   implicit = false;

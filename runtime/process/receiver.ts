@@ -279,6 +279,13 @@ export abstract class Receiver {
     return mark?.next === null && mark !== this.mailLast ? null : mark;
   }
 
+  /** Before `close`: gives what makes all its present waits reject; null when there are none. */
+  refusalOfWaits(): (() => void) | null {
+    if (!this.waiting) return null;
+    const wakes = [this.#wake, ...(this.#aside?.wakes ?? [])];
+    return () => wakes.splice(0).forEach((wake) => wake?.(Promise.reject(createDeadError('receive'))));
+  }
+
   /** Nothing reaches it any more; what it waits for never comes. */
   close(): void {
     this.#settle();

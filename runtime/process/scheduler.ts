@@ -337,6 +337,7 @@ export class Scheduler {
     this.#table.delete(process.count);
     const name = process.named ? this.names.nameOf(process.pid) : undefined;
     if (name !== undefined) this.names.unregister(name);
+    if (!process.isCutShort) process.refuseWaits = process.refusalOfWaits();
     process.close();
     this.#delayed.onEnd(process);
     this.relations.onEnd(process, reason);

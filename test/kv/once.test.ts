@@ -1,7 +1,7 @@
 /** Many who wait in `once`, as the requests that come while a service migrates. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { once, type StoreError } from '../../kv/index.ts';
+import { once, Paxtor, type StoreError } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { Exit } from '../../runtime/index.ts';
 
@@ -62,4 +62,21 @@ test('who waits on a node that stops hears that', () =>
     await cluster.advance(200);
     await cluster.stop(cluster.node('n2'));
     assert.deepEqual(codes, new Array(50).fill('stopped'));
+  }));
+
+test('one that has just got its lock is not ended by the beginning of a stop', () =>
+  simulate({ nodes: 3, seeds: 5 }, async (cluster) => {
+    const outcomes: string[] = [];
+    const work = async (who: number): Promise<string> => {
+      for (let i = 0; i < 20; i++) await once([who, i], () => i);
+      return 'done';
+    };
+    const begin = async (who: number): Promise<unknown> =>
+      outcomes.push(await Paxtor.withLock(who, () => work(who)).catch(codeOf));
+    await cluster.node('n1').run(() => work(0));
+    await cluster.node('n1').run(() => [1, 2, 3].forEach((who) => void begin(who)));
+    await cluster.advance(50);
+    assert.deepEqual(outcomes, []);
+    await cluster.stop(cluster.node('n1'));
+    assert.deepEqual(outcomes, ['done', 'done', 'done']);
   }));
