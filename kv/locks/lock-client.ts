@@ -8,7 +8,6 @@ import type { Env, TimerHandle } from '../../runtime/env.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { castTerm } from '../server/cast.ts';
@@ -224,12 +223,10 @@ class LockClient implements Tidings {
     }
   }
 
-  #onWorkerEnd({ ref, reason }: Down): void {
+  #onWorkerEnd({ ref }: Down): void {
     const id = this.#workers.get(ref.key);
     const known = id === undefined ? undefined : this.#known.get(id);
-    if (id === undefined || known === undefined) return;
-    // what it has left at work keeps the lock, and so must not wait for an answer that cannot reach it
-    if (reason === Exit.normal) return known.wanted.worker?.refuseWaits?.();
+    if (id === undefined || known?.wanted.worker?.isCutShort !== true || known.onReleased !== null) return;
     if (known.hold === null) known.fail(aborted('not-applied'));
     known.hold?.onEvent({ kind: 'lost', reason: 'ended' });
     void this.#release(id);

@@ -64,8 +64,8 @@ async function lock(key: unknown, options: LockOptions = {}): Promise<Hold> {
  * ```
  *
  * Rejects with `lock_lost` as soon as the lock is lost, which it also is when the calling process is ended by others:
- * `fn` runs on then, and finds `signal` aborted. What a process that has come to its end left at work keeps it; the
- * calls and receives that it was waiting in reject with `noproc`, as no answer reaches it any more. With
+ * `fn` runs on then, and finds `signal` aborted. What a process that has come to its end left at work keeps it,
+ * unless any call or task of that process was still waited for: no answer, and no message, reaches it any more. With
  * `timeout` and `aborted` `fn` did not run. Without a quorum it waits, but rejects with `no_quorum` when it is not to
  * wait for the lock either.
  */

@@ -77,8 +77,11 @@ export async function once<T>(
         turn.pass();
       }
     }
-  } while (leftMs() > 1);
-  throw new StoreError('timeout', 'not-applied', `${OF}: ${describeValue(name)} was not done in time`);
+  } while (leftMs() > 1 && options.signal?.aborted !== true);
+  const text = `${OF}: waiting for ${describeValue(name)}`;
+  throw options.signal?.aborted === true
+    ? new StoreError('aborted', 'not-applied', `${text} was aborted`, { cause: options.signal.reason })
+    : new StoreError('timeout', 'not-applied', `${text} has taken too long`);
 }
 
 /** Under the lock. `signal` is not that of the hold, which also aborts when the node begins to stop. */

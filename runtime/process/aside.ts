@@ -64,10 +64,6 @@ export class Aside {
     return takers.length > 0;
   }
 
-  get wakes(): Wait['wake'][] {
-    return Array.from(this.#deadlines.keys(), ({ wake }) => wake);
-  }
-
   /** It is not used any more. */
   close(): void {
     for (const deadline of this.#deadlines.values()) if (deadline !== null) this.#timers.drop(deadline);

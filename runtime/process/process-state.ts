@@ -82,10 +82,8 @@ export abstract class ProcessState extends Receiver {
   delayed: Set<number> | null = null;
   /** Has, or had, a relation to a process elsewhere. */
   tracked = false;
-  /** It has ended, and not with `normal`: work that it had asked for is not to begin. */
+  /** It has ended, and its work may never: not with `normal`, or while a reply was waited for, which cannot come. */
   isCutShort = false;
-  /** It has ended with `normal` while other code of it waited, which hangs unless somebody calls this. */
-  refuseWaits: (() => void) | null = null;
   abort: AbortController | null = null;
   /** Whether its code can find it with `self()`. */
   implicit = false;

@@ -186,6 +186,10 @@ export abstract class Receiver {
     return this.#wake !== null || this.#aside !== null;
   }
 
+  get awaitsReply(): boolean {
+    return this.#aside !== null || (this.#wake !== null && this.#replyTo !== null);
+  }
+
   /** The very first message if it is such a one and the process may go on, without a promise; else null. @internal */
   takeNext<T>(match: Matcher<T>): T | null {
     if (this.mailFirst === null || this.#wake !== null || this.heldBy !== null || this.#resuming) return null;
@@ -277,13 +281,6 @@ export abstract class Receiver {
   /** A mail that was taken leads nowhere: then all are looked at. */
   #stillThere(mark: MailMark): Mail | null {
     return mark?.next === null && mark !== this.mailLast ? null : mark;
-  }
-
-  /** Before `close`: gives what makes all its present waits reject; null when there are none. */
-  refusalOfWaits(): (() => void) | null {
-    if (!this.waiting) return null;
-    const wakes = [this.#wake, ...(this.#aside?.wakes ?? [])];
-    return () => wakes.splice(0).forEach((wake) => wake?.(Promise.reject(createDeadError('receive'))));
   }
 
   /** Nothing reaches it any more; what it waits for never comes. */

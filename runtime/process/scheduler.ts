@@ -331,13 +331,12 @@ export class Scheduler {
 
   #end(process: ProcessState, reason: unknown): void {
     process.alive = false;
-    process.isCutShort = reason !== Exit.normal;
+    process.isCutShort = reason !== Exit.normal || process.awaitsReply;
     this.exits[kindOfExit(reason)] += 1;
     process.pid.target = null;
     this.#table.delete(process.count);
     const name = process.named ? this.names.nameOf(process.pid) : undefined;
     if (name !== undefined) this.names.unregister(name);
-    if (!process.isCutShort) process.refuseWaits = process.refusalOfWaits();
     process.close();
     this.#delayed.onEnd(process);
     this.relations.onEnd(process, reason);

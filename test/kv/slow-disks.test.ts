@@ -1,7 +1,9 @@
 /** A vote on who is a member is saved before it is given: however long that takes, the members come to agree. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Patience } from '../../kv/bucket/proposer/patience.ts';
 import { PaxosKV } from '../../kv/index.ts';
+import { createRead } from '../../kv/paxos/operation.ts';
 import { SlowWorld } from './kit/slow-world.ts';
 
 for (const [nodes, saveMs] of [
@@ -45,4 +47,17 @@ test('the only member stays until its heir has the values, while each step takes
   await world.settled(heir.quorate.node.run(() => PaxosKV.put('key', 1)));
   await world.settled(world.stop(member));
   assert.deepEqual(await world.settled(heir.quorate.node.run(() => PaxosKV.get('key'))), { ok: true, value: 1 });
+});
+
+test('attempts get longer by a quorum that is late, not by silence or by one member; and shorter again', () => {
+  const patience = new Patience();
+  const attempt = { ...createRead('key'), isExposed: true };
+  patience.onBackOff({ ...attempt, refused: 1 }, 500);
+  patience.onHeard(attempt.ballot.round);
+  patience.onBackOff(attempt, 500);
+  assert.equal(patience.limits.attemptMs, 500);
+  patience.onHeard(attempt.ballot.round);
+  assert.equal(patience.limits.attemptMs, 1500);
+  for (let i = 0; i < 12; i++) patience.onDone(attempt, 1);
+  assert.equal(patience.limits.attemptMs, 500);
 });

@@ -22,8 +22,9 @@ export class Patience {
   readonly #givenUp: Map<number, number> = new Map();
   #measuredMs = 0;
 
-  onBackOff({ ballot, sentAtMs }: Operation, nowMs: number): void {
-    if (nowMs - sentAtMs < this.limits.attemptMs) return;
+  /** One that was refused has waited for the slowest member, which says nothing of a quorum. */
+  onBackOff({ ballot, sentAtMs, refused }: Operation, nowMs: number): void {
+    if (refused !== 0 || nowMs - sentAtMs < this.limits.attemptMs) return;
     this.#measuredMs = nowMs;
     if (this.#givenUp.size >= GIVEN_UP_MAX) this.#givenUp.clear();
     this.#givenUp.set(ballot.round, this.limits.attemptMs);
