@@ -96,16 +96,22 @@ class ProxiedConnection {
   cut(): void {
     this.#there.breakOff();
     this.#back.breakOff();
-    for (const socket of this.#sockets) socket.resetAndDestroy();
+    for (const socket of this.#sockets) reset(socket);
     this.#onEnd();
   }
 
   #closed(): void {
     const [from, to] = this.#sockets as [Socket, Socket];
     if (from.destroyed && to.destroyed) this.#onEnd();
-    else if (from.destroyed && !this.#there.isHeld) to.resetAndDestroy();
-    else if (to.destroyed && !this.#back.isHeld) from.resetAndDestroy();
+    else if (from.destroyed && !this.#there.isHeld) reset(to);
+    else if (to.destroyed && !this.#back.isHeld) reset(from);
   }
+}
+
+/** While its `end` is under way a reset fails with EINVAL and leaves the handle open: the program would never end. */
+function reset(socket: Socket): void {
+  if (socket.writableEnded && !socket.writableFinished) socket.destroy();
+  else socket.resetAndDestroy();
 }
 
 interface HeldChunk {
