@@ -187,7 +187,9 @@ test('a connection that its program has closed does not pass for one of root', l
 
 test('users are told apart on ::1 too', linux, async (t) => {
   const server = createServer().listen(0, '::1');
-  if (!(await once(server, 'listening').catch(() => false))) return t.skip('this machine has no IPv6');
+  const listens = await once(server, 'listening').then(Boolean, () => false);
+  if (!listens && process.env['CI'] !== 'true') return t.skip('no IPv6 here (with CI=true this is a failure)');
+  assert.ok(listens, 'this machine has no IPv6');
   const dialled = connect((server.address() as AddressInfo).port, '::1');
   const [socket] = (await once(server, 'connection')) as [Socket];
   t.after(() => [dialled.destroy(), socket.destroy(), server.close()]);
