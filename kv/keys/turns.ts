@@ -1,7 +1,7 @@
 /**
  * The swaps of one key that one thread makes take turns. Of n at once all but one would fail and begin again: n² in
- * all, and a load that never drains. It is for speed alone; a swap out of turn is as safe as any. So do
- * the callers of one `once`.
+ * all, and a load that never drains. It is for speed alone; a swap out of turn is as safe as any.
+ * The callers of one `once` take turns too: there it is the lock that keeps them apart.
  */
 import { onAbort } from '../../runtime/on-abort.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';

@@ -82,7 +82,7 @@ export abstract class ProcessState extends Receiver {
   delayed: Set<number> | null = null;
   /** Has, or had, a relation to a process elsewhere. */
   tracked = false;
-  /** It has ended, and its work may never: not with `normal`, or while a reply was waited for, which cannot come. */
+  /** It ended with another reason than `normal`, or while it awaited a reply: what it began may never finish. */
   isCutShort = false;
   abort: AbortController | null = null;
   /** Whether its code can find it with `self()`. */

@@ -1,6 +1,6 @@
 /**
- * Entries of processes under keys, found by either in the order in which they came. A change costs no more the larger
- * the table is.
+ * Entries of processes under keys, found by either in the order in which they came; the keys have no order. A change
+ * costs no more the larger the table is.
  */
 import { SteadyMap } from '../../runtime/steady-map.ts';
 import type { Pid } from '../../runtime/term/pid.ts';

@@ -359,7 +359,7 @@ export class Relations {
 
   // The end of a process
 
-  /** Tells of the end of a process, who has both by his link before his monitors, and forgets what it held. */
+  /** Tells links and monitors that a process ended, and forgets what it held. Who has both gets the EXIT first. */
   onEnd(self: ProcessState, reason: unknown): void {
     const scheduler = this.#scheduler;
     if (self.aliases !== null) for (const count of self.aliases) this.#aliases.forget(count);
