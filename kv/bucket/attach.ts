@@ -4,6 +4,7 @@
  */
 import { hasCode, QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -13,6 +14,7 @@ import type { BucketView } from '../cluster/messages/view.ts';
 import { givenUp } from '../cluster/record/hang.ts';
 import { StateError } from '../errors.ts';
 import { CLUSTER } from '../server/cast.ts';
+import { tellStep } from '../server/start-steps.ts';
 
 const ATTACH: Atom = nameAtom('$attach');
 const AGAIN_MS = 50;
@@ -45,6 +47,7 @@ export function clusterProcess(self: Self, bucket: string): Pid {
 
 /** A question to the cluster's process while a bucket starts. Rejects with `state_unusable` or `timeout`, in words. */
 export async function askAtStart<T>(self: Self, bucket: string, ask: (timeoutMs: number) => Promise<T>): Promise<T> {
+  tellStep(innerOf(self).scheduler, `bucket ${bucket}`);
   try {
     return await ask(START_PATIENCE_MS);
   } catch (error) {

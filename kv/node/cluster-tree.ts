@@ -6,7 +6,8 @@
 import { realEnv, type Env } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
-import { DOWN, isExit } from '../../runtime/process/message.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+import { DOWN, isDown, isExit } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -29,19 +30,19 @@ import { guard, guardSupervisor, runShielded, spawnShut } from '../server/gate.t
 import { lockServerSpec } from '../locks/lock-server.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { LOCK_TIMES, type LockTimes } from '../locks/times.ts';
+import { START_WATCH, tellStep } from '../server/start-steps.ts';
+import { watchStart } from './start-watch.ts';
 
 const CLUSTER_STARTED: Atom = nameAtom('$clusterStarted');
 const CLUSTER_FAILED: Atom = nameAtom('$clusterFailed');
 const STOP: Atom = nameAtom('$clusterStop');
 const STOPPED: Atom = nameAtom('$clusterStopped');
-/** Trees stand, and are gone, in far less; these keep a program from waiting for ever for what went wrong. */
-const START_MS = 60_000;
+/** Trees are gone in far less; it keeps a program from waiting for ever for what went wrong. */
 const STOP_MS = 30_000;
 /** What is not settled by then is at the next start. */
 const LOG_MS = 5000;
 /** How much longer the root is waited for. */
 const ROOT_MS = 15_000;
-const ROOT_START_MS: number = START_MS + ROOT_MS;
 
 export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'partitions'> & { readonly storage?: BucketStorage };
 
@@ -60,31 +61,44 @@ export interface LocalParts {
 }
 
 /** The root process, when its tree stands. Rejects with what kept it from it, and with `timeout`. */
-export async function startClusterRoot(node: LocalNode, tree: TreeOptions, parts: LocalParts = {}): Promise<Pid> {
+export async function startClusterRoot(
+  node: LocalNode,
+  tree: TreeOptions,
+  parts: LocalParts = {},
+  say?: (text: string) => void,
+): Promise<Pid> {
   const { systemThread, name } = node;
   const answer = await runShielded(node.scheduler, async (self) => {
     const starter = self.pid;
+    self.register(START_WATCH);
     const module = new URL('./cluster-tree.js', import.meta.url).href;
     const root =
       systemThread === 0
         ? spawnShut(node, (own) => runClusterRoot(own, starter, tree, parts))
         : await self.spawn(module, 'runClusterRoot', [starter, tree], { thread: systemThread });
     self.monitor(root);
-    const isAnswer = (message: unknown): message is readonly unknown[] => Array.isArray(message);
-    const given = await self.receive(isAnswer, { timeoutMs: ROOT_START_MS, otherwise: null });
-    if (given === null) self.exit(root, Exit.kill);
-    return given;
+    const given = await watchStart(self, say);
+    if (typeof given !== 'string') return given;
+    await giveUp(self, root);
+    throw new QuorateError('timeout', given);
   });
-  if (answer === null) {
-    const text = `the store of ${name} has not started within ${ROOT_START_MS} ms`;
-    throw new QuorateError('timeout', `${text}: see whether its state folder can be read and written`);
-  }
   if (isTagged(answer, CLUSTER_STARTED, 2)) return answer[1] as Pid;
   if (isTagged(answer, CLUSTER_FAILED, 3)) throw new QuorateError(String(answer[1]), String(answer[2]));
   throw new QuorateError('start_failed', `the cluster's part of ${name} ended while it started`);
 }
 
-/** Body of the root process. `starter` gets `{$clusterStarted, Root}` or `{$clusterFailed, Code, Message}`. */
+/** The root is given time to release its folder. */
+async function giveUp(self: Self, root: Pid): Promise<void> {
+  const supervisor = await self.receive(isPid, { timeoutMs: 0, otherwise: null });
+  self.exit(supervisor ?? root, Exit.kill);
+  await self.receive(isDown(self.monitor(root)), { timeoutMs: ROOT_MS, otherwise: null });
+  self.exit(root, Exit.kill);
+}
+
+/**
+ * Body of the root process. `starter` gets the pid of the supervisor, and at last `{$clusterStarted, Root}` or
+ * `{$clusterFailed, Code, Message}`.
+ */
 export async function runClusterRoot(
   self: Self,
   starter: Pid,
@@ -98,7 +112,7 @@ export async function runClusterRoot(
   let supervisor: Pid;
   try {
     storage = parts.storage ?? (await openStorage(self, tree.options, tree.lockName));
-    supervisor = await startTree(self, tree, storage, env);
+    supervisor = await startTree(self, starter, tree, storage, env);
   } catch (error) {
     await release(self, storage, env);
     const { code, message } = whyFailed(error);
@@ -171,35 +185,24 @@ export async function openStorage(
   return openRecordFile(stateDir ?? defaultStateDir(self.node), lockName);
 }
 
-async function startTree(self: Self, tree: TreeOptions, storage: RecordStorage, env: Env): Promise<Pid> {
+function startTree(self: Self, starter: Pid, tree: TreeOptions, storage: RecordStorage, env: Env): Promise<Pid> {
   const { locks } = tree;
   // one that keeps no locks itself is a member for those of others
   const ofLocks = { bucket: LOCK_BUCKET, takeoverMs: (locks ?? LOCK_TIMES).takeoverMs };
   // its log lines go to those who watch the cluster
   const args = { options: tree.options, locks: ofLocks, storage, env, log: () => undefined, ...createKept() };
-  const cluster = clusterChild(args, (own) => guardSupervisor(own, 'the supervisor of the store'));
+  const cluster = clusterChild(args, (own) => {
+    guardSupervisor(own, 'the supervisor of the store');
+    own.send(starter, own.pid);
+    tellStep(innerOf(own).scheduler, `the boot record in ${storage.place}`);
+  });
   const buckets = tree.buckets.map((spec) =>
     spec.bucket === LOCK_BUCKET && locks !== null
       ? Bucket.childSpec({ ...spec, env, more: (shared) => [lockServerSpec(shared, locks)] })
       : Bucket.childSpec({ ...spec, env }),
   );
   const init: SupervisorInit = { strategy: 'oneForOne', intensity: 5, children: [cluster, ...buckets] };
-  try {
-    return await Supervisor.startLink(init, { self, timeoutMs: START_MS });
-  } catch (error) {
-    if (!(error instanceof StartError) || error.code !== 'timeout') throw error;
-    throw new QuorateError('timeout', explainLateStart(self, tree, storage));
-  }
-}
-
-/** What was begun last is what the start waited for. */
-function explainLateStart(self: Self, tree: TreeOptions, storage: RecordStorage): string {
-  const begun = tree.buckets.filter(({ bucket }) => self.whereis(nameAtom(bucket)) !== undefined).at(-1);
-  const what = begun === undefined ? 'the cluster service' : `bucket ${begun.bucket}`;
-  return (
-    `the store of ${self.node} has not started within ${START_MS} ms: it waited for ${what}; ` +
-    `see whether the disk with ${storage.place}, or with a folder in it, hangs or is slow`
-  );
+  return Supervisor.startLink(init, { self });
 }
 
 /** `prepare` is called with the supervisor. */

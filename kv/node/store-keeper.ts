@@ -149,7 +149,7 @@ export class StoreKeeper {
 
   async #startRoot(tree: TreeOptions): Promise<void> {
     const lockName = await this.#folder?.take();
-    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts);
+    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, this.#say);
     this.#ended = null;
     this.watch(this.#root);
   }

@@ -50,7 +50,7 @@ test('a start whose boot record is never read or saved rejects, and says what it
   const memory = createMemoryStorage();
   let env = new VirtualEnv();
   const noLoad = await outcomeOf(env, start(env, { ...memory, place: '/state', load: never }));
-  assert.match(String(noLoad), /has not started within 60000 ms: it waited for the cluster service; .* \/state, or/);
+  assert.match(String(noLoad), /has not started: it waited 60000 ms for the boot record in \/state; see/);
   env = new VirtualEnv();
   const save: RecordStorage['save'] = (record) => (record.boots === 0 ? memory.save(record) : never());
   const noSave = await outcomeOf(env, start(env, { ...memory, save }));

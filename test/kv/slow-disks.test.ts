@@ -38,6 +38,25 @@ for (const [who, place] of Object.entries({ 'a member': 0, 'a node without a sea
   });
 }
 
+test('a start that goes on may take minutes, the first and the next, and says where it is', async (t) => {
+  const log: string[] = [];
+  const buckets = [{ bucket: 'PaxosKV', partitions: 32 }];
+  const world = new SlowWorld(1, 1000, 1, {
+    clusterSize: 1,
+    storage: 'disk',
+    buckets,
+    logger: (_, text) => log.push(text),
+  });
+  t.after(() => world.end());
+  for (const site of [...world.sites, ...world.sites]) {
+    world.start(site);
+    const tookMs = await world.untilReady(900_000);
+    assert.ok(site.quorate && tookMs > 120_000 && tookMs < Infinity, `${tookMs} ms`);
+    assert.match(log.splice(0).join('\n'), /has been starting for \d+ s, and waits for the values in \S+PaxosKV.\d+$/m);
+    world.crash(site, true);
+  }
+});
+
 test('the only member stays until its heir has the values, while each step takes seconds', async (t) => {
   const world = new SlowWorld(1, 1, 2, { clusterSize: 1, founders: ['n1@127.0.0.1'] });
   t.after(() => world.end());

@@ -10,6 +10,7 @@ import { StateError } from '../../errors.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
+import { tellStep } from '../../server/start-steps.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { createTable, type Table } from '../table.ts';
 import { AcceptorDisk } from '../disk/acceptor-disk.ts';
@@ -75,6 +76,22 @@ function onlyWhile(assertThere: () => Promise<void>, folder: Folder): Folder {
   };
 }
 
+/** `tell` hears of what a start has any amount of, and not of what buckets that run do meanwhile all the time. */
+function inSteps(folder: Folder, tell: () => void): Folder {
+  const step = <T>(work: Promise<T>): Promise<T> => {
+    tell();
+    return work;
+  };
+  return {
+    ...folder,
+    async open(name) {
+      const file = await step(folder.open(name));
+      return { ...file, read: (position, length) => step(file.read(position, length)) };
+    },
+    patch: (name, patches) => step(folder.patch(name, patches)),
+  };
+}
+
 /**
  * Resolves with the places of a bucket's partitions, in which all is found that the log of the node had of
  * them. Rejects with `state_unusable`.
@@ -85,17 +102,19 @@ export async function openPlaces(
   { stateDir, assertThere }: StateDir,
   bucket: string,
 ): Promise<(partition: number) => Place> {
+  const { scheduler } = innerOf(self);
   const folders = (path: string): Folder => {
     const place = join(stateDir, BUCKETS_FOLDER, path);
-    return (
+    const folder =
       env.folder?.(place) ??
       onlyWhile(
         assertThere,
         openFolder(place, () => env.now()),
-      )
-    );
+      );
+    return inSteps(folder, () => tellStep(scheduler, `the values in ${place}`));
   };
-  const log = new LogClient(innerOf(self).scheduler, folders, env);
+  const log = new LogClient(scheduler, folders, env);
+  tellStep(scheduler, `the values in ${folders('').place}`);
   const left = await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
   return (partition) => {
     const folder = `${folderName(bucket)}/${partition}`;

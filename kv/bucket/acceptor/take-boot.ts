@@ -9,6 +9,7 @@ import { QuorateError } from '../../../runtime/errors.ts';
 import type { Folder } from '../../../runtime/files.ts';
 import { StateError } from '../../errors.ts';
 import { presentEnv } from '../../../runtime/node/default.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { CallOptions } from '../../../supervisors/index.ts';
@@ -19,6 +20,7 @@ import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
+import { tellStep } from '../../server/start-steps.ts';
 import type { Recovered } from '../disk/recover.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
@@ -56,7 +58,10 @@ export function takeBoot(
     const former = await bootOf(findings, home, { server, bucket, partitions, caller });
     const me = await announce(former);
     // before any of them votes: afterwards one that is missing was lost
-    if (me.boot !== former) for (const place of places) await keepBlank(place, me, env, sayer(self, bucket));
+    for (const place of me.boot === former ? [] : places) {
+      tellStep(innerOf(self).scheduler, `new files in ${place.folder.place}`);
+      await keepBlank(place, me, env, sayer(self, bucket));
+    }
     return me.boot;
   });
 }

@@ -1,0 +1,40 @@
+/**
+ * A start takes as long as there is to read, and as slow as the disk is: what is limited is the time of one step, so
+ * that no program waits for ever for what went wrong.
+ */
+import { innerOf } from '../../runtime/process/inner.ts';
+import type { Self } from '../../runtime/process/self.ts';
+import { LOOK_MS } from '../cluster/record/hang.ts';
+
+const STEP_MS = 60_000;
+const SAY_MS = 10_000;
+
+/** Of the root, or about its end. */
+type Answer = readonly unknown[];
+
+function isAnswer(message: unknown): message is Answer {
+  return Array.isArray(message);
+}
+
+function isNews(message: unknown): message is Answer | string {
+  return isAnswer(message) || typeof message === 'string';
+}
+
+/** In the process that is called `START_WATCH`. Resolves with the answer, or with the words for giving up. */
+export async function watchStart(self: Self, say?: (text: string) => void): Promise<Answer | string> {
+  const { env } = innerOf(self).scheduler;
+  const beganMs = env.now();
+  let sayAtMs = beganMs + SAY_MS;
+  let what = 'its state folder';
+  // looks are counted: the time in which the program stood still is not that of the step
+  for (let looks = 0; looks < STEP_MS / LOOK_MS;) {
+    const news = await self.receive(isNews, { timeoutMs: LOOK_MS, otherwise: null });
+    if (isAnswer(news)) return news;
+    what = news ?? what;
+    looks = news === null ? looks + 1 : 0;
+    if (env.now() < sayAtMs) continue;
+    say?.(`the store has been starting for ${Math.round((env.now() - beganMs) / 1000)} s, and waits for ${what}`);
+    sayAtMs = env.now() + SAY_MS;
+  }
+  return `the store of ${self.node} has not started: it waited ${STEP_MS} ms for ${what}; see whether its disk hangs`;
+}
