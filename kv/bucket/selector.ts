@@ -10,7 +10,7 @@ import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { encodeKey, invalid, type Checked } from '../key.ts';
 import type { Key } from '../paxos/messages.ts';
-import { addTo, removeFrom } from '../sets.ts';
+import { addTo, removeFrom } from '../../runtime/sets.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
 
 /** The encoding of the key, or of the prefix. */

@@ -29,7 +29,10 @@ function missing({ configuration, buckets }: ClusterStatus): string | undefined 
     const others = voting.length === 0 ? [] : members.filter(({ name }) => ![...voting, ...away].includes(name));
     return others.map(({ name }) => `${name} in bucket ${bucket}`);
   });
-  return away.length + idle.length === 0 ? undefined : `all is served; missing: ${[...away, ...idle].join(', ')}`;
+  const free = (configuration?.seats ?? 0) - members.length;
+  const all = [...away, ...idle];
+  if (free > 0) all.push(free === 1 ? 'a node for the free seat' : `nodes for ${free} free seats`);
+  return all.length === 0 ? undefined : `all is served; missing: ${all.join(', ')}`;
 }
 
 function describeConfiguration({

@@ -3,7 +3,7 @@
  * bound. Typed code runs in the shell's process. Lines of news appear above the prompt, which keeps what was typed so
  * far.
  */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { start } from 'node:repl';
 import type { Readable, Writable } from 'node:stream';
@@ -38,12 +38,15 @@ export function runTerminal({ session, input, output, signal, onShow }: Terminal
   bindGlobals(server, interruptible(session.bindings));
   noteInterrupts(server);
   runTyped(server, (fn) => session.runInside(() => interruptibly(fn)));
-  // A history that cannot be kept is no reason not to work.
-  if (server.terminal && isPrivate(dirname(session.historyFile))) server.setupHistory(session.historyFile, () => {});
-  onShow((line) => {
+  const show = (line: string): void => {
     output.write(server.terminal ? `\r\x1b[K${line}\n` : `${line}\n`);
     server.displayPrompt(true);
-  });
+  };
+  const folder = dirname(session.historyFile);
+  // A history that cannot be kept is no reason not to work.
+  if (server.terminal && isPrivate(folder)) server.setupHistory(session.historyFile, () => {});
+  else if (server.terminal && existsSync(folder)) show(`no history is kept: others can write to ${folder}`);
+  onShow(show);
   signal.addEventListener('abort', () => server.close(), { once: true });
   return new Promise((resolve) => server.once('exit', () => resolve()));
 }

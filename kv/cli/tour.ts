@@ -21,10 +21,19 @@ const AGAIN_MS = 50;
 
 type Check = Extract<TourAction, { kind: 'check' }>;
 
+function makeFolder(): string {
+  try {
+    return mkdtempSync(join(tmpdir(), 'quorate-tour-'));
+  } catch (error) {
+    const text = `the tour cannot make its folder in ${tmpdir()} (${(error as Error).message})`;
+    throw new CommandError('state', `${text}: set TMPDIR to a folder that can be written to`, error);
+  }
+}
+
 export class Tour {
   readonly #env: Env;
   readonly #report: TourReport;
-  readonly #folder = mkdtempSync(join(tmpdir(), 'quorate-tour-'));
+  readonly #folder = makeFolder();
   readonly #nodes = new Map<number, TourNode>();
   readonly #leaving = new AbortController();
   readonly #onExit = (): void => this.#cleanNow();

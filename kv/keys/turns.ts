@@ -42,10 +42,14 @@ export class Turn {
   }
 
   /** After `take` has failed. False when the time is up, the signal aborts, or no turn is needed any more. */
-  wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+  wait(
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    spareMs: number = Math.min(SPARE_MS_MAX, timeoutMs * SPARE_SHARE),
+  ): Promise<boolean> {
     const { env } = this.#at;
     const line = this.#lines.get(this.#name) as Set<Offer>;
-    const latestMs = env.now() + timeoutMs - Math.min(SPARE_MS_MAX, timeoutMs * SPARE_SHARE);
+    const latestMs = env.now() + timeoutMs - spareMs;
     return new Promise((resolve) => {
       const end = (): void => {
         line.delete(offer);

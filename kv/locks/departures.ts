@@ -5,7 +5,7 @@
  */
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
-import { addTo } from '../sets.ts';
+import { addTo } from '../../runtime/sets.ts';
 
 /** Calls `done` when the change has been tried, whatever came of it. */
 export type TakeOut<T> = (key: Key, gone: readonly T[], done: () => void) => void;

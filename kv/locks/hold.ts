@@ -48,7 +48,7 @@ const LOSS: Readonly<Record<LossReason, string>> = {
   silence: 'no quorum has heard this node for too long, so another one may be given it',
   stolen: 'it was taken away',
   stopped: 'the lock service of this node ended',
-  ended: 'the process that worked under it was ended',
+  ended: 'the process that worked under it has ended',
 };
 
 /** What the hold has to know of what was asked for. */

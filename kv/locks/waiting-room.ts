@@ -5,7 +5,7 @@
 import type { Pid } from '../../runtime/term/pid.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
-import { addTo, removeFrom } from '../sets.ts';
+import { addTo, removeFrom } from '../../runtime/sets.ts';
 import type { Entries } from './entries.ts';
 import type { AcquireCast } from './messages.ts';
 

@@ -223,8 +223,8 @@ class RunningQuorate implements Quorate {
     this.#foreign = foreign;
     this.#hasGlobalNames = globalNames;
     this.#env = env;
-    this.#store = new StoreKeeper(node, tree, { env, storage: recordStorage }, (text) =>
-      tellListeners(this.#events, 'log', 'error', text),
+    this.#store = new StoreKeeper(node, tree, { env, storage: recordStorage }, (level, text) =>
+      tellListeners(this.#events, 'log', level, text),
     );
     this.#probes = probes;
     this.#finder = finder;

@@ -11,6 +11,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import type { Say } from '../bucket/acceptor/kept-table.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import { defaultStateDir } from '../cluster/record/state-folder.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
@@ -35,7 +36,7 @@ export class StoreKeeper {
   readonly #node: LocalNode;
   readonly #tree: TreeOptions;
   readonly #parts: LocalParts;
-  readonly #say: (text: string) => void;
+  readonly #say: Say;
   readonly #folder: HeldFolder | null;
   /** While they are there, callers and watchers wait for a bucket instead of taking it for stopped. */
   #standIns: Pid[] = [];
@@ -47,7 +48,7 @@ export class StoreKeeper {
   #isStopping = false;
   #stuck: { readonly sinceMs: number; readonly text: string } | null = null;
 
-  constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, say: (text: string) => void) {
+  constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, say: Say) {
     this.#node = node;
     this.#tree = tree;
     this.#parts = parts;
@@ -132,7 +133,9 @@ export class StoreKeeper {
         await Promise.all([leaveNames, drainLocks].map((leave) => runShielded(this.#node.scheduler, leave)));
         await runShielded(this.#node.scheduler, (self) => drainLocks(self, true));
       }
-      await runShielded(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#say));
+      await runShielded(this.#node.scheduler, (self) =>
+        stopClusterRoot(self, root, (text) => this.#say('error', text)),
+      );
     } finally {
       look.cancel();
     }
@@ -142,14 +145,16 @@ export class StoreKeeper {
   #endIfStuck(): void {
     const stuck = this.#stuckFor(STOP_STUCK_MS);
     if (stuck === null) return;
-    this.#say(`${stuck}: it is ended, and this node stops without a hand-over`);
+    this.#say('error', `${stuck}: it is ended, and this node stops without a hand-over`);
     this.#stuck = null;
     this.#node.killThread(this.#node.systemThread);
   }
 
   async #startRoot(tree: TreeOptions): Promise<void> {
     const lockName = await this.#folder?.take();
-    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, this.#say);
+    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, (text) =>
+      this.#say('info', text),
+    );
     this.#ended = null;
     this.watch(this.#root);
   }
@@ -177,7 +182,7 @@ export class StoreKeeper {
   #complain(text: string): void {
     if (this.#isStopping) return;
     // names of files differ from one attempt to the next
-    if (text.split('(')[0] !== this.#ended?.split('(')[0]) this.#say(text);
+    if (text.split('(')[0] !== this.#ended?.split('(')[0]) this.#say('error', text);
     this.#ended = text;
   }
 }

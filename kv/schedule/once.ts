@@ -61,7 +61,7 @@ export async function once<T>(
   do {
     const known = await Register.get<Done<T>>(tuple2(RESULT, name), { ...WAITING, ...wait, timeoutMs: leftMs() });
     if (known !== null) return known.value;
-    if (turn.take() || (await turn.wait(leftMs(), options.signal))) {
+    if (turn.take() || (await turn.wait(leftMs(), options.signal, 0))) {
       const over = new AbortController();
       try {
         if (!keepsLocks(at)) throw stopped(LOCK_BUCKET, 'not-applied');

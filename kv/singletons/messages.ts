@@ -127,7 +127,7 @@ export const isPlacing: Shape = union({
     module: isText,
     exported: isText,
     args: listOf(isAnything),
-    shutdown: isAnything,
+    shutdown: (value) => isWait(value) || value === 'infinity' || value === 'brutalKill',
     idleMs: orNull(isWait),
     isNext: isFlag,
   },

@@ -36,7 +36,7 @@ import {
   takenTerm,
 } from './messages.ts';
 import type { LeaveRequest, LooksCast, NamesCast, NamesRequest, RunsCast, TakenCast } from './messages.ts';
-import { addTo, removeFrom } from '../sets.ts';
+import { addTo, removeFrom } from '../../runtime/sets.ts';
 import { runWhenAsked } from './runner.ts';
 import { askRunner } from './runners.ts';
 import { findStart, toStart } from './spec.ts';

@@ -93,8 +93,8 @@ async function listenTls(
   });
   const accepted = new Map<string, AcceptedConnection>();
   server.on('connection', (raw: Socket) => {
-    const key = endOf(raw);
-    const connection = new AcceptedConnection(raw, key);
+    const key = endsOf(raw);
+    const connection = new AcceptedConnection(raw, endOf(raw));
     accepted.set(key, connection);
     raw.once('close', () => {
       if (accepted.get(key) === connection) accepted.delete(key);
@@ -104,9 +104,9 @@ async function listenTls(
   server.on('secureConnection', (socket) => {
     // Also one that is refused, or was reset, has errors yet; before 20.20 Node leaves them to end the program.
     socket.on('error', () => undefined);
-    accepted.get(endOf(socket))?.onSecure(socket);
+    accepted.get(endsOf(socket))?.onSecure(socket);
   });
-  server.on('tlsClientError', (error, socket) => accepted.get(endOf(socket))?.onFailure(error));
+  server.on('tlsClientError', (error, socket) => accepted.get(endsOf(socket))?.onFailure(error));
   await listenOn(server, address);
   return {
     port: (server.address() as { port: number }).port,
@@ -272,4 +272,9 @@ function lastLine(error: Error): string {
 
 function endOf(socket: Socket): string {
   return `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? 0}`;
+}
+
+/** One port over there can be connected to several addresses here at once. */
+function endsOf(socket: Socket): string {
+  return `${endOf(socket)} ${socket.localAddress ?? '?'}`;
 }

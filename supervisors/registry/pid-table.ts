@@ -2,6 +2,7 @@
  * Entries of processes under keys, found by either in the order in which they came; the keys have no order. A change
  * costs no more the larger the table is.
  */
+import { addTo, removeFrom } from '../../runtime/sets.ts';
 import { SteadyMap } from '../../runtime/steady-map.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 
@@ -23,8 +24,8 @@ export class PidTable<Entry extends PidEntry> {
   }
 
   delete(entry: Entry): void {
-    deleteFrom(this.#byId, entry.id, entry);
-    deleteFrom(this.#byPid, entry.pid.key, entry);
+    removeFrom(this.#byId, entry.id, entry);
+    removeFrom(this.#byPid, entry.pid.key, entry);
   }
 
   under(id: string): ReadonlySet<Entry> {
@@ -52,16 +53,4 @@ export class PidTable<Entry extends PidEntry> {
   groups(): Iterable<ReadonlySet<Entry>> {
     return this.#byId.values();
   }
-}
-
-function addTo<Entry>(sets: SteadyMap<string, Set<Entry>>, key: string, entry: Entry): void {
-  const found = sets.get(key);
-  if (found === undefined) sets.set(key, new Set([entry]));
-  else found.add(entry);
-}
-
-function deleteFrom<Entry>(sets: SteadyMap<string, Set<Entry>>, key: string, entry: Entry): void {
-  const found = sets.get(key);
-  found?.delete(entry);
-  if (found?.size === 0) sets.delete(key);
 }

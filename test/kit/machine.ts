@@ -89,6 +89,45 @@ export function mountDrive(size: string): Drive {
   };
 }
 
+export interface ThinDrive {
+  readonly folder: string;
+  /** From now on the system takes writes to new blocks, and their syncs fail. */
+  exhaust(): void;
+  giveRoom(): void;
+  /** In order; the system forgets its cache. Nothing may be open there. */
+  mountAgain(): void;
+  remove(): void;
+}
+
+/** An ext4 on a volume that promises more room than it has. */
+export function mountThinDrive(): ThinDrive {
+  const pool = mountDisk('140m');
+  const [folder, image, filler] = [
+    join(pool.folder, 'mounted'),
+    join(pool.folder, 'image'),
+    join(pool.folder, 'filler'),
+  ];
+  mkdirSync(folder);
+  run('mkfs.ext4', '-q', '-b', '4096', '-E', 'lazy_itable_init=0', image, '128m');
+  // the journal always has room, or the whole drive would turn read-only
+  run('fallocate', '--length', '128m', image);
+  mount('-o', 'loop', image, folder);
+  return {
+    folder,
+    exhaust() {
+      run('sync', '--file-system', folder);
+      run('fstrim', folder);
+      spawnSync('dd', ['if=/dev/zero', `of=${filler}`, 'bs=1M']);
+    },
+    giveRoom: () => rmSync(filler),
+    mountAgain() {
+      run('umount', folder);
+      mount('-o', 'loop', image, folder);
+    },
+    remove: () => pool.remove(),
+  };
+}
+
 function mount(...args: string[]): void {
   run('mount', ...args);
 }

@@ -4,7 +4,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writ
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { mountDisk, mountDrive, skipWithoutDrives, skipWithoutMounts } from '../kit/machine.ts';
+import { mountDisk, mountDrive, mountThinDrive, skipWithoutDrives, skipWithoutMounts } from '../kit/machine.ts';
 import { isThorough, unlessThorough } from '../kit/thorough.ts';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
@@ -85,6 +85,32 @@ test(
       const lost = await lostOf(all, nodes);
       assert.equal(lost.length > 0, round === 1, `round ${round}: lost are ${lost.join()}`);
     }
+  },
+);
+
+test(
+  'syncs fail on a real drive, the node restarts, then its machine: all is there',
+  { skip: skipWithoutDrives() },
+  async (t) => {
+    const drive = mountThinDrive();
+    const cluster = await ClusterProgram.create({ clusterSize: 1, storage: 'disk' }, {}, drive.folder);
+    t.after(() => cluster.end().finally(() => drive.remove()));
+    const start = async (): Promise<NodeProgram> => {
+      const started = await cluster.start(1);
+      await started.ask('wholeReady', PATIENCE_MS);
+      return started;
+    };
+    let node = await start();
+    assert.ok(await isOk(node, 'put', 'before', 'before'));
+    drive.exhaust();
+    assert.equal(await isOk(node, 'put', 'large', 'x'.repeat(100_000), { timeoutMs: 1000 }), false);
+    await node.kill();
+    drive.giveRoom();
+    node = await start();
+    assert.ok(await isOk(node, 'put', 'after', 'after'));
+    await node.stop();
+    drive.mountAgain();
+    assert.deepEqual(await lostOf(['before', 'after'], [await start()]), []);
   },
 );
 

@@ -36,7 +36,7 @@ test('a process that is ended under a lock, or while it waits for one, leaves it
     });
     await quorate.node.run(() => Paxtor.withLock('job', () => undefined));
     assert.equal(seen.length, 1);
-    assert.ok(hasCode(seen[0], 'lock_lost') && /was ended/.test(String(seen[0])), String(seen[0]));
+    assert.ok(hasCode(seen[0], 'lock_lost') && /has ended/.test(String(seen[0])), String(seen[0]));
   }
 });
 

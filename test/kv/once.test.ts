@@ -80,3 +80,13 @@ test('one that has just got its lock is not ended by the beginning of a stop', (
     await cluster.stop(cluster.node('n1'));
     assert.deepEqual(outcomes, ['done', 'done', 'done']);
   }));
+
+test('who has little time left when the one before fails does the work', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    const second = async (): Promise<string> => {
+      await once('before', () => 1);
+      once('x', failsSlowly).catch(codeOf);
+      return once('x', slowly, { timeoutMs: 1080 }).catch(codeOf);
+    };
+    assert.equal(await cluster.node('n1').run(second), 'done');
+  }));

@@ -24,6 +24,7 @@ interface Hosts {
   /** Runs `node ...args` on that host. */
   start(number: number, ...args: readonly string[]): Program;
   readonly folder: string;
+  readonly network: NamespaceNetwork;
   address(number: number): string;
 }
 
@@ -45,6 +46,7 @@ async function openHosts(t: TestContext, numbers: readonly number[]): Promise<Ho
   });
   return {
     folder,
+    network,
     address: (number) => network.placeOf(number).listen.host,
     start(number, ...args) {
       const { execPath = '', execArgv = [] } = network.placeOf(number);
@@ -253,3 +255,16 @@ test('a node that others cannot reach says so, and why', { skip }, async (t) => 
     PATIENCE_MS,
   );
 });
+
+test(
+  'a node that reaches nobody tells a host whose packets vanish from one without an address',
+  { skip },
+  async (t) => {
+    const hosts = await openHosts(t, [1, 2]);
+    await hosts.network.cut([1], [2], 'both ways').begin();
+    const own = `n1@${hosts.address(1)}`;
+    const node = hosts.start(1, HOST_PROGRAM, own, `${own},n2@${hosts.address(2)},n3@nowhere.invalid`, hosts.folder);
+    await node.printed(/n3@nowhere\.invalid: no address is found for the host/, PATIENCE_MS);
+    await node.printed(/n2@[\d.]+: the host does not answer at EPMD's port/, PATIENCE_MS);
+  },
+);

@@ -1,7 +1,8 @@
 /** Distribution over TLS: between our nodes, with OTP's, and with those who have no right to it. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -361,4 +362,22 @@ test('an OTP node tells us that it does not take our certificate', withErl, asyn
   t.after(() => erl.kill());
   assert.equal(await a.node.connect('erl@localhost'), false);
   assert.deepEqual(a.unreachable, ['tls_refused']);
+});
+
+test('two connections from one port, to two addresses of a node, are told apart', options, async (t) => {
+  if (process.platform !== 'linux') return t.skip('there is no 127.0.0.2');
+  const { node: tls } = makeCertificates(t);
+  const [port, localPort] = [await freePort(), await freePort()];
+  const a = await start(t, A, { tls, epmd: { port: await freePort() }, listen: { host: '0.0.0.0', port } });
+  const open = async (host: string): Promise<Socket> => {
+    const socket = connect({ host, port, localAddress: '127.0.0.1', localPort }).on('error', () => undefined);
+    t.after(() => socket.destroy());
+    await once(socket, 'connect');
+    return socket;
+  };
+  for (const [i, socket] of [await open('127.0.0.1'), await open('127.0.0.2')].entries()) {
+    connectTls({ socket, rejectUnauthorized: false }).on('error', () => undefined);
+    await until(() => a.refused.length > i, 'its refusal', PATIENCE.timeoutMs);
+    assert.match(String(a.refused[i]), /showed no certificate/);
+  }
 });

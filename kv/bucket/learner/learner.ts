@@ -12,7 +12,7 @@ import { KeyMap } from '../../key-map.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
-import { addTo, removeFrom } from '../../sets.ts';
+import { addTo, removeFrom } from '../../../runtime/sets.ts';
 import { Prefixes, selectsOf, type Selector, type Selects } from '../selector.ts';
 
 /** Why a watcher may have missed something. */

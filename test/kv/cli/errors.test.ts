@@ -250,3 +250,17 @@ test('a node that was on disk and is started without, or cannot read its record,
   mkdirSync(record);
   assertFailure(await machine.run([...node, '--disk']), 'state', /cannot read the boot record \S+record.json \(EISDIR/);
 });
+
+test('a tour without a temporary folder ends with 6', async (context) => {
+  const { ended } = (await Machine.create(context)).startShell(`TMPDIR=/dev/null ${process.execPath} ${COMMAND} tour`);
+  assertFailure({ ...(await ended), stdout: '' }, 'state', /cannot make its folder in \/dev\/null .*set TMPDIR/);
+});
+
+test('a node in a working folder that was removed ends with 2', async (context) => {
+  const line = `cd "$(mktemp -d)" && rmdir "$PWD" && ${process.execPath} ${COMMAND} node 1 --cluster-size 1 --eval 1`;
+  assertFailure(
+    await (await Machine.create(context)).startShell(line).ended,
+    'usage',
+    /working folder has been removed/,
+  );
+});

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Session } from '../../../kv/cli/session.ts';
 import { runTerminal } from '../../../kv/cli/terminal.ts';
 import { until } from '../../kit/wait.ts';
 
@@ -14,7 +13,7 @@ test('Ctrl-C ends an endless loop in the shell, and not the node, which listens 
   let [printed, stops] = ['', 0];
   process.on('SIGINT', () => (stops += 1));
   const [input, output] = [new PassThrough(), new PassThrough().on('data', (text) => (printed += String(text)))];
-  const session = { name: 'n1', bindings: {}, runInside: (fn: () => void) => fn() } as unknown as Session;
+  const session = { name: 'n1', bindings: {}, historyFile: '', runInside: (fn: () => void) => fn() };
   const ended = runTerminal({ session, input, output, signal: new AbortController().signal, onShow: () => undefined });
   input.write("process.kill(process.pid, 'SIGINT'); for (const end = Date.now() + 20000; Date.now() < end; );\n");
   await until(() => printed.includes('interrupted'), 'the loop to be ended');
@@ -51,9 +50,11 @@ test('no history is kept where another user could put a link in its place', asyn
   for (const mode of [0o777, 0o700]) {
     chmodSync(folder, mode);
     const [input, output] = [new PassThrough(), Object.assign(new PassThrough(), { isTTY: true })];
-    output.on('data', (text) => String(text).includes('42000') && input.end());
+    let shown = '';
+    output.on('data', (text) => (shown += String(text)).includes('42000') && input.end());
     input.write('6000 * 7\n');
     await runTerminal({ session, input, output, signal: new AbortController().signal, onShow: () => undefined });
     assert.equal(existsSync(session.historyFile), mode === 0o700);
+    assert.equal(shown.includes('no history is kept'), mode !== 0o700);
   }
 });

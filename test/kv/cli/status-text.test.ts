@@ -12,7 +12,7 @@ function statusOf(members: readonly MemberStatus[]): ClusterStatus {
 
 test('where a member is missing the status does not say that all is well', () => {
   const here: MemberStatus[] = [1, 2].map((n) => ({ name: `n${n}@127.0.0.1`, state: 'active' }));
-  assert.equal(describeStatus(statusOf(here)).at(-1), 'all is well');
+  assert.equal(describeStatus(statusOf(here)).at(-1), 'all is served; missing: a node for the free seat');
   const missing = describeStatus(statusOf([...here, { name: 'n3@127.0.0.1', state: 'missing' }]));
   assert.equal(missing.at(-1), 'all is served; missing: n3@127.0.0.1');
 });

@@ -2,8 +2,9 @@
  * What must hold of locks after every event, by what their holders believe and by what the members' tables say: one
  * holder, tokens that grow, and the order of the queue.
  */
+import type { KeyTable } from '../../../kv/bucket/memory/key-table.ts';
 import { compareBallots, describeBallot, isLower, sameBallot, tokenOf } from '../../../kv/paxos/ballot.ts';
-import type { Ballot, Cell, Ticket } from '../../../kv/paxos/messages.ts';
+import type { Ballot, Cell, KeyedEntry, Ticket } from '../../../kv/paxos/messages.ts';
 import { ticketsOf } from '../../../kv/paxos/tickets.ts';
 import { Violation } from '../invariants.ts';
 import type { Life } from '../../../kv/testing/life.ts';
@@ -39,6 +40,7 @@ export class LockChecks {
   readonly #onGranted: () => void;
   /** By the number of the lock: all that had it, in the order in which they got it. */
   readonly #holders: Map<number, Holder[]> = new Map();
+  readonly #keys: Set<Key> = new Set();
   readonly #seen: WeakSet<Cell> = new WeakSet();
   readonly #grants: Map<Key, Map<string, Grant>> = new Map();
   /** Grants that a member knows of, chosen or not. */
@@ -66,12 +68,24 @@ export class LockChecks {
     for (const site of this.#world.sites) {
       const acceptor = this.#world.bucketOf(site, this.#world.bucket)?.table.core ?? null;
       if (acceptor === null) continue;
-      for (const [key, { cell, chosen }] of acceptor.keys) {
+      for (const [key, { cell, chosen }] of this.#entriesOf(acceptor.keys as KeyTable)) {
         if (cell === null || this.#seen.has(cell)) continue;
         if (chosen) this.#seen.add(cell);
         this.#queue(key, ticketsOf(cell), chosen);
       }
     }
+  }
+
+  /** Going through a table packs all that is in it: after each event that is dear, and hides faults of the unpacked. */
+  #entriesOf(table: KeyTable): readonly KeyedEntry[] {
+    const found: KeyedEntry[] = [];
+    for (const key of this.#keys) {
+      const entry = table.peek(key);
+      if (entry !== undefined) found.push([key, entry]);
+    }
+    if (found.length === table.size) return found;
+    for (const key of table.keys()) this.#keys.add(key);
+    return [...table];
   }
 
   /** Whoever was queued first got it first. */

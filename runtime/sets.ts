@@ -1,13 +1,19 @@
 /** Indexes: of everything that stands at a place, a set. */
 
-export function addTo<K, V>(index: Map<K, Set<V>>, at: K, value: V): void {
+interface Index<K, V> {
+  get(at: K): Set<V> | undefined;
+  set(at: K, values: Set<V>): unknown;
+  delete(at: K): boolean;
+}
+
+export function addTo<K, V>(index: Index<K, V>, at: K, value: V): void {
   const known = index.get(at);
   if (known === undefined) index.set(at, new Set([value]));
   else known.add(value);
 }
 
 /** True when nothing is left there. */
-export function removeFrom<K, V>(index: Map<K, Set<V>>, at: K, value: V): boolean {
+export function removeFrom<K, V>(index: Index<K, V>, at: K, value: V): boolean {
   const known = index.get(at);
   if (known === undefined || !known.delete(value) || known.size > 0) return false;
   return index.delete(at);
