@@ -81,13 +81,13 @@ export class TermWriter extends ValueWriter {
 }
 
 function writeObject(writer: TermWriter, value: object, left: number): void {
-  if (value instanceof Atom) return writeAtom(writer, value);
+  if (Atom.is(value)) return writeAtom(writer, value);
   if (Array.isArray(value)) {
     if (left === 0) throw TOO_DEEP;
     return value instanceof Tuple ? writeTuple(writer, value, left) : writeList(writer, value, left);
   }
-  if (value instanceof Pid) return writePid(writer, value);
-  if (value instanceof Ref) return writeRef(writer, value);
+  if (Pid.is(value)) return writePid(writer, value);
+  if (Ref.is(value)) return writeRef(writer, value);
   if (Object.getPrototypeOf(value) === Object.prototype) return writeFields(writer, value, left, false);
   if (isStruct(value)) return writeFields(writer, value, left, true);
   writeKind(writer, value, left);

@@ -1,7 +1,8 @@
 /**
  * The parts that terms are made of: atoms, identities, headers, and the containers that JavaScript shares with Erlang.
  */
-import { isAtomName, nameAtom, type Atom } from '../term/atom.ts';
+import { NotSendableError } from '../errors.ts';
+import { Atom, isAtomName, nameAtom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { REFUSED, TOO_DEEP } from '../term/sendable.ts';
@@ -92,10 +93,10 @@ export function writeFields(writer: ValueWriter, value: object, left: number, as
 
 /** Remembers where the pairs of a map were written, and puts them in the order of their keys' bytes. */
 export class PairOrder {
-  readonly #writer: ByteWriter;
+  readonly #writer: ValueWriter;
   readonly #pairs: { start: number; keyEnd: number }[] = [];
 
-  constructor(writer: ByteWriter) {
+  constructor(writer: ValueWriter) {
     this.#writer = writer;
   }
 
@@ -108,7 +109,7 @@ export class PairOrder {
     (this.#pairs.at(-1) as { keyEnd: number }).keyEnd = this.#writer.position;
   }
 
-  /** Refuses keys that are written alike, as 1 and 1n are: they could not be read again. */
+  /** In a key of the store it refuses keys that are written alike, as 1 and 1n are: they could not be read again. */
   sort(): void {
     if (this.#pairs.length < 2) return;
     const { buffer, position } = this.#writer;
@@ -118,7 +119,8 @@ export class PairOrder {
     });
     const { start } = pieces[0] as Piece;
     pieces.sort(byKey);
-    if (pieces.some((piece, i) => i > 0 && byKey(pieces[i - 1] as Piece, piece) === 0)) throw REFUSED;
+    if (this.#writer.asKey && pieces.some((piece, i) => i > 0 && byKey(pieces[i - 1] as Piece, piece) === 0))
+      throw new NotSendableError('a Set or Map that has the same term twice', 'key');
     arrange(buffer, start, pieces);
   }
 }
@@ -144,7 +146,7 @@ function arrange(buffer: Uint8Array, at: number, pieces: readonly Piece[]): void
 }
 
 export function writeAtom(writer: ByteWriter, atom: Atom): void {
-  writer.bytes((atom.bytes ??= encodeAtom(atom.name)));
+  writer.bytes(Atom.encoded(atom, encodeAtom));
 }
 
 /** Names of struct fields, encoded. They are fixed by program text; a program that makes them up loses only speed. */

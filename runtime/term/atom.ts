@@ -14,12 +14,21 @@ export const ATOM_CHARACTERS_MAX = 255;
 /** Only `atom()` makes one. */
 export class Atom<N extends string = string> {
   readonly name: N;
-  /** The encoded form, kept by the codec so that an atom is encoded once. @internal */
-  bytes: Uint8Array | undefined = undefined;
+  #bytes: Uint8Array | undefined;
 
   /** @internal use `atom(name)` */
   constructor(name: N) {
     this.name = name;
+  }
+
+  /** It is encoded once. The bytes are written unseen, so they are no field that data could have. @internal */
+  static encoded(atom: Atom, encode: (name: string) => Uint8Array): Uint8Array {
+    return (atom.#bytes ??= encode(atom.name));
+  }
+
+  /** As `kindOf` tells it, and quicker: an heir of one is none. @internal */
+  static is(value: object): value is Atom {
+    return value instanceof Atom && #bytes in value;
   }
 
   toString(): string {

@@ -63,12 +63,12 @@ function copyValue(value: unknown, left: number): unknown {
 }
 
 function copyObject(value: object, left: number): unknown {
-  if (value instanceof Atom) return value;
+  if (Atom.is(value)) return value;
   if (Array.isArray(value)) {
     if (left === 0) throw TOO_DEEP;
     return value instanceof Tuple ? copyTuple(value, left - 1) : copyList(value, left - 1);
   }
-  if (value instanceof Pid || value instanceof Ref) return value;
+  if (Pid.is(value) || Ref.is(value)) return value;
   if (Object.getPrototypeOf(value) === Object.prototype) return copyFields(value, {}, left);
   return copyOther(value, left);
 }

@@ -75,14 +75,33 @@ const typedArrayNameOf = Object.getOwnPropertyDescriptor(
   Symbol.toStringTag,
 )?.get as () => unknown;
 
+/**
+ * By the prototype itself, never by `instanceof`: `Object.assign({}, message)` makes an heir of whatever the sender has
+ * put under `__proto__`, with fields of the sender's choice, and the fields of these are written unseen.
+ */
+const OWN_KINDS: ReadonlyMap<unknown, ObjectKind> = new Map<unknown, ObjectKind>([
+  [Atom.prototype, 'atom'],
+  [Pid.prototype, 'pid'],
+  [Ref.prototype, 'ref'],
+  [Float.prototype, 'float'],
+  [ImproperList.prototype, 'improperList'],
+  [Port.prototype, 'port'],
+  [Fun.prototype, 'fun'],
+  [ExportFun.prototype, 'exportFun'],
+  [NodeLocal.prototype, 'nodeLocal'],
+  [BitString.prototype, 'bitString'],
+]);
+
 export function kindOf(value: object): ObjectKind {
-  if (value instanceof Atom) return 'atom';
   if (Array.isArray(value)) return value instanceof Tuple ? 'tuple' : 'list';
-  if (value instanceof Pid) return 'pid';
-  if (value instanceof Ref) return 'ref';
-  if (isPlain(value)) return 'object';
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Object.prototype) return 'object';
+  const own = OWN_KINDS.get(prototype);
+  if (own === 'fun' && !isFunBytes((value as Fun).bytes)) return 'refused';
+  if (own === 'bitString' && !isBitString(value as BitString)) return 'refused';
+  if (own !== undefined) return own;
   if (isStruct(value)) return 'struct';
-  return builtInKind(value) ?? opaqueKind(value) ?? 'refused';
+  return isPlain(value) ? 'object' : (builtInKind(value) ?? 'refused');
 }
 
 /** True for an object literal, of any realm, and for one without a prototype. */
@@ -101,17 +120,6 @@ function builtInKind(value: object): ObjectKind | undefined {
   if (types.isDate(value)) return 'date';
   if (types.isNativeError(value) || value instanceof Error) return 'error';
   if (types.isRegExp(value)) return 'regexp';
-  return undefined;
-}
-
-function opaqueKind(value: object): ObjectKind | undefined {
-  if (value instanceof Float) return 'float';
-  if (value instanceof ImproperList) return 'improperList';
-  if (value instanceof Port) return 'port';
-  if (value instanceof Fun) return isFunBytes(value.bytes) ? 'fun' : undefined;
-  if (value instanceof ExportFun) return 'exportFun';
-  if (value instanceof NodeLocal) return 'nodeLocal';
-  if (value instanceof BitString) return isBitString(value) ? 'bitString' : undefined;
   return undefined;
 }
 

@@ -3,6 +3,7 @@
  * that are not whole bytes, improper lists; and `Float`, a number that stays a float.
  */
 import type { Atom } from './atom.ts';
+import { setField } from './set-field.ts';
 
 export class Port {
   /** `node` as terms have it. */
@@ -113,7 +114,9 @@ class Struct {
  * ```
  */
 export function struct<T extends object>(fields: T): T {
-  return Object.assign(new Struct(), fields) as unknown as T;
+  const made = emptyStruct();
+  for (const [name, value] of Object.entries(fields)) setField(made, name, value);
+  return made as T;
 }
 
 /**

@@ -64,6 +64,11 @@ export class Pid {
     return `#Pid<${this.node}.${this.id}.${this.serial}>`;
   }
 
+  /** As `kindOf` tells it, and quicker: an heir of one is none. @internal */
+  static is(value: object): value is Pid {
+    return value instanceof Pid && #key in value;
+  }
+
   toJSON(): string {
     return this.toString();
   }

@@ -65,6 +65,11 @@ export class Ref {
     return `#Ref<${this.node}.${this.words.join('.')}>`;
   }
 
+  /** As `kindOf` tells it, and quicker: an heir of one is none. @internal */
+  static is(value: object): value is Ref {
+    return value instanceof Ref && #key in value;
+  }
+
   toJSON(): string {
     return this.toString();
   }

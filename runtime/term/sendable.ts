@@ -180,6 +180,8 @@ function mapKeyText(key: unknown): string {
 
 function describeRefused(value: object): string {
   const prototype = Object.getPrototypeOf(value) as { constructor?: unknown };
+  if (!Object.hasOwn(prototype, 'constructor') && !(Symbol.toStringTag in prototype))
+    return 'an object that inherits from another';
   const { constructor } = prototype;
   const name = typeof constructor === 'function' ? constructor.name : '';
   if (name === '') return 'an instance of a class';

@@ -32,6 +32,11 @@ new Subclass();
  * ```
  */
 export function tuple<const T extends readonly unknown[]>(...elements: T): TupleOf<T> {
+  return tupleOf(elements);
+}
+
+/** @internal more elements than a call takes */
+export function tupleOf<const T extends readonly unknown[]>(elements: T): TupleOf<T> {
   const made = new Tuple();
   for (let i = 0; i < elements.length; i++) made[i] = elements[i];
   return made as unknown as TupleOf<T>;

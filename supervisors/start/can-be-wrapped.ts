@@ -6,7 +6,7 @@ import { isSendable } from '../../runtime/term/copy.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { kindOf } from '../../runtime/term/kind.ts';
 import { struct } from '../../runtime/term/opaque.ts';
-import { isTuple, tuple } from '../../runtime/term/tuple.ts';
+import { isTuple, tupleOf } from '../../runtime/term/tuple.ts';
 
 const LEVELS = 4;
 
@@ -24,7 +24,7 @@ export function madeSendable(term: unknown, levels: number = LEVELS): unknown {
   if (canBeWrapped(term)) return term;
   const made = (part: unknown): unknown => madeSendable(part, levels - 1);
   if (levels > 0 && Array.isArray(term))
-    return isTuple(term) ? tuple(...Array.from(term, made)) : Array.from(term, made);
+    return isTuple(term) ? tupleOf(Array.from(term, made)) : Array.from(term, made);
   if (levels > 0 && typeof term === 'object' && kindOf(term as object) === 'struct')
     return struct(Object.fromEntries(Object.entries(term as object).map(([name, part]) => [name, made(part)])));
   return describeValue(term, 200);

@@ -1,0 +1,68 @@
+/** Terms that are legal, and made to mislead who takes them apart or puts them together again. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { encodeKey } from '../../kv/key.ts';
+import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
+import { atom, isStruct, isTuple, Pid, Ref, struct, tuple } from '../../runtime/index.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
+import { BitString, ExportFun, Float, Fun, ImproperList, Port } from '../../runtime/term/opaque.ts';
+import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
+import { GenServer, Pg, Registry, Supervisor } from '../../supervisors/index.ts';
+import { createTestNode } from './kit.ts';
+
+const node = createTestNode();
+const OK = atom('ok');
+/** It arrives, and does not fit into an answer. */
+const deep: unknown = JSON.parse('['.repeat(DEPTH_MAX - 6) + ']'.repeat(DEPTH_MAX - 6));
+
+/** What a supervisor gives back of a request that it does not know. */
+function echoOf(request: unknown): Promise<unknown> {
+  return node.run(async (self) => {
+    const supervisor = await Supervisor.startLink({ children: [] }, { self });
+    const answer = await GenServer.call(supervisor as Pid, request, { self, timeoutMs: 60_000 });
+    return decodeTerm(encodeTerm((answer as unknown[][])[1]?.[1]));
+  });
+}
+
+test('a field that is called __proto__ stays a field of a struct, also in the answer of a supervisor', async () => {
+  assert.deepEqual(Object.entries(struct({ ['__proto__']: OK })), [['__proto__', OK]]);
+  const fields = struct({ bytes: encodeTerm('of the sender').subarray(1), deep });
+  const echo = await echoOf(Object.defineProperty(fields, '__proto__', { value: OK, enumerable: true }));
+  assert.ok(isStruct(echo) && Object.hasOwn(echo, '__proto__'));
+});
+
+test('what an application makes of such a message by Object.assign passes for no term', () => {
+  const bytes = Uint8Array.of(112, 0, 0, 0, 4);
+  const identities = [OK, new Pid(OK, 1, 0, 1), new Ref(OK, 1, [1]), new Port(OK, 1n, 1)];
+  const others = [
+    new Fun(bytes),
+    new ExportFun(OK, OK, 0),
+    new BitString(bytes, 1),
+    new Float(1),
+    new ImproperList([1], 2),
+  ];
+  for (const term of [...identities, ...others]) {
+    const heir = Object.assign({}, { ['__proto__']: term, bytes });
+    for (const send of [copyTerm, encodeTerm]) {
+      send([term]);
+      assert.throws(() => send([heir]), { code: 'not_sendable', message: /inherits from another/ });
+    }
+  }
+});
+
+test('a tuple with more elements than a function takes arguments is answered', async () => {
+  const echo = await echoOf(Object.assign(tuple(), [deep, ...new Array<number>(200_000).fill(0)]));
+  assert.ok(isTuple(echo) && echo.length === 200_001);
+});
+
+test('a Set that has one term twice ends neither Pg nor a Registry; the store says why it is no key', () =>
+  node.run(async (self) => {
+    const twice = new Set([[1], [1]]);
+    await Pg.startLink('pg', { self });
+    await Pg.join(twice, self.pid, { self });
+    assert.deepEqual(await Pg.getMembers(twice, { self }), [self.pid]);
+    await Registry.startLink({ name: 'rooms', keys: 'unique' }, { self });
+    await Registry.register('rooms', twice, 1, { self });
+    assert.equal((await Registry.lookup('rooms', twice, { self })).length, 1);
+    assert.match(JSON.stringify(encodeKey(twice)), /the same term twice/);
+  }));
