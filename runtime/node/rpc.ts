@@ -134,8 +134,15 @@ function serve(
   if (!isTuple(request) || request.length !== 5) return null;
   const [what, module, fn, args] = request as readonly unknown[];
   if (what !== CALL && what !== BLOCK_CALL && what !== CAST) return null;
-  return self.spawn(async (other) => reply(other, answerOf(await apply(modules, other, module, fn, args))), {
-    implicitSelf: true,
+  let isAnswered = false;
+  const call = async (own: Self): Promise<void> => {
+    reply(own, answerOf(await apply(modules, own, module, fn, args)));
+    isAnswered = true;
+  };
+  return self.spawn(async (watcher) => {
+    const [, ref] = watcher.spawnMonitor(call, { implicitSelf: true });
+    const { reason } = await watcher.receive(isDown(ref));
+    if (!isAnswered) reply(watcher, answerOf({ kind: EXIT, value: reason }));
   });
 }
 

@@ -26,7 +26,7 @@ export interface ApplicationSpec extends SupervisorFlags {
   readonly registeredName?: ServerName;
   /** Before the children are ended: stop taking in work. Counts into the time. */
   readonly prepareStop?: () => unknown;
-  /** After the children have ended. */
+  /** After the children have ended. Both are called also when the supervisor has given up. */
   readonly stopped?: () => unknown;
   /** How long the end of this tree may take in all; then it is killed. Default 30,000. */
   readonly stopTimeoutMs?: number;
@@ -89,11 +89,10 @@ export class ApplicationTrees {
     return isExit()(message) && this.#trees.some(({ pid }) => samePid(pid, message.pid));
   }
 
-  /** Takes a tree that has ended out of those that are to be stopped. */
-  takeEnd(message: unknown): { name: string; reason: unknown } {
+  /** Which tree has ended. It stays among those to be stopped: its hooks are called all the same. */
+  readEnd(message: unknown): { name: string; reason: unknown } {
     const { pid, reason } = message as ExitMessage;
     const found = this.#trees.find((tree) => samePid(tree.pid, pid));
-    this.#trees = this.#trees.filter((tree) => tree !== found);
     return { name: found?.spec.name ?? '', reason };
   }
 

@@ -160,7 +160,7 @@ export class Application {
   async #runUntilStopped(self: Self): Promise<ApplicationEnd> {
     const ended = await self.receive((message) => message === STOP || this.#trees.isEndOfTree(message));
     if (ended !== STOP) {
-      const { name, reason } = this.#trees.takeEnd(ended);
+      const { name, reason } = this.#trees.readEnd(ended);
       this.#cause ??= { cause: 'tree', reason };
       this.#log('error', `the tree ${name} ended by itself: ${explainReason(reason).text}; stopping the others`);
     }

@@ -56,6 +56,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
 
   /**
    * The spec as a child of a supervisor. Its id is the name of the class unless the options say otherwise.
+   * Without `thread` each restart gets the very same `args`, not a copy: `init` must not make them its state to change.
    *
    * ```ts
    * const children = [Counter.childSpec(0, { name: 'counter', restart: 'transient' })];

@@ -289,11 +289,11 @@ function readSignificant(value: unknown, restart: Restart, autoShutdown: AutoShu
     const pair = [tuple2(nameAtom(field), term), tuple2(nameAtom('significant'), true)];
     return specError('significant', true, right, tuple2(nameAtom('bad_combination'), pair), id);
   };
-  if (restart === 'permanent') {
-    throw clash('restart', RESTARTS.term(restart), 'false for a permanent child: it never ends for good');
-  }
   if (autoShutdown === 'never') {
     throw clash('auto_shutdown', AUTO_SHUTDOWNS.term(autoShutdown), "false under autoShutdown 'never'");
+  }
+  if (restart === 'permanent') {
+    throw clash('restart', RESTARTS.term(restart), 'false for a permanent child: it never ends for good');
   }
   return true;
 }

@@ -92,7 +92,7 @@ export class StateMachineProcess implements ServerCallbacks {
   }
 
   async init(args: unknown): Promise<InitResult<unknown>> {
-    const step = await this.#machine.init(args);
+    const step = await settle(() => this.#machine.init(args));
     if (!(step instanceof Step)) throw new ProcessError(tuple2(BAD_INIT, step));
     if (step.kind === 'ignore') return Next.ignore();
     if (step.kind === 'fail') return Next.fail(step.reason);
@@ -143,7 +143,7 @@ export class StateMachineProcess implements ServerCallbacks {
   /** After a failure in the middle of a chain of events the loop still has the pair from before: ours is newer. */
   #adopt(pair: unknown): void {
     if (pair === this.#pair || !isTuple(pair)) return;
-    [this.#state, this.#data] = pair;
+    [this.#state, this.#data] = this.#pair = pair;
   }
 
   #handle(event: AnyEvent, pair: unknown): MaybeLater<Outcome> {
@@ -174,10 +174,14 @@ export class StateMachineProcess implements ServerCallbacks {
   async #repeatLater(again: unknown, once: () => unknown, first: Promise<unknown>): Promise<unknown> {
     let end = await first;
     while (end === again) {
-      if (this.#self.signal.aborted) throw new ProcessExit(Exit.killed);
+      this.#assertAlive();
       end = await once();
     }
     return end;
+  }
+
+  #assertAlive(): void {
+    if (this.#self.signal.aborted) throw new ProcessExit(Exit.killed);
   }
 
   #nextLate(): AnyEvent | undefined {
@@ -244,6 +248,7 @@ export class StateMachineProcess implements ServerCallbacks {
   #enter(oldState: unknown): MaybeLater<Outcome | null> {
     const { onEnter } = this.#machine;
     if (onEnter === null) return null;
+    this.#assertAlive();
     return this.#repeat(REPEAT, () => {
       const step = settle(() => onEnter(oldState, this.#state, this.#data));
       return this.#then(step, (found) => this.#applyEnter(found));

@@ -57,7 +57,7 @@ export function argumentOf(args: readonly unknown[] = []): unknown {
 }
 
 function startClassChild(self: Self, start: ClassStart, extra: readonly unknown[]): Promise<StartResult> {
-  const args = extra.length > 0 ? extra[0] : start.args;
+  const args = extra.length > 0 ? argumentOf(extra) : start.args;
   return startClass(self, start.server, args, placeOf(start));
 }
 

@@ -152,8 +152,10 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * Starts a child of a `simpleOneForOne` from its template and these arguments. A supervisor that ends, or whose node
-   * is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`; there is no time-out.
+   * Starts a child of a `simpleOneForOne` from its template and these arguments. A start function gets them after its
+   * own. A class has one argument, and these take the place of the template's: one as it is, several as a list. A
+   * supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`; there
+   * is no time-out.
    *
    * ```ts
    * const pid = await Supervisor.startDynamicChild(tree, ['lobby']);

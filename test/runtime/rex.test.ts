@@ -25,3 +25,22 @@ for (const [kind, expected] of Object.entries({ call: [1, 2, 3], block_call: [1,
     }),
   );
 }
+
+test(
+  'a call whose process is ended by a link is answered with the reason',
+  inProcess(async (self) => {
+    const linked = (own: Self): Promise<unknown> => {
+      own.spawn((other) => other.exit('boom'), { link: true });
+      return own.receive();
+    };
+    startRex(innerOf(self).scheduler, { host: { linked } });
+    await until(() => self.whereis('rex') !== undefined);
+    for (const kind of ['call', 'block_call']) {
+      const request = tuple(atom(kind), atom('host'), atom('linked'), [], self.pid);
+      assert.deepEqual(
+        await GenServer.call('rex', request, { self }),
+        tuple(atom('badrpc'), tuple(atom('EXIT'), 'boom')),
+      );
+    }
+  }),
+);

@@ -54,7 +54,7 @@ test('the words of OTP are understood as those of TypeScript', () => {
   assert.equal(checkFlags({ strategy: atom('rest_for_one') }).strategy, 'restForOne');
 });
 
-const wrong: [string, object, string][] = [
+const wrong: [string, object, string, 'anySignificant'?][] = [
   ['id', { start }, 'missing_id'],
   ['start', { id: 'c' }, 'missing_start'],
   ['start', { id: 'c', start: 5 }, '{invalid_mfa,5}'],
@@ -64,10 +64,11 @@ const wrong: [string, object, string][] = [
     'significant',
     { id: 'c', start, restart: 'permanent', significant: true },
     '{bad_combination,[{restart,permanent},{significant,true}]}',
+    'anySignificant',
   ],
   [
     'significant',
-    { id: 'c', start, restart: 'transient', significant: true },
+    { id: 'c', start, restart: 'permanent', significant: true },
     '{bad_combination,[{auto_shutdown,never},{significant,true}]}',
   ],
   ['type', { id: 'c', start, type: atom('boss') }, '{invalid_child_type,boss}'],
@@ -76,9 +77,9 @@ const wrong: [string, object, string][] = [
   ['modules', { id: 'c', start, modules: [atom('a'), 1] }, '{invalid_module,1}'],
 ];
 
-for (const [field, spec, reason] of wrong) {
+for (const [field, spec, reason, autoShutdown = 'never'] of wrong) {
   test(`a spec is refused for its ${field} with ${reason}, and the message names the field`, () => {
-    const error = errorOf(() => checkChildSpec(spec, 'never'));
+    const error = errorOf(() => checkChildSpec(spec, autoShutdown));
     assert.equal(error.code, 'bad_child_spec');
     assert.equal(error.field, field);
     assert.equal(describeTerm(error.reason).replaceAll(' ', ''), reason);
@@ -96,7 +97,7 @@ test('an id may be any term but not twice', () => {
   assert.deepEqual(error.reason, tuple(atom('duplicate_child_name'), tuple(atom('a'), 1)));
 });
 
-const wrongFlags: [string, unknown, string][] = [
+const wrongFlags: [string, unknown, string, 'anySignificant'?][] = [
   ['flags', atom('flags'), '{invalid_type,flags}'],
   ['strategy', { strategy: atom('one_for_none') }, '{invalid_strategy,one_for_none}'],
   ['intensity', { intensity: -1 }, '{invalid_intensity,-1}'],
