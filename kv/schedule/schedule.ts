@@ -67,7 +67,8 @@ export interface Scheduled {
  * Started again in the same program, a name has the newer job from then on, and the log says so.
  *
  * It returns at once. Without a quorum nothing is given out; a tick that is a minute late was missed, see `missed`. A
- * job that throws is logged, and its next tick comes as planned. It ends with the node, or by `stop`.
+ * job that throws is logged, and its next tick comes as planned. It ends with the node, or by `stop`, and not with
+ * the process that started it.
  *
  * @throws `invalid_value`, `no_node`, `no_bucket` where the node keeps no locks
  */

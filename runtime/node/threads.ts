@@ -277,6 +277,7 @@ export class Threads {
     exposeControl(this.#options.control, nearPort);
     this.#controls.set(thread, wrapControl<ThreadControl>(nearPort));
     this.#controlPorts.set(thread, nearPort);
+    nearPort.once('close', () => this.#controlPorts.get(thread) === nearPort && pool.onClosed(thread));
     this.#own?.attach(thread, own.port1, table);
     pool.start({
       entry: this.#options.entry,

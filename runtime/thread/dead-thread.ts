@@ -1,4 +1,5 @@
 /** When a thread counts as lost, and what is answered in its place. */
+import { realEnv } from '../env.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import { disown } from '../process/spawn/spawn-requests.ts';
 import { nameAtom } from '../term/atom.ts';
@@ -6,6 +7,8 @@ import { Exit } from '../term/exit-reason.ts';
 import type { Signal } from '../term/signal.ts';
 
 const NOCONNECTION = nameAtom('noconnection');
+/** One whose port is open for longer waits for the system, as in `execSync`, and runs no code after that. */
+const CLOSE_MS = 1000;
 
 interface Loss {
   isClosed: boolean;
@@ -22,13 +25,15 @@ export class ThreadLosses {
     this.#onLost = onLost;
   }
 
-  /** Resolves after `onLost`. */
-  onEnded(thread: number, reason: unknown, isClosed: boolean): Promise<void> {
+  /** Resolves after `onLost`. `detach` closes the port to it; null: there is none. */
+  onEnded(thread: number, reason: unknown, detach: (() => void) | null): Promise<void> {
     return new Promise((resolve) => {
       const loss = this.#lossOf(thread);
       loss.why = { reason };
       loss.done.push(resolve);
-      if (isClosed || loss.isClosed) this.onClosed(thread);
+      if (detach === null || loss.isClosed) return this.onClosed(thread);
+      const timer = realEnv.setTimer(CLOSE_MS, detach);
+      loss.done.push(() => timer.cancel());
     });
   }
 

@@ -114,7 +114,7 @@ export class Mesh {
   }
 
   attach(thread: number, port: MessagePort): void {
-    this.#endFormer(thread);
+    this.detach(thread);
     this.#connections.set(thread, { port, writer: new TermWriter(BATCH_BYTES_FIRST), unseen: new Map() });
     port.on('message', (batch: Batch) => this.#onBatch(thread, bytesOf(batch)));
     const onClose = (): void => {
@@ -129,10 +129,10 @@ export class Mesh {
   }
 
   /**
-   * A thread that was busy while another was lost and replaced learns of the new one before the old one's port closes:
-   * what the old one sent, and its end, come first all the same.
+   * Delivers what a lost thread has sent, and then its end, without waiting for its port to close: a thread that was
+   * busy learns of the new one before that, and one that was killed in a call to the system does not get to it.
    */
-  #endFormer(thread: number): void {
+  detach(thread: number): void {
     const former = this.#connections.get(thread);
     if (former === undefined) return;
     this.catchUp(thread);

@@ -378,7 +378,8 @@ export class NodeThread implements Outside {
 
   /** A thread ended, with that reason for its processes. Resolves when every link and monitor to them has fired. */
   threadLost(thread: number, reason: unknown): Promise<void> {
-    return this.#losses.onEnded(thread, reason, !this.mesh.threads.includes(thread));
+    const detach = this.mesh.threads.includes(thread) ? () => this.mesh.detach(thread) : null;
+    return this.#losses.onEnded(thread, reason, detach);
   }
 
   #onThreadLost(thread: number, reason: unknown): void {

@@ -4,6 +4,7 @@
  * node's decision.
  */
 import type { TransferListItem } from 'node:worker_threads';
+import { realEnv } from '../env.ts';
 import { QuorateError } from '../errors.ts';
 import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
 import { tuple } from '../term/tuple.ts';
@@ -39,6 +40,10 @@ export interface ThreadPoolOptions {
   onLost(thread: number, reason: unknown, error: unknown): void;
 }
 
+/** How long Node has to say why a thread has ended. */
+const WHY_MS = 3000;
+const UNTOLD = new Error('worker terminated while it waited for a file or the like, most likely out of memory');
+
 interface Running {
   readonly abort: AbortController;
   readonly ended: Promise<never>;
@@ -67,7 +72,7 @@ export class ThreadPool {
     ended.catch((error: QuorateError) => {
       if (this.#running.get(thread) === running) this.#running.delete(thread);
       if (running.stopping) return;
-      const cause = error.cause;
+      const cause: unknown = abort.signal.reason === UNTOLD ? UNTOLD : error.cause;
       this.#options.onLost(thread, running.killed ? Exit.killed : tuple(THREAD_EXIT, describeEnd(cause)), cause);
     });
   }
@@ -104,6 +109,12 @@ export class ThreadPool {
     if (running === undefined) return;
     running.killed = true;
     running.abort.abort();
+  }
+
+  /** Its ports have closed. Of a full heap Node tells only when the system has done all that it was asked for. */
+  onClosed(thread: number): void {
+    const running = this.#running.get(thread);
+    if (running !== undefined) realEnv.setTimer(WHY_MS, () => running.abort.abort(UNTOLD), true);
   }
 
   /** The end of this thread is asked for, not a loss. */

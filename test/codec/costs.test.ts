@@ -134,7 +134,7 @@ const SMALL_ON_THE_WIRE: readonly Buffer[] = [
 ];
 
 test('no kind of term takes much more memory than is counted for it, and what is counted is a limit', () => {
-  const items = 20_000;
+  const items = 40_000;
   const kept: unknown[] = [];
   for (const one of SMALL_ON_THE_WIRE) {
     const bytes = Buffer.concat([hex('6c'), size32(items), Buffer.alloc(items * one.length, one), hex('6a')]);

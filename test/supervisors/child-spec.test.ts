@@ -97,7 +97,7 @@ test('an id may be any term but not twice', () => {
   assert.deepEqual(error.reason, tuple(atom('duplicate_child_name'), tuple(atom('a'), 1)));
 });
 
-const wrongFlags: [string, unknown, string, 'anySignificant'?][] = [
+const wrongFlags: [string, unknown, string][] = [
   ['flags', atom('flags'), '{invalid_type,flags}'],
   ['strategy', { strategy: atom('one_for_none') }, '{invalid_strategy,one_for_none}'],
   ['intensity', { intensity: -1 }, '{invalid_intensity,-1}'],
