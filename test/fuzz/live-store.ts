@@ -170,6 +170,7 @@ function fieldsToAdd(terms: readonly unknown[]): Field[] {
   return [
     ...[...new Set(terms.flatMap(kindsIn))].map((kind): Field => ['kind', kind]),
     ...names.flatMap((name) => [10n ** 30n, { toString: 1 }].map((value): Field => [name, value])),
+    ['__proto__', a('x')],
   ];
 }
 

@@ -102,7 +102,7 @@ const { term } = fc.letrec<{ term: unknown }>((tie) => {
       items.map((elements) => tuple(atom('$js'), ...elements)),
       fc.array(fc.tuple(text, item), { maxLength: 5 }).map(plain),
       fc
-        .array(fc.tuple(fc.stringMatching(/^[a-z]{1,8}$/), item), { minLength: 1, maxLength: 4 })
+        .array(fc.tuple(fc.stringMatching(/^([a-z]{1,8}|__proto__)$/), item), { minLength: 1, maxLength: 4 })
         .map((pairs) => struct(Object.fromEntries(pairs))),
       fc
         .array(fc.tuple(item, item), { maxLength: 4 })

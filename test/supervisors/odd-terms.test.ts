@@ -1,4 +1,5 @@
 /** Terms that are legal, and made to mislead who takes them apart or puts them together again. */
+import fc from 'fast-check';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeKey } from '../../kv/key.ts';
@@ -8,6 +9,7 @@ import { copyTerm } from '../../runtime/term/copy.ts';
 import { BitString, ExportFun, Float, Fun, ImproperList, Port } from '../../runtime/term/opaque.ts';
 import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { GenServer, Pg, Registry, Supervisor } from '../../supervisors/index.ts';
+import { anyTerm } from '../kit/arbitrary-terms.ts';
 import { createTestNode } from './kit.ts';
 
 const node = createTestNode();
@@ -29,6 +31,16 @@ test('a field that is called __proto__ stays a field of a struct, also in the an
   const fields = struct({ bytes: encodeTerm('of the sender').subarray(1), deep });
   const echo = await echoOf(Object.defineProperty(fields, '__proto__', { value: OK, enumerable: true }));
   assert.ok(isStruct(echo) && Object.hasOwn(echo, '__proto__'));
+});
+
+test('any term under any name that objects know comes back as it is, beside one that is too deep', () => {
+  const names = fc.constantFrom(...Object.getOwnPropertyNames(Object.prototype), 'bytes', 'length', 'then');
+  const comesBack = async (name: string, term: unknown): Promise<void> => {
+    const echo = await echoOf(struct({ [name]: term, deep }));
+    assert.ok(isStruct(echo) && Object.hasOwn(echo, name));
+    assert.deepEqual(encodeTerm(echo[name]), encodeTerm(decodeTerm(encodeTerm(term))));
+  };
+  return fc.assert(fc.asyncProperty(names, anyTerm, comesBack), { numRuns: 200 });
 });
 
 test('what an application makes of such a message by Object.assign passes for no term', () => {
