@@ -13,6 +13,7 @@
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
 import { explainFault } from './errors.ts';
+import { plainText } from './plain-text.ts';
 import type { Atom } from './term/atom.ts';
 import type { Pid } from './term/pid.ts';
 import type { TupleOf } from './term/tuple.ts';
@@ -102,6 +103,21 @@ export const supervisorChannel: Channel<unknown, SupervisorReport> = createChann
 export const traceChannel: Channel<unknown, TraceReport> = createChannel('trace');
 export const distChannel: Channel<unknown, DistReport> = createChannel('dist');
 export const longScheduleChannel: Channel<unknown, LongScheduleReport> = createChannel('long-schedule');
+
+/** Until the returned function is called. Node would end the thread by what `onReport` throws, as at a peer's term. */
+export function subscribe<T>(to: Channel<unknown, T>, onReport: (report: T) => void): () => void {
+  const guarded = (report: unknown): void => {
+    try {
+      onReport(report as T);
+    } catch (error) {
+      process.emitWarning(`a report on ${String(to.name)} was lost: ${plainText(String(error))}`, {
+        code: 'QUORATE_REPORT_LOST',
+      });
+    }
+  };
+  to.subscribe(guarded);
+  return () => to.unsubscribe(guarded);
+}
 
 /** Of what went wrong with something that another node sent, although it was well formed. */
 export function reportFault(node: string, error: unknown): void {

@@ -2,7 +2,7 @@
  * What the reasons of servers and supervisors say to people who write JavaScript: OTP's wrappings, such as `{shutdown,
  * {failed_to_start_child, Id, Why}}`, around what it all began with.
  */
-import { nameAtom } from '../runtime/term/atom.ts';
+import { ATOM_CHARACTERS_MAX, nameAtom } from '../runtime/term/atom.ts';
 import { describeValue, textOf } from '../runtime/term/describe-value.ts';
 import { Exit } from '../runtime/term/exit-reason.ts';
 import { nameOf, type Explained, type Explanation } from '../runtime/term/explain.ts';
@@ -15,6 +15,8 @@ const UNKNOWN_FIELD = nameAtom('unknown_field');
 const NEXT = 'what Next makes, with nothing after the state but { timeoutMs }, { continue } or { hibernate: true }';
 /** What a class did not implement: `[Class, Callback, Message]`. */
 const CALLBACK = /^handle[A-Z]\w+$/;
+/** Of a reason that may be a peer's. */
+const PARTS_MAX = 4;
 const CALLS: ReadonlySet<unknown> = new Set([nameAtom('gen_server'), nameAtom('gen_statem')]);
 
 /** OTP's reasons have no place for these words. */
@@ -57,8 +59,11 @@ function explainRefusedInit(tag: unknown, why: unknown): string | undefined {
   if (isTagged(why, DUPLICATE_CHILD, 2)) return `there are two children with the id ${nameOf(why[1])}`;
   const what = tag === START_SPEC ? 'a child spec is wrong' : 'its flags are wrong';
   if (isTagged(why, UNKNOWN_FIELD, 2)) return `${what}: ${nameOf(why[1])}`;
-  const [word, ...found] = isTuple(why) ? why : [why];
-  const text = [nameOf(word).replaceAll('_', ' '), ...found.map((part) => describeValue(part))].join(' ');
+  const [word, ...found] = isTuple(why) ? why.slice(0, PARTS_MAX) : [why];
+  const text = [
+    nameOf(word).slice(0, ATOM_CHARACTERS_MAX).replaceAll('_', ' '),
+    ...found.map((part) => describeValue(part)),
+  ].join(' ');
   if (tag === START_SPEC)
     return `${what}: ${text}; Supervisor.checkChildSpecs(children) says which, and what would be right`;
   const right = RIGHT_FLAGS.get(nameOf(word));

@@ -2,7 +2,7 @@
  * What happened on a node of late: crashes, what supervisors did about them, nodes that came and went, and what the
  * store said. A few lines are kept whether somebody looks or not, since whoever looks wants to know what was before.
  */
-import { crashChannel, longScheduleChannel, supervisorChannel } from '../../runtime/channels.ts';
+import { crashChannel, longScheduleChannel, subscribe, supervisorChannel } from '../../runtime/channels.ts';
 import type { CrashReport, LongScheduleReport, SupervisorReport } from '../../runtime/channels.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -45,12 +45,11 @@ export class Diary {
 
   /** Until the returned function is called. */
   begin(): () => void {
-    const onCrash = (message: unknown): void => this.#onCrash(message as CrashReport);
-    const onSupervisor = (message: unknown): void => this.#onSupervisor(message as SupervisorReport);
-    const onSlow = (message: unknown): void => this.#onSlow(message as LongScheduleReport);
-    crashChannel.subscribe(onCrash);
-    supervisorChannel.subscribe(onSupervisor);
-    longScheduleChannel.subscribe(onSlow);
+    const stops = [
+      subscribe(crashChannel, (report) => this.#onCrash(report)),
+      subscribe(supervisorChannel, (report) => this.#onSupervisor(report)),
+      subscribe(longScheduleChannel, (report) => this.#onSlow(report)),
+    ];
     const onUp = (node: string): void => {
       if (!OF_COMMANDS.test(node)) this.add({ kind: 'up', subject: node, text: 'connected' });
     };
@@ -59,9 +58,7 @@ export class Diary {
     };
     this.#node.on('nodeup', onUp).on('nodedown', onDown);
     return () => {
-      crashChannel.unsubscribe(onCrash);
-      supervisorChannel.unsubscribe(onSupervisor);
-      longScheduleChannel.unsubscribe(onSlow);
+      for (const stop of stops) stop();
       this.#node.off('nodeup', onUp).off('nodedown', onDown);
     };
   }

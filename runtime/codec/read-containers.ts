@@ -105,7 +105,9 @@ export function readList(reader: ByteReader, left: number): unknown {
       return elements;
     }
     reader.spend(IMPROPER_BYTES);
-    return elements.length === 0 ? tail : new ImproperList(elements, tail);
+    if (!(tail instanceof ImproperList)) return elements.length === 0 ? tail : new ImproperList(elements, tail);
+    reader.spend(TAIL_COST * tail.elements.length);
+    return new ImproperList(elements.concat(tail.elements), tail.tail);
   }
 }
 

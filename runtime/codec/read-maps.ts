@@ -147,6 +147,8 @@ class MapBuilder {
   #wholeFloats: Set<number> | null = null;
   #floatSpread: KeySpread | null = null;
   #hasObjects = false;
+  /** One of them may be the integer that a whole float would be taken for. */
+  #hasBigints = false;
   readonly #spread = new KeySpread(this.#entries);
 
   constructor(reader: ByteReader) {
@@ -156,6 +158,7 @@ class MapBuilder {
   add(key: unknown, tag: number | undefined, value: unknown): void {
     this.#reader.spend(this.#spread.costOf(key));
     if ((typeof key === 'object' && key !== null) || typeof key === 'bigint') this.#hasObjects = true;
+    if (typeof key === 'bigint' && Number.isSafeInteger(Number(key))) this.#hasBigints = true;
     if (typeof key === 'number' && Number.isInteger(key)) {
       this.#addWhole(key, tag === Tag.NEW_FLOAT || tag === Tag.FLOAT_TEXT, value);
     } else {
@@ -165,7 +168,9 @@ class MapBuilder {
   }
 
   finish(): Map<unknown, unknown> {
-    if (this.#hasObjects && hasEqualKeys(this.#entries)) this.#reader.fail('a map has a key twice');
+    if (!this.#hasObjects) return this.#entries;
+    if (this.#hasBigints) for (const key of this.#wholeFloats ?? []) this.#markFloat(key);
+    if (hasEqualKeys(this.#entries)) this.#reader.fail('a map has a key twice');
     return this.#entries;
   }
 
@@ -191,9 +196,12 @@ class MapBuilder {
     } else {
       if (this.#wholeFloats?.delete(key) !== true) this.#reader.fail('a map has a key twice');
       this.#hasObjects = true;
-      const other = entries.get(key);
-      entries.delete(key);
-      entries.set(new Float(key), other).set(key, value);
+      this.#markFloat(key);
+      entries.set(key, value);
     }
+  }
+
+  #markFloat(key: number): void {
+    this.#entries.set(new Float(key), this.#entries.get(key)).delete(key);
   }
 }

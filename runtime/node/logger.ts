@@ -6,6 +6,7 @@ import {
   crashChannel,
   distChannel,
   longScheduleChannel,
+  subscribe,
   supervisorChannel,
   traceChannel,
   type CrashReport,
@@ -43,43 +44,36 @@ export function logReports(node: Atom, creation: number, logger: Logger, now: ()
   const log = (level: LogLevel, report: object, text: string): void =>
     writeLog(logger, level, plainLines(text, LINE_CHARACTERS_MAX), { report });
   const isOurs = (pid: Pid): boolean => pid.nodeAtom === node && pid.creation === creation;
-  const onCrash = (message: unknown): void => {
-    const report = message as CrashReport;
+  const onCrash = (report: CrashReport): void => {
     if (!isOurs(report.pid)) return;
     crashes.add(report);
     log('error', report, describeCrash(report));
   };
-  const onSupervisor = (message: unknown): void => {
-    const report = message as SupervisorReport;
+  const onSupervisor = (report: SupervisorReport): void => {
     if (!isOurs(report.supervisor) || crashes.isOf(report)) return;
     log(isPlanned(report) ? 'info' : 'warn', report, describeSupervisorReport(report));
   };
-  const onTrace = (message: unknown): void => {
-    const report = message as TraceReport;
+  const onTrace = (report: TraceReport): void => {
     if (isOurs(report.pid)) log('info', report, describeTrace(report));
   };
-  const onLongSchedule = (message: unknown): void => {
-    const report = message as LongScheduleReport;
+  const onLongSchedule = (report: LongScheduleReport): void => {
     if (report.node === node.name) log('warn', report, describeLongSchedule(report));
   };
-  const onDist = (message: unknown): void => {
-    const report = message as DistReport;
+  const onDist = (report: DistReport): void => {
     const { code, peer } = report;
     // The port of who dials is another one each time.
     const isNew = report.node === node.name && limit.admits(`${code} ${peer.replace(/:\d+$/, '')}`);
     if (isNew) log('warn', report, `${code}: ${report.message}`);
   };
-  crashChannel.subscribe(onCrash);
-  supervisorChannel.subscribe(onSupervisor);
-  traceChannel.subscribe(onTrace);
-  longScheduleChannel.subscribe(onLongSchedule);
-  distChannel.subscribe(onDist);
+  const stops = [
+    subscribe(crashChannel, onCrash),
+    subscribe(supervisorChannel, onSupervisor),
+    subscribe(traceChannel, onTrace),
+    subscribe(longScheduleChannel, onLongSchedule),
+    subscribe(distChannel, onDist),
+  ];
   return () => {
-    crashChannel.unsubscribe(onCrash);
-    supervisorChannel.unsubscribe(onSupervisor);
-    traceChannel.unsubscribe(onTrace);
-    longScheduleChannel.unsubscribe(onLongSchedule);
-    distChannel.unsubscribe(onDist);
+    for (const stop of stops) stop();
   };
 }
 

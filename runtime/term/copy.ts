@@ -9,7 +9,7 @@ import { Atom, isAtomName } from './atom.ts';
 import { errorFields, rebuildError } from './error-fields.ts';
 import { kindOf, typedArrayClasses, typedArrayName, type TypedArray } from './kind.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX } from './map-keys.ts';
-import { BitString, emptyStruct, ImproperList, significantBytes, type Float } from './opaque.ts';
+import { BitString, emptyStruct, Float, ImproperList, significantBytes } from './opaque.ts';
 import { Pid } from './pid.ts';
 import { Ref } from './ref.ts';
 import { assertSendable, DEPTH_BEFORE_CHECK, DEPTH_MAX, REFUSED, TOO_DEEP, unstable } from './sendable.ts';
@@ -143,9 +143,14 @@ function copyMap(map: ReadonlyMap<unknown, unknown>, left: number): Map<unknown,
   if (left === 0) throw TOO_DEEP;
   const copy = new Map<unknown, unknown>();
   const keyLeft = Math.min(left - 1, KEY_DEPTH_MAX);
-  for (const [key, item] of map) copy.set(copyValue(key, keyLeft), copyValue(item, left - 1));
-  // Last, because now the keys are known to be free of cycles.
-  if (hasEqualKeys(map)) throw REFUSED;
+  // a Map would make 0 of -0
+  const copyKey = (key: unknown): unknown => {
+    const copied = copyValue(key, keyLeft);
+    return Object.is(copied, -0) ? new Float(-0) : copied;
+  };
+  for (const [key, item] of map) copy.set(copyKey(key), copyValue(item, left - 1));
+  // Last, because now the keys are known to be free of cycles; and of the copy, which has to be sendable itself.
+  if (copy.size < map.size || hasEqualKeys(copy)) throw REFUSED;
   return copy;
 }
 

@@ -10,12 +10,12 @@ import { errorFields } from './error-fields.ts';
 import { kindOf, typedArrayName, type TypedArray } from './kind.ts';
 import type { NodeLocal } from './node-local.ts';
 import {
+  ImproperList,
   significantBytes,
   type BitString,
   type ExportFun,
   type Float,
   type Fun,
-  type ImproperList,
   type Port,
 } from './opaque.ts';
 import type { Pid } from './pid.ts';
@@ -216,9 +216,10 @@ function bytesOf(array: TypedArray): Uint8Array {
   return new Uint8Array(array.buffer, array.byteOffset, array.byteLength);
 }
 
-/** An improper list whose tail is a list is a list. */
-function improperKey(list: ImproperList): string {
-  if (list.elements.length === 0) return termKey(list.tail);
-  if (Array.isArray(list.tail) && kindOf(list.tail) === 'list') return listKey('l(', [...list.elements, ...list.tail]);
-  return listKey('l(', list.elements, `|${termKey(list.tail)}`);
+/** A tail that is a list, proper or not, goes on in it. */
+function improperKey({ elements, tail }: ImproperList): string {
+  if (elements.length === 0) return termKey(tail);
+  if (Array.isArray(tail) && kindOf(tail) === 'list') return listKey('l(', [...elements, ...tail]);
+  if (tail instanceof ImproperList) return improperKey(new ImproperList([...elements, ...tail.elements], tail.tail));
+  return listKey('l(', elements, `|${termKey(tail)}`);
 }

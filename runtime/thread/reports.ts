@@ -2,7 +2,7 @@
  * Reports of a worker thread on their way to the thread that started the node, where they are published again: a log or
  * another subscriber sees every thread's. What in a report cannot be sent goes as its description.
  */
-import { crashChannel, distChannel, supervisorChannel, traceChannel } from '../channels.ts';
+import { crashChannel, distChannel, subscribe, supervisorChannel, traceChannel } from '../channels.ts';
 import { OWN_ATOMS } from '../codec/atom-budget.ts';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
 import { copyTerm } from '../term/copy.ts';
@@ -20,11 +20,9 @@ const CHANNELS = {
 
 /** Hands every report that is published on this thread to `forward`, until the returned function is called. */
 export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) => void): () => void {
-  const stops = (Object.keys(CHANNELS) as ReportKind[]).map((kind) => {
-    const onReport = (report: unknown): void => forward(kind, encodeTerm(sendable(report)));
-    CHANNELS[kind].subscribe(onReport);
-    return () => CHANNELS[kind].unsubscribe(onReport);
-  });
+  const stops = (Object.keys(CHANNELS) as ReportKind[]).map((kind) =>
+    subscribe<unknown>(CHANNELS[kind], (report) => forward(kind, encodeTerm(sendable(report)))),
+  );
   return () => {
     for (const stop of stops) stop();
   };

@@ -30,6 +30,7 @@ import { dispatchForeign } from '../../runtime/process/dispatch.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { createTestScheduler } from '../kit/scheduler.ts';
 import type { Random } from '../../kv/testing/random.ts';
 import { PEER, type Corpus } from './corpus.ts';
@@ -78,6 +79,8 @@ const terms: Target = {
     assert.deepEqual(encodeTerm(decodeTerm(once, { keepFloats: true })), once);
     // as the next thread reads it
     assert.deepEqual(encodeTerm(decodeTerm(once, { keepFloats: true, isOwnNode: true })), once);
+    // as an exit reason goes, and a report
+    decodeTerm(encodeTerm(copyTerm(term)));
     return true;
   },
 };

@@ -6,6 +6,7 @@ import { encodeKey } from '../../kv/key.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { atom, isStruct, isTuple, Pid, Ref, struct, tuple } from '../../runtime/index.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
+import { explainReason } from '../../runtime/term/explain.ts';
 import { BitString, ExportFun, Float, Fun, ImproperList, Port } from '../../runtime/term/opaque.ts';
 import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { GenServer, Pg, Registry, Supervisor } from '../../supervisors/index.ts';
@@ -78,3 +79,8 @@ test('a Set that has one term twice ends neither Pg nor a Registry; the store sa
     assert.equal((await Registry.lookup('rooms', twice, { self })).length, 1);
     assert.match(JSON.stringify(encodeKey(twice)), /the same term twice/);
   }));
+
+test("the words for a reason that passes for a supervisor's are few, however many parts it has", () => {
+  const parts = tuple(...new Array<string>(10_000).fill('_'.repeat(10_000)));
+  assert.ok(explainReason(tuple(atom('start_spec'), parts)).text.length < 10_000);
+});

@@ -18,7 +18,7 @@ import { createDown, createExitMessage, DOWN, isDownOf } from '../message.ts';
 import { NodeWatchers } from './node-watchers.ts';
 import type { HeldMonitor, ProcessState } from '../process-state.ts';
 import { ELSEWHERE, GONE } from '../place.ts';
-import { reasonFor } from './own-reason.ts';
+import { reasonFor, routeEnd } from './own-reason.ts';
 import type { Places, Refs, Ways } from '../home.ts';
 import type { DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName } from '../self.ts';
 import { effectOfExit, effectOfLinkExit, isUnlinkDone, stepLink, stepLinkIn, stepUnlink } from '../exit-rules.ts';
@@ -381,7 +381,7 @@ export class Relations {
         this.#tellLink(self, scheduler.keyOf(from), reason);
         const other = scheduler.find(from);
         if (other !== undefined) this.onDown(ref, from, reasonFor(other, reason));
-        else scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
+        else routeEnd(scheduler, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
       }
     }
     if (self.links !== null) for (const key of self.links.keys()) this.#tellLink(self, key, reason);
@@ -393,8 +393,7 @@ export class Relations {
     if (link?.active !== true) return;
     self.links?.delete(key);
     const other = this.#scheduler.find(link.pid);
-    if (other === undefined)
-      this.#scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
+    if (other === undefined) routeEnd(this.#scheduler, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
     else this.#breakLink(other, self.count, self.pid, other.trapping ? reasonFor(other, reason) : reason);
   }
 }

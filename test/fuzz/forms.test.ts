@@ -1,0 +1,71 @@
+/** One term has many forms on the wire. Whichever of them is read can be copied and sent on, beside any other. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import * as Tag from '../../runtime/codec/tags.ts';
+import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
+import { WireError } from '../../runtime/errors.ts';
+import { atom, float } from '../../runtime/index.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
+
+type Form = Uint8Array;
+
+const VERSION = 131;
+const formOf = (value: unknown): Form => encodeTerm(value).subarray(1);
+const joined = (head: readonly number[], ...parts: Form[]): Form => Buffer.concat([Buffer.from(head), ...parts]);
+const tupleOf = (...parts: Form[]): Form => joined([Tag.SMALL_TUPLE, parts.length], ...parts);
+const js = (kind: string, ...parts: Form[]): Form => tupleOf(formOf(atom('$js')), formOf(atom(kind)), ...parts);
+const cell = (head: Form, tail: Form): Form => joined([Tag.LIST, 0, 0, 0, 1], head, tail);
+const mapOf = (...keys: Form[]): Form =>
+  joined([Tag.MAP, 0, 0, 0, keys.length], ...keys.flatMap((key) => [key, formOf(1)]));
+
+const LEAVES = [atom('a'), 0, -0, float(0), 0n, 'a', Buffer.from('a'), [], {}, NaN].map(formOf);
+const AROUND: readonly ((inner: Form) => Form)[] = [
+  (inner) => js('local', inner),
+  (inner) => cell(formOf(1), inner),
+  (inner) => joined([Tag.LIST, 0, 0, 0, 0], inner),
+  (inner) => js('set', cell(inner, formOf([]))),
+  (inner) => js('date', inner),
+  (inner) => js('map', mapOf(inner)),
+  (inner) => js('tuple', tupleOf(inner)),
+  mapOf,
+  tupleOf,
+];
+
+function formsUpTo(levels: number): Form[] {
+  return levels === 0
+    ? LEAVES
+    : [...LEAVES, ...formsUpTo(levels - 1).flatMap((one) => AROUND.map((wrap) => wrap(one)))];
+}
+
+/** What it is after it was read, copied and written; null: it is refused. */
+function sentOn(form: Form, keepFloats: boolean): string | null {
+  let term: unknown;
+  try {
+    term = decodeTerm(joined([VERSION], form), { keepFloats });
+  } catch (error) {
+    if (error instanceof WireError) return null;
+    throw error;
+  }
+  const bytes = encodeTerm(copyTerm(term));
+  assert.deepEqual(bytes, encodeTerm(term), 'the copy is another term');
+  for (const next of [true, false]) decodeTerm(bytes, { keepFloats: next, isOwnNode: true });
+  return bytes.join();
+}
+
+for (const keepFloats of [false, true]) {
+  test(`any two small forms as the keys of a map, keepFloats ${keepFloats}`, () => {
+    const forms = formsUpTo(1);
+    const taken = forms.flatMap((one) => forms.filter((other) => sentOn(mapOf(one, other), keepFloats) !== null));
+    assert.ok(taken.length > 0.9 * forms.length ** 2);
+  });
+
+  test(`two forms that go on as the same term, as the keys of a map, keepFloats ${keepFloats}`, () => {
+    const firsts = new Map<string | null, Form>();
+    for (const form of formsUpTo(3)) {
+      const term = sentOn(form, keepFloats);
+      const first = firsts.get(term);
+      if (first === undefined) firsts.set(term, form);
+      else sentOn(mapOf(first, form), keepFloats);
+    }
+  });
+}

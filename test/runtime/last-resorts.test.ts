@@ -1,0 +1,29 @@
+/** Where a term that nobody has thought of would cost a thread, it costs a reason or a report. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import { crashChannel, type CrashReport } from '../../runtime/channels.ts';
+import { isExit, LocalNode, type Self } from '../../runtime/index.ts';
+
+const placed = new URL('../fixtures/placed.js', import.meta.url).href;
+
+test('an end whose reason cannot be sent is told to another thread in words', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    self.trapExit(true);
+    const far = await self.spawn(placed, 'waitFor', [], { thread: 1, link: true });
+    self.spawn((own: Self) => {
+      own.link(far);
+      node.scheduler.terminate(node.scheduler.find(own.pid) ?? assert.fail(), ['odd', Symbol('no term')]);
+    });
+    assert.match((await self.receive(isExit(far), { timeoutMs: 30_000 })).reason as string, /odd/);
+  });
+});
+
+test('a report that the log cannot put into words is a warning', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: () => undefined });
+  t.after(() => node.stop());
+  crashChannel.publish({} as CrashReport);
+  assert.match(String(await once(process, 'warning')), /a report on quorate:crash was lost/);
+});
