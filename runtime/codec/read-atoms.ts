@@ -1,12 +1,15 @@
 /** Atoms, by a cache over their raw bytes: the same few names make up nearly all traffic. */
-import type { Atom } from '../term/atom.ts';
-import { ATOM_CHARACTERS_MAX } from '../term/atom.ts';
+import { Atom, ATOM_CHARACTERS_MAX } from '../term/atom.ts';
 import { ByteCache, CACHED_BYTES_MAX, slotOf } from './byte-cache.ts';
 import { readLatin1 } from './latin1.ts';
 import * as Tag from './tags.ts';
 import type { ByteReader } from './byte-reader.ts';
 
 export type AtomValue = Atom | boolean | null | undefined;
+
+const CODE_NAMES: ReadonlyMap<AtomValue, Atom> = new Map(
+  [true, false, undefined, null].map((value) => [value, new Atom(value === null ? 'nil' : String(value))]),
+);
 
 const cache = new ByteCache<AtomValue>();
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -49,14 +52,18 @@ function intern(reader: ByteReader, name: string, length: number): AtomValue {
   return made.value;
 }
 
-/** A node, module or function name: an atom that is not one of the four JavaScript values. @internal */
-export function readName(reader: ByteReader): Atom {
+/**
+ * An atom that is not one of the four JavaScript values. `isOfCode`: a module or a function may be called so too, as is
+ * `erl_syntax:nil/0`; that name is only handed on. @internal
+ */
+export function readName(reader: ByteReader, isOfCode = false): Atom {
   const at = reader.position;
   const tag = reader.u8();
   const isAtomTag =
     tag === Tag.SMALL_ATOM_UTF8 || tag === Tag.ATOM_UTF8 || tag === Tag.SMALL_ATOM_LATIN1 || tag === Tag.ATOM_LATIN1;
   const value = isAtomTag ? readAtom(reader, tag) : null;
   if (typeof value === 'object' && value !== null) return value;
+  if (isAtomTag && isOfCode) return CODE_NAMES.get(value) as Atom;
   reader.position = at;
   return reader.fail('a name is not an atom that can be one');
 }

@@ -62,8 +62,8 @@ export function readPort(reader: ByteReader, tag: number): Port {
 }
 
 export function readExportFun(reader: ByteReader): ExportFun {
-  const module = readName(reader);
-  const fn = readName(reader);
+  const module = readName(reader, true);
+  const fn = readName(reader, true);
   const arity = readInteger(reader, 'arity');
   if (arity < 0 || arity > 255) return reader.fail('the arity of a fun is not 0 to 255');
   return new ExportFun(module, fn, arity);
@@ -102,7 +102,7 @@ export function readFun(reader: ByteReader, left: number): Fun {
 function lookThrough(reader: ByteReader, end: number, left: number): void {
   reader.position += 1 + 16 + 4;
   const variables = reader.u32();
-  readName(reader);
+  readName(reader, true);
   readInteger(reader, 'index');
   readInteger(reader, 'identity');
   if (!(reader.value(0) instanceof Pid)) reader.fail('the process of a fun is not a pid');

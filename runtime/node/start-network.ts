@@ -11,7 +11,7 @@ import { startDistribution } from '../dist/distribution.ts';
 import type { NodeDirectory } from '../dist/node-directory.ts';
 import { isOurKind } from '../dist/handshake-messages.ts';
 import type { Env } from '../env.ts';
-import { toPlainError, WireError } from '../errors.ts';
+import { QuorateError, toPlainError } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import { ELSEWHERE, GONE } from '../process/place.ts';
 import type { Atom } from '../term/atom.ts';
@@ -116,11 +116,7 @@ function createNetwork(dist: Distribution, reserved: Reserved): Network {
     watch: (node) => void dist.connect(node),
     connect: (node) => dist.connect(node),
     disconnect: (node) => dist.disconnect(node),
-    refuse: (connectionId) =>
-      dist.refuse(
-        connectionId,
-        new WireError('a process of another thread got a payload that is no term, or new atoms over the limit', 0),
-      ),
+    refuse: (connectionId, why) => dist.refuse(connectionId, new QuorateError('bad_frame', why)),
     setCookie: (node, cookie) => dist.setCookie(node, cookie),
     connecting: () => dist.connecting(),
     queuedBytes: () => dist.queuedBytes(),

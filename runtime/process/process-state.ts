@@ -2,6 +2,7 @@
  * A process as the rules of links, monitors and aliases see it: its mailbox, and what they keep in it. Most processes
  * do without most of that.
  */
+import { SteadyMap } from '../steady-map.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
@@ -69,7 +70,7 @@ export abstract class ProcessState extends Receiver {
   asyncDist = false;
   /** Whether it may have a registered name, to be freed at its end. */
   named = false;
-  links: Map<number | string, Link> | null = null;
+  links: SteadyMap<number | string, Link> | null = null;
   monitors: Map<number, HeldMonitor> | null = null;
   watchers: Map<number | string, Watcher> | null = null;
   /**
@@ -106,7 +107,7 @@ export abstract class ProcessState extends Receiver {
   }
 
   addLink(key: number | string, pid: Pid): void {
-    this.links ??= new Map();
+    this.links ??= new SteadyMap();
     if (!this.links.has(key)) this.links.set(key, { pid, active: true, unlinkId: null });
   }
 

@@ -49,7 +49,7 @@ export interface MeshEvents {
   onAccepted(node: Atom, bytes: number, large: boolean): void;
   onWatch(node: Atom): void;
   /** What came over a connection is no term. */
-  onMalformed(connectionId: number): void;
+  onMalformed(connectionId: number, why: string): void;
   onNodeUp(node: Atom): void;
   onNodeLost(node: Atom, connectionId: number): void;
   onQuestion(question: unknown): Promise<unknown>;
@@ -178,8 +178,8 @@ export class Mesh {
   }
 
   /** Tells the system thread that what came over a connection is no term. */
-  reportMalformed(systemThread: number, connectionId: number): boolean {
-    return this.#write(systemThread, writeMalformed, connectionId) > 0;
+  reportMalformed(systemThread: number, connectionId: number, why: string): boolean {
+    return this.#write(systemThread, writeMalformed, connectionId, why) > 0;
   }
 
   /** False when there is no such thread. */
@@ -315,7 +315,7 @@ export class Mesh {
       return;
     }
     if (kind === Kind.MALFORMED) {
-      this.#events.onMalformed(reader.u32());
+      this.#events.onMalformed(reader.u32(), reader.term() as string);
       return;
     }
     const node = reader.term() as Atom;
@@ -354,7 +354,7 @@ export class Mesh {
       dispatchForeign(this.#scheduler, readForeign(pending, reader, node), node);
     } catch (error) {
       if (!hasCode(error, 'bad_frame')) reportFault(this.#node, error);
-      this.#events.onMalformed(connectionId);
+      this.#events.onMalformed(connectionId, (error as Error).message);
     } finally {
       reader.atoms = OWN_ATOMS;
       reader.trust(true);

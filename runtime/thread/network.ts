@@ -19,7 +19,7 @@ export interface Network {
   connect(node: Atom): Promise<boolean>;
   disconnect(node: Atom): boolean;
   /** What came over that connection is no term. */
-  refuse(connectionId: number): void;
+  refuse(connectionId: number, why: string): void;
   setCookie(node: Atom, cookie: string | null): void;
   connecting(): readonly Atom[];
   /** What waits to be sent, by connected node. */

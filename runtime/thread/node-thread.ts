@@ -116,7 +116,7 @@ export class NodeThread implements Outside {
         onForward: (source, bytes, node, control, payload) => this.#forwarded(source, bytes, node, control, payload),
         onAccepted: (node, bytes, large) => this.#window.accepted(node, bytes, large),
         onWatch: (node) => this.watchNode(node),
-        onMalformed: (connectionId) => this.#onMalformed(connectionId),
+        onMalformed: (connectionId, why) => this.#onMalformed(connectionId, why),
         onNodeUp: (node) => this.#addNode(node),
         onNodeLost: (node, connectionId) => this.onNodeLost(node, connectionId),
         onQuestion: (question) => answerTo(question, this.#answers),
@@ -330,9 +330,9 @@ export class NodeThread implements Outside {
     if (this.#isSystem) this.mesh.tellLost(node, connectionId);
   }
 
-  #onMalformed(connectionId: number): void {
-    if (this.network !== null) this.network.refuse(connectionId);
-    else this.mesh.reportMalformed(this.#options.systemThread, connectionId);
+  #onMalformed(connectionId: number, why: string): void {
+    if (this.network !== null) this.network.refuse(connectionId, why);
+    else this.mesh.reportMalformed(this.#options.systemThread, connectionId, why);
   }
 
   #askSystem(question: readonly unknown[]): Promise<unknown> {

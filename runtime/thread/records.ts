@@ -16,7 +16,7 @@
  *   this thread forwarded to it its connection has taken (32 bits);
  * - WATCH (to the system thread), NODE_UP (from it): node name; NODE_LOST: node name and number of the connection that
  *   ended (32 bits); LOSS_SEEN (the answer to that): node name;
- * - MALFORMED (to the system thread): number of the connection (32 bits);
+ * - MALFORMED (to the system thread): number of the connection (32 bits), then why, as a term;
  * - QUESTION, ANSWER: number of the question (32 bits), then a term.
  *
  * Messages, payloads of SIGNAL, questions and answers have their length before them (32 bits): see `readSized`.
@@ -161,9 +161,10 @@ export function writeNumbered(writer: TermWriter, kind: number, node: Atom, numb
   writer.u32(number);
 }
 
-export function writeMalformed(writer: TermWriter, connectionId: number): void {
+export function writeMalformed(writer: TermWriter, connectionId: number, why: string): void {
   writer.u8(Kind.MALFORMED);
   writer.u32(connectionId);
+  writer.term(why);
 }
 
 export function writeQuestion(writer: TermWriter, id: number, question: unknown): void {

@@ -2,6 +2,7 @@
 import { QuorateError } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { createDown, DOWN } from '../../runtime/process/message.ts';
+import type { MailMark } from '../../runtime/process/receiver.ts';
 import type { Matcher, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -30,10 +31,16 @@ export function createTakenError(): QuorateError {
 }
 
 /** Null when the time is up. Rejects with `receive_pending` when somebody has taken it already. */
-export async function receiveAnswer<T>(self: Self, ref: Ref, match: Matcher<T>, timeoutMs: number): Promise<T | null> {
+export async function receiveAnswer<T>(
+  self: Self,
+  ref: Ref,
+  match: Matcher<T>,
+  timeoutMs: number,
+  mark: MailMark = null,
+): Promise<T | null> {
   if (isOpen(self, ref) || !isToldOfLoss(self, timeoutMs))
-    return innerOf(self).receiveReply(null, [ref], match, timeoutMs);
-  return innerOf(self).takeFirst(match, null) ?? Promise.reject(createTakenError());
+    return innerOf(self).receiveReply(mark, [ref], match, timeoutMs);
+  return innerOf(self).takeFirst(match, mark) ?? Promise.reject(createTakenError());
 }
 
 /** No answer comes any more; who else waits for it hears `abandoned`. False: it has come already. */

@@ -7,6 +7,7 @@
  * the postponed ones, oldest first, then what was queued, then timeouts of 0. An event timeout of 0 comes only when
  * nothing is queued. A change of state cancels the state timeout, any event the event timeout.
  */
+import { SteadyMap } from '../../runtime/steady-map.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { ProcessError, ProcessExit } from '../../runtime/process/exit.ts';
@@ -78,7 +79,7 @@ export class StateMachineProcess implements ServerCallbacks {
   readonly #late: Fifo<Timeout> = new Fifo();
   #postponed: AnyEvent[] = [];
   #firstActions: readonly MachineAction[] = [];
-  readonly #timeouts = new Map<string, Timeout>();
+  readonly #timeouts = new SteadyMap<string, Timeout>();
   /** What the transition that is under way says about timeouts. */
   readonly #wanted = new Map<string, TimeoutAction>();
 

@@ -3,6 +3,7 @@
  * strategies. The list is kept in the order of start. `restarting`: a restart failed and is tried again when what is in
  * the mailbox has been dealt with.
  */
+import { SteadyMap } from '../../runtime/steady-map.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { kindOf } from '../../runtime/term/kind.ts';
@@ -70,7 +71,8 @@ export class StaticChildren implements ChildKeeper {
   readonly #self: Self;
   readonly #context: KeeperContext;
   /** In the order of start. */
-  readonly #children: Map<unknown, Child>;
+  readonly #children: Set<Child> = new Set();
+  readonly #byKey: SteadyMap<unknown, Child> = new SteadyMap();
   readonly #byPid: Map<string, Child> = new Map();
   /** The significant ones that may be active: an end is not followed by a look at all that have ended before. */
   readonly #significant: Set<Child> = new Set();
@@ -78,18 +80,18 @@ export class StaticChildren implements ChildKeeper {
   constructor(context: KeeperContext, specs: readonly CheckedSpec[]) {
     this.#self = context.self;
     this.#context = context;
-    this.#children = new Map(specs.map((spec) => new Child(spec)).map((child) => [child.key, child]));
+    for (const spec of specs) this.#keep(new Child(spec));
   }
 
   async startAll(): Promise<unknown> {
-    const failed = await this.#start([...this.#children.values()]);
+    const failed = await this.#start([...this.#children]);
     if (failed === null) return null;
     await this.endAll();
     return tuple(FAILED_TO_START_CHILD, failed.child.spec.id, failed.reason);
   }
 
   async endAll(): Promise<void> {
-    await this.#end([...this.#children.values()].reverse());
+    await this.#end([...this.#children].reverse());
   }
 
   async onExit(pid: Pid, reason: unknown): Promise<boolean> {
@@ -120,7 +122,7 @@ export class StaticChildren implements ChildKeeper {
     const failed = await this.#start(plan.start);
     if (failed !== null) {
       failed.child.restarting = true;
-      if (failed.child.significant && this.#children.has(failed.child.key)) this.#significant.add(failed.child);
+      if (failed.child.significant && this.#children.has(failed.child)) this.#significant.add(failed.child);
       this.#context.tryAgainLater(failed.child.spec.id);
     }
     return false;
@@ -129,9 +131,9 @@ export class StaticChildren implements ChildKeeper {
   #plan(child: Child): RestartPlan<Child> {
     switch (this.#context.flags.strategy) {
       case 'oneForAll':
-        return planOneForAll([...this.#children.values()], child);
+        return planOneForAll([...this.#children], child);
       case 'restForOne':
-        return planRestForOne([...this.#children.values()], child);
+        return planRestForOne([...this.#children], child);
       case 'oneForOne':
       case 'simpleOneForOne':
         return planOneForOne([], child);
@@ -185,13 +187,19 @@ export class StaticChildren implements ChildKeeper {
     else this.#significant.delete(child);
   }
 
+  #keep(child: Child): void {
+    this.#children.add(child);
+    this.#byKey.set(child.key, child);
+  }
+
   #forget(child: Child): void {
-    this.#children.delete(child.key);
+    this.#children.delete(child);
+    this.#byKey.delete(child.key);
     this.#significant.delete(child);
   }
 
   #find(id: unknown): Child | undefined {
-    return this.#children.get(keyOf(id));
+    return this.#byKey.get(keyOf(id));
   }
 
   async startChild(given: unknown): Promise<unknown> {
@@ -209,7 +217,7 @@ export class StaticChildren implements ChildKeeper {
     const child = new Child(spec);
     const result = await startChildProcess(this.#self, spec.start);
     if (result.kind === 'error') return tuple2(ERROR, tuple2(result.reason, childTerm(spec)));
-    this.#children.set(child.key, child);
+    this.#keep(child);
     this.#started(child, result);
     return readyTerm(result);
   }
@@ -245,14 +253,14 @@ export class StaticChildren implements ChildKeeper {
   }
 
   whichChildren(): unknown[] {
-    const list = Array.from(this.#children.values(), ({ spec, pid, restarting }) =>
+    const list = Array.from(this.#children, ({ spec, pid, restarting }) =>
       tuple(spec.id, restarting ? RESTARTING : (pid ?? undefined), CHILD_TYPES.term(spec.type), spec.modules),
     );
     return list.reverse();
   }
 
   countChildren(): ChildCounts {
-    const children = [...this.#children.values()];
+    const children = [...this.#children];
     const supervisors = children.filter(({ spec }) => spec.type === 'supervisor').length;
     return {
       specs: children.length,

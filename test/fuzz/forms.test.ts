@@ -69,3 +69,10 @@ for (const keepFloats of [false, true]) {
     }
   });
 }
+
+test('a fun whose module or function is called as a value of JavaScript goes on as it came', () => {
+  for (const name of [true, false, undefined, null].map(formOf)) {
+    const fun = joined([Tag.EXPORT], name, name, formOf(0));
+    assert.equal(sentOn(fun, false), joined([VERSION], fun).join());
+  }
+});

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Exit, type Self } from '../../runtime/index.ts';
+import { SteadyMap } from '../../runtime/steady-map.ts';
 import { Groups } from '../../supervisors/registry/pg-groups.ts';
 import { costOf } from '../kit/cost.ts';
+import { heapKept } from '../kit/heap.ts';
 import { inProcess } from '../kit/scheduler.ts';
 
 /** Just above a size at which a Map grows: it has much room for what is deleted. */
@@ -54,3 +56,26 @@ test(
     assert.deepEqual([groups.names().length, groups.has(self.pid)], [MANY, false]);
   }),
 );
+
+test(
+  'a link',
+  inProcess(async (self) => {
+    const other = self.spawn(idle);
+    assertSteady(
+      () => self.spawn(idle, { link: true }),
+      () => [self.link(other), self.unlink(other)],
+    );
+  }),
+);
+
+test('the keys that have gone take no room', () => {
+  const map = new SteadyMap<number, object>();
+  map.set(-1, map);
+  const before = heapKept();
+  for (let i = 0; i < 500_000; i++) {
+    map.set(i, map);
+    map.delete(i);
+  }
+  assert.ok(heapKept() - before < 2 ** 20);
+  assert.equal(map.size, 1);
+});

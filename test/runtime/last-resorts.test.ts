@@ -3,7 +3,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { crashChannel, type CrashReport } from '../../runtime/channels.ts';
-import { isExit, LocalNode, type Self } from '../../runtime/index.ts';
+import { atom, isExit, LocalNode, type Self } from '../../runtime/index.ts';
+import { ExportFun } from '../../runtime/term/opaque.ts';
+import { freePort } from '../kit/ports.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 
@@ -26,4 +28,15 @@ test('a report that the log cannot put into words is a warning', async (t) => {
   t.after(() => node.stop());
   crashChannel.publish({} as CrashReport);
   assert.match(String(await once(process, 'warning')), /a report on quorate:crash was lost/);
+});
+
+test('why a message could not be read is said also when it was for another thread', async (t) => {
+  const options = { cookie: 'why', epmd: { port: await freePort() }, logger: false } as const;
+  const a = await LocalNode.start({ ...options, name: 'a@127.0.0.1', threads: 1 });
+  const b = await LocalNode.start({ ...options, name: 'b@127.0.0.1', threads: 0 });
+  t.after(() => Promise.all([a.stop(), b.stop()]));
+  const refused = new Promise((resolve) => a.on('refused', resolve));
+  const pid = a.spawn((self) => self.receive());
+  await b.run((self) => self.send(pid, new ExportFun(atom('m'), atom('f'), 256)));
+  assert.match(String(await refused), /the arity of a fun/);
 });

@@ -6,6 +6,7 @@
  * Between processes of this thread both sides change at once. Towards others the signals of the distribution are used.
  */
 import { BadArgumentError } from '../../errors.ts';
+import { SteadyMap } from '../../steady-map.ts';
 import type { Atom } from '../../term/atom.ts';
 import { Exit } from '../../term/exit-reason.ts';
 import { Pid } from '../../term/pid.ts';
@@ -68,7 +69,7 @@ export class Relations {
       self.deliver(createExitMessage(pid, Exit.noproc));
       return;
     }
-    const links = (self.links ??= new Map());
+    const links = (self.links ??= new SteadyMap());
     const step = stepLink(links.get(pid.key), pid);
     links.set(pid.key, step.link);
     this.#faraway.add(self, pid);
@@ -96,7 +97,7 @@ export class Relations {
       scheduler.route(from, { kind: 'linkExit', from: to, to: from, reason: Exit.noproc });
       return;
     }
-    const links = (self.links ??= new Map());
+    const links = (self.links ??= new SteadyMap());
     const key = scheduler.keyOf(from);
     links.set(key, stepLinkIn(links.get(key), from));
     this.#faraway.add(self, from);
@@ -384,7 +385,7 @@ export class Relations {
         else routeEnd(scheduler, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
       }
     }
-    if (self.links !== null) for (const key of self.links.keys()) this.#tellLink(self, key, reason);
+    if (self.links !== null) for (const [key] of self.links) this.#tellLink(self, key, reason);
     self.aliases = self.monitors = self.watchers = self.links = null;
   }
 
