@@ -53,7 +53,7 @@ import type { ObserveOptions } from '../observe/options.ts';
 import { Register } from '../keys/register.ts';
 import { startNamesServer } from '../singletons/names-server.ts';
 import { explainUnknownVariables, withEnvironment } from './settings.ts';
-import { forget, stopOnSignals } from './signals.ts';
+import { endOnSignals, forget, stopOnSignals } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
@@ -167,17 +167,21 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
           health: () => running?.health() ?? STARTING,
           metricsText: () => running?.metricsText() ?? Promise.reject(new Error(STARTING.waits[0])),
         });
+  // simulated nodes live in other worlds than this program's signals
+  const takesSignals = isStoppedBySignals && options.env === undefined;
+  const onStarted = takesSignals ? endOnSignals() : null;
   try {
     const preload = [...ownModules(globalNames, own), ...(nodeOptions.preload ?? [])];
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
-    // simulated nodes live in other worlds than this program's signals
-    if (isStoppedBySignals && options.env === undefined) stopOnSignals(running);
+    if (takesSignals) stopOnSignals(running);
   } catch (error) {
     await running?.stop();
     probes?.close();
     throw error;
+  } finally {
+    onStarted?.();
   }
   return running;
 }

@@ -2,6 +2,7 @@
  * SIGTERM and SIGINT for programs that do not handle them: their nodes stop in order, and then the program ends as it
  * would have. So a plain `kill` of one node after the other costs no value, which it would if two died at once.
  */
+import { constants } from 'node:os';
 import { inspect } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
 import { realEnv } from '../../runtime/env.ts';
@@ -16,6 +17,8 @@ interface Stoppable {
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
 const ECHO_MS = 1000;
+/** Of a container: the system drops the signals that it does not listen for. */
+const IS_FIRST = process.pid === 1;
 const running: Set<Stoppable> = new Set();
 
 /** Until `forget`. */
@@ -24,6 +27,13 @@ export function stopOnSignals(node: Stoppable): void {
   // first of all: those who listen once are no longer there when they have been called
   if (running.size === 0) for (const signal of SIGNALS) process.prependListener(signal, onSignal);
   running.add(node);
+}
+
+/** While a node starts the program ends at once, also as the first of a container; until the result is called. */
+export function endOnSignals(): () => void {
+  const starting = { stop: () => Promise.resolve() };
+  if (IS_FIRST) stopOnSignals(starting);
+  return () => forget(starting);
 }
 
 export function forget(node: Stoppable): void {
@@ -44,9 +54,11 @@ function onSignal(signal: NodeJS.Signals): void {
     forget(node);
     return node.stop({ endsProgram: true });
   });
-  void Promise.allSettled(stopped).then(() =>
-    process.off(signal, company).off('uncaughtException', outlive).kill(process.pid, signal),
-  );
+  void Promise.allSettled(stopped).then(() => {
+    process.off(signal, company).off('uncaughtException', outlive).kill(process.pid, signal);
+    if (IS_FIRST && process.listenerCount(signal) === deferringListeners())
+      process.exit(128 + constants.signals[signal]);
+  });
 }
 
 /** The stop aborts the program's work, which may not catch that. It ends anyway: not in the middle of the hand-over. */

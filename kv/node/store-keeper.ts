@@ -44,6 +44,9 @@ export class StoreKeeper {
   /** One after the other: a start whose thread is lost under it may come about on the next one. */
   #starts: Promise<void> = Promise.resolve();
   #threadsLost = 0;
+  /** It is being started again, which takes long and has not failed: a restart of the program would not be quicker. */
+  #isGettingOn = false;
+  #hasFailed = false;
   #wasAlone = true;
   #isStopping = false;
   #stuck: { readonly sinceMs: number; readonly text: string } | null = null;
@@ -96,7 +99,7 @@ export class StoreKeeper {
   }
 
   get isLive(): boolean {
-    return (this.#ended ?? this.#stuckFor(DEAD_MS)) === null;
+    return (this.#ended === null || this.#isGettingOn) && this.#stuckFor(DEAD_MS) === null;
   }
 
   #stuckFor(ms: number): string | null {
@@ -152,10 +155,12 @@ export class StoreKeeper {
 
   async #startRoot(tree: TreeOptions): Promise<void> {
     const lockName = await this.#folder?.take();
-    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, (text) =>
-      this.#say('info', text),
-    );
+    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, (text) => {
+      this.#isGettingOn = !this.#hasFailed;
+      this.#say('info', text);
+    });
     this.#ended = null;
+    this.#hasFailed = false;
     this.watch(this.#root);
   }
 
@@ -171,6 +176,7 @@ export class StoreKeeper {
       try {
         return await this.#startRoot({ ...this.#tree, options: { ...options, mayFound } });
       } catch (error) {
+        this.#hasFailed = true;
         this.#complain(`the store of this node cannot start, and is tried again: ${(error as Error).message}`);
         // Node never loads again in a thread what it could not load once, as for want of file handles
         isSpoilt = hasCode(error, 'module_failed');
@@ -184,6 +190,7 @@ export class StoreKeeper {
     // names of files differ from one attempt to the next
     if (text.split('(')[0] !== this.#ended?.split('(')[0]) this.#say('error', text);
     this.#ended = text;
+    this.#isGettingOn = false;
   }
 }
 

@@ -206,7 +206,7 @@ test('a folder that cannot be made is refused with its name and what would be ri
   const place = `${process.execPath}/state`;
   const isNamed = (e: unknown): boolean => {
     assert.ok(e instanceof Error && hasCode(e, 'state_unusable'), String(e));
-    return e.message.startsWith(`cannot use ${place} `) && e.message.endsWith('give another stateDir');
+    return e.message.startsWith(`cannot use ${place} `) && e.message.endsWith('can be given another stateDir');
   };
   await assert.rejects(openRecordFile(place), isNamed);
   // and by who starts a node

@@ -52,7 +52,7 @@ test('a start that goes on may take minutes, the first and the next, and says wh
     world.start(site);
     const tookMs = await world.untilReady(900_000);
     assert.ok(site.quorate && tookMs > 120_000 && tookMs < Infinity, `${tookMs} ms`);
-    assert.match(log.splice(0).join('\n'), /has been starting for \d+ s, and waits for the values in \S+PaxosKV.\d+$/m);
+    assert.match(log.splice(0).join('\n'), /has been starting for \d+ s, and waits for the values in disk$/m);
     world.crash(site, true);
   }
 });

@@ -76,7 +76,7 @@ function onlyWhile(assertThere: () => Promise<void>, folder: Folder): Folder {
   };
 }
 
-/** `tell` hears of what a start has any amount of, and not of what buckets that run do meanwhile all the time. */
+/** `tell` hears of each read, which only a start makes: buckets that run already must not keep it from timing out. */
 function inSteps(folder: Folder, tell: () => void): Folder {
   const step = <T>(work: Promise<T>): Promise<T> => {
     tell();
@@ -88,7 +88,6 @@ function inSteps(folder: Folder, tell: () => void): Folder {
       const file = await step(folder.open(name));
       return { ...file, read: (position, length) => step(file.read(position, length)) };
     },
-    patch: (name, patches) => step(folder.patch(name, patches)),
   };
 }
 
@@ -105,22 +104,23 @@ export async function openPlaces(
   const { scheduler } = innerOf(self);
   const folders = (path: string): Folder => {
     const place = join(stateDir, BUCKETS_FOLDER, path);
-    const folder =
+    return (
       env.folder?.(place) ??
       onlyWhile(
         assertThere,
         openFolder(place, () => env.now()),
-      );
-    return inSteps(folder, () => tellStep(scheduler, `the values in ${place}`));
+      )
+    );
   };
   const log = new LogClient(scheduler, folders, env);
-  tellStep(scheduler, `the values in ${folders('').place}`);
+  tellStep(scheduler, `the values in ${join(stateDir, BUCKETS_FOLDER)}`);
   const left = await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
   return (partition) => {
     const folder = `${folderName(bucket)}/${partition}`;
     const pieces = left.filter((piece) => piece.folder === folder);
+    const own = withPieces(folders(folder), pieces);
     return {
-      folder: withPieces(folders(folder), pieces),
+      folder: inSteps(own, () => tellStep(scheduler, `the values in ${own.place}`)),
       share: (file, { position, bytes }) => log.append({ folder, file, position, bytes }),
       usedUpTo: pieces.reduce((most, { file }) => Math.max(most, numberOf(file)), 0),
     };

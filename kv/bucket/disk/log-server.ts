@@ -14,6 +14,7 @@ import { replyTo, type From } from '../../../supervisors/index.ts';
 import { CALL_TIMEOUT_MS, requestReply } from '../../../supervisors/server/call.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { guard, runShielded } from '../../server/gate.ts';
+import { tellStep } from '../../server/start-steps.ts';
 import { NodeLog, type Folders } from './node-log.ts';
 import { isPiece, type Piece } from './pieces.ts';
 
@@ -34,13 +35,14 @@ async function serve(self: Self, log: NodeLog): Promise<void> {
     log.close();
   });
   guard(self, 'the log of the store');
+  const onStep = (place: string): void => tellStep(scheduler, `the values in ${place}`);
   const isEnd = isDown(self.monitor(CLUSTER));
   for (let message = await self.receive(); !isEnd(message); message = await self.receive()) {
     const asked = message;
     const answer = (reply: unknown): void =>
       void (self.signal.aborted || replyTo(self, (asked as readonly From[])[1] as From, reply));
     if (isTagged(asked, APPEND, 3) && isPiece(asked[2])) log.append(asked[2] as Piece, answer);
-    else if (isTagged(asked, SETTLE, 3)) log.settle().then(answer, answer);
+    else if (isTagged(asked, SETTLE, 3)) log.settle(onStep).then(answer, answer);
   }
   log.close();
   await log.settle().catch(() => undefined); // or the next start does it

@@ -28,6 +28,8 @@ const REST_MS = 2000;
 /** The folder at that path below the one of all buckets; '' is that one. */
 export type Folders = (path: string) => Folder;
 
+type OnStep = (place: string) => void;
+
 interface Open {
   readonly file: WritableFile;
   readonly pieces: Piece[];
@@ -70,10 +72,10 @@ export class NodeLog {
 
   /**
    * Resolves when the files of the buckets hold all that was here, synced; or with the pieces that are still here.
-   * Rejects with what the system says when it is not known which those are.
+   * Rejects with what the system says when it is not known which those are. `onStep` hears of each folder in turn.
    */
-  async settle(): Promise<Piece[]> {
-    return this.#settle(await this.#inTurn(() => this.#end()));
+  async settle(onStep?: OnStep): Promise<Piece[]> {
+    return this.#settle(await this.#inTurn(() => this.#end()), onStep);
   }
 
   /** It takes nothing more, and closes its file. */
@@ -136,9 +138,9 @@ export class NodeLog {
     return numbers.sort((a, b) => a - b);
   }
 
-  #settle(numbers: readonly number[]): Promise<Piece[]> {
+  #settle(numbers: readonly number[], onStep?: OnStep): Promise<Piece[]> {
     const done = this.#settling.then(async () => {
-      for (const number of numbers) await this.#settleFile(number);
+      for (const number of numbers) await this.#settleFile(number, onStep);
       return numbers.flatMap((number) => this.#pieces.get(number) ?? []);
     });
     this.#settling = done.catch(() => undefined);
@@ -146,12 +148,13 @@ export class NodeLog {
   }
 
   /** The pieces are written again, not only synced: the system may have dropped what it could not write. */
-  async #settleFile(number: number): Promise<void> {
+  async #settleFile(number: number, onStep?: OnStep): Promise<void> {
     const pieces = this.#pieces.get(number) ?? (await readFile(this.#folders, this.#folder, nameOf(number)));
     if (pieces === null) return;
     const left: Piece[][] = [];
     for (const own of byFile(pieces)) {
       const { folder, file } = own[0] as Piece;
+      onStep?.(this.#folders(folder).place);
       try {
         // a file that is missing was replaced by a checkpoint, or its bucket sees the loss by itself
         await this.#folders(folder).patch(file, own).catch(unlessMissing);

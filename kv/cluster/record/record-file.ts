@@ -9,7 +9,7 @@ import { realEnv } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { StateError } from '../../errors.ts';
 import { FolderInUse, isLockThere, lockFolder, type FolderLock } from './folder-lock.ts';
-import { endsInTime, HANGS } from './hang.ts';
+import { endsInTime, HANGS, LOOKS_MAX } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
 import { isOverQuota, makeFolder, syncFolder } from '../../../runtime/files.ts';
@@ -26,7 +26,15 @@ const VALUES_FILE = /^(?:(?:log|checkpoint|shared)-\d+(?:\.new)?|synced-\d+-\d+|
  * seconds, and with `state_unusable` when it cannot be made or locked, or its disk hangs.
  */
 export function takeStateFolder(stateDir: string): Promise<FolderLock> {
-  return takeFolder(stateDir, () => prepareFolder(stateDir).then(() => lockFolder(stateDir)));
+  return takeFolder(stateDir, () => prepareFolder(stateDir).then(() => lockInTime(stateDir)));
+}
+
+/** With time to wait for the former process. */
+async function lockInTime(stateDir: string): Promise<FolderLock> {
+  const locked = lockFolder(stateDir);
+  if (await endsInTime(locked, realEnv, 3 * LOOKS_MAX)) return locked;
+  locked.then((late) => late.release()).catch(() => undefined);
+  throw new Error(HANGS);
 }
 
 /** By folder: one who was killed has not given it up, where its lock is another thread's. */
@@ -92,7 +100,8 @@ async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Pr
       const remedy = 'stop that one if it is this node, else give every node a state folder of its own';
       throw new StateError('state_in_use', `the state in ${stateDir} is ${error.message}: ${remedy}`);
     }
-    const message = `cannot use ${stateDir} for the boot record (${(error as Error).message}): ${remedyOf(error)}give another stateDir`;
+    const remedy = (error as Error).message === HANGS ? 'see to that disk; ' : remedyOf(error);
+    const message = `cannot use ${stateDir} for the boot record (${(error as Error).message}): ${remedy}a node that has nothing there yet can be given another stateDir`;
     throw new StateError('state_unusable', message, { cause: error });
   }
 }

@@ -262,6 +262,9 @@ function deserters(state: ClusterState, own: Config, bucket: string, newest: Con
   return newest.members.length - left.length >= quorumSize(newest.seats) ? [] : left.map(({ name }) => name).sort();
 }
 
+/** A node says that it has a bucket only when it has read it. */
+const UNLESS_READING = ', unless the log there says that it is starting';
+
 /** Too few members that vote, or from which others could merge. */
 function explainQuorum(state: ClusterState, own: Config, bucket: string, newest: Config): string | null {
   const q = quorumSize(newest.seats);
@@ -277,7 +280,7 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
     const runners = [state.record.name, ...bucketRunners(state, own, bucket).map((m) => m.name)];
     const down = missing.filter((name) => !runners.includes(name));
     const without = down.filter((name) => reachableMembers(state, own).includes(name));
-    const there = without.length === 0 ? '' : `; start the bucket on ${list(without)}`;
+    const there = without.length === 0 ? '' : `; start the bucket on ${list(without)}${UNLESS_READING}`;
     const remedy =
       down.length > 0
         ? there +
@@ -304,7 +307,9 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
   if (away.length > 0) {
     const waits = `${lost}: it waits for ${list(away)}, which may hold values decided before the restart`;
     if (startText(state, away) === '') return waits;
-    return `${waits}: start ${list(away)} if not done yet. Only if lost for good: go on without what was there (quorate force-reset)`;
+    const isUp = away.every((name) => reachableMembers(state, own).includes(name));
+    const start = isUp ? `the bucket on ${list(away)}${UNLESS_READING}` : `${list(away)} if not done yet`;
+    return `${waits}: start ${start}. Only if lost for good: go on without what was there (quorate force-reset)`;
   }
   return (
     `${lost}, and ${list(holders)} alone cannot tell what was decided, ${newest.mergeSize} members are needed for that: ` +
