@@ -1,7 +1,10 @@
+/** Among so few a plain delete costs nothing. */
+const FEW = 32;
+
 /**
  * A map in which one key may come and go again and again beside many that stay. A Map of V8 keeps each deleted entry in
  * the chain of its hash until it is laid out anew, so there that costs as much as the Map is large. Here a key that is
- * deleted keeps its entry, and its place in the order, until half of all are such.
+ * deleted keeps its entry, until half of all are such.
  */
 export class SteadyMap<K, V extends object> {
   readonly #entries: Map<K, V | undefined> = new Map();
@@ -26,8 +29,9 @@ export class SteadyMap<K, V extends object> {
 
   delete(key: K): boolean {
     if (!this.has(key)) return false;
-    this.#entries.set(key, undefined);
     this.#size -= 1;
+    if (this.#entries.size <= FEW) return this.#entries.delete(key);
+    this.#entries.set(key, undefined);
     if (this.#entries.size > 2 * this.#size)
       for (const [gone, value] of this.#entries) if (value === undefined) this.#entries.delete(gone);
     return true;
@@ -36,6 +40,11 @@ export class SteadyMap<K, V extends object> {
   clear(): void {
     this.#entries.clear();
     this.#size = 0;
+  }
+
+  /** Quicker than a generator. */
+  forEachKey(visit: (key: K) => void): void {
+    this.#entries.forEach((value, key) => value !== undefined && visit(key));
   }
 
   *values(): Generator<V, void> {

@@ -29,7 +29,7 @@ export function stopOnSignals(node: Stoppable): void {
   running.add(node);
 }
 
-/** While a node starts the program ends at once, also as the first of a container; until the result is called. */
+/** Until the result is called a signal ends the program at once, also as the first of a container. */
 export function endOnSignals(): () => void {
   const starting = { stop: () => Promise.resolve() };
   if (IS_FIRST) stopOnSignals(starting);
@@ -47,7 +47,11 @@ function onSignal(signal: NodeJS.Signals): void {
   // once more, passed on by a parent in the same process group.
   const company = (): void => undefined;
   process.on(signal, company);
-  realEnv.setTimer(ECHO_MS, () => process.off(signal, company), true);
+  const afterEcho = (): void => {
+    process.off(signal, company);
+    endOnSignals();
+  };
+  realEnv.setTimer(ECHO_MS, afterEcho, true);
   if (process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', outlive);
   const stopped = Array.from(running, (node) => {
     // a later signal ends the program at once

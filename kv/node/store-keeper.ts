@@ -44,9 +44,8 @@ export class StoreKeeper {
   /** One after the other: a start whose thread is lost under it may come about on the next one. */
   #starts: Promise<void> = Promise.resolve();
   #threadsLost = 0;
-  /** It is being started again, which takes long and has not failed: a restart of the program would not be quicker. */
+  /** It is being started again, and that has not failed: a restart of the program would not be quicker. */
   #isGettingOn = false;
-  #hasFailed = false;
   #wasAlone = true;
   #isStopping = false;
   #stuck: { readonly sinceMs: number; readonly text: string } | null = null;
@@ -155,12 +154,10 @@ export class StoreKeeper {
 
   async #startRoot(tree: TreeOptions): Promise<void> {
     const lockName = await this.#folder?.take();
-    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, (text) => {
-      this.#isGettingOn = !this.#hasFailed;
-      this.#say('info', text);
-    });
+    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, (text) =>
+      this.#say('info', text),
+    );
     this.#ended = null;
-    this.#hasFailed = false;
     this.watch(this.#root);
   }
 
@@ -169,6 +166,7 @@ export class StoreKeeper {
     // a record in memory went with the thread, and `bootstrap: 'new'` is not true any more
     const mayFound = options.mayFound && (options.stateDir !== null || this.#wasAlone);
     const node = this.#node;
+    this.#isGettingOn = true;
     let isSpoilt = false;
     for (const lost = this.#threadsLost; lost === this.#threadsLost && !this.#isStopping && !node.isStopping;) {
       if (this.#root !== null && node.isAlive(this.#root)) return;
@@ -176,7 +174,6 @@ export class StoreKeeper {
       try {
         return await this.#startRoot({ ...this.#tree, options: { ...options, mayFound } });
       } catch (error) {
-        this.#hasFailed = true;
         this.#complain(`the store of this node cannot start, and is tried again: ${(error as Error).message}`);
         // Node never loads again in a thread what it could not load once, as for want of file handles
         isSpoilt = hasCode(error, 'module_failed');

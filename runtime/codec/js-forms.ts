@@ -13,7 +13,9 @@ import {
   type Port,
 } from '../term/opaque.ts';
 import { REFUSED, TOO_DEEP } from '../term/sendable.ts';
-import { nameAtom } from '../term/atom.ts';
+import { nameAtom, type Atom } from '../term/atom.ts';
+import type { Pid } from '../term/pid.ts';
+import type { Ref } from '../term/ref.ts';
 import { writeTagged } from './js-tags.ts';
 import * as Tag from './tags.ts';
 import {
@@ -23,6 +25,8 @@ import {
   writeList,
   writeListHeader,
   writeMapHeader,
+  writePid,
+  writeRef,
   type ValueWriter,
 } from './write-parts.ts';
 import { writeFloat, writeNumber } from './write-numbers.ts';
@@ -65,6 +69,13 @@ export function writeKind(writer: ValueWriter, value: object, left: number): voi
 
 function writeOpaque(writer: ValueWriter, value: object): void {
   switch (kindOf(value)) {
+    // clones, as lodash makes them
+    case 'atom':
+      return writeAtom(writer, value as Atom);
+    case 'pid':
+      return writePid(writer, value as Pid);
+    case 'ref':
+      return writeRef(writer, value as Ref);
     case 'port':
       return writePort(writer, value as Port);
     case 'fun':

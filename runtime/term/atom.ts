@@ -23,10 +23,11 @@ export class Atom<N extends string = string> {
 
   /** It is encoded once. The bytes are written unseen, so they are no field that data could have. @internal */
   static encoded(atom: Atom, encode: (name: string) => Uint8Array): Uint8Array {
-    return (atom.#bytes ??= encode(atom.name));
+    const own = Atom.is(atom as object) ? atom : nameAtom(atom.name);
+    return (own.#bytes ??= encode(own.name));
   }
 
-  /** As `kindOf` tells it, and quicker: an heir of one is none. @internal */
+  /** Quicker than `kindOf`, which has to tell clones of one from its heirs: neither counts here. @internal */
   static is(value: object): value is Atom {
     return value instanceof Atom && #bytes in value;
   }

@@ -115,8 +115,9 @@ class Struct {
  */
 export function struct<T extends object>(fields: T): T {
   const made = emptyStruct();
-  for (const [name, value] of Object.entries(fields)) setField(made, name, value);
-  return made as T;
+  // or the assignment would set the prototype
+  if (Object.hasOwn(fields, '__proto__')) setField(made, '__proto__', undefined);
+  return Object.assign(made, fields);
 }
 
 /**

@@ -64,7 +64,7 @@ export class Pid {
     return `#Pid<${this.node}.${this.id}.${this.serial}>`;
   }
 
-  /** As `kindOf` tells it, and quicker: an heir of one is none. @internal */
+  /** Quicker than `kindOf`, which has to tell clones of one from its heirs: neither counts here. @internal */
   static is(value: object): value is Pid {
     return value instanceof Pid && #key in value;
   }

@@ -65,7 +65,7 @@ export class Ref {
     return `#Ref<${this.node}.${this.words.join('.')}>`;
   }
 
-  /** As `kindOf` tells it, and quicker: an heir of one is none. @internal */
+  /** Quicker than `kindOf`, which has to tell clones of one from its heirs: neither counts here. @internal */
   static is(value: object): value is Ref {
     return value instanceof Ref && #key in value;
   }

@@ -42,7 +42,7 @@ export interface ThreadPoolOptions {
 
 /** How long Node has to say why a thread has ended. */
 const WHY_MS = 3000;
-const UNTOLD = new Error('worker terminated while it waited for a file or the like, most likely out of memory');
+const UNTOLD = new Error('worker terminated while it waited for a file or the like, out of memory or by an exit');
 
 interface Running {
   readonly abort: AbortController;

@@ -48,13 +48,13 @@ test(
     const open = layPipe(join(options.stateDir, 'buckets', 'jobs', '0', 'checkpoint-99'));
     try {
       quorate.node.killThread(1);
-      await until(() => !quorate.health().live, 'the loss', PATIENCE_MS);
+      await until(() => !quorate.health().ready, 'the loss', PATIENCE_MS);
       // more than a file of the node's log takes
       for (let i = 0; i < 200; i++) await PaxosKV.put(i, 'x'.repeat(30_000));
+      assert.equal(quorate.health().live, true);
       log.length = 0;
       await until(() => log.some((line) => line.includes('has been starting')), 'a line', PATIENCE_MS);
       assert.match(log.join('\n'), /waits for the values in \S+jobs.0$/m);
-      assert.equal(quorate.health().live, true);
     } finally {
       open();
       await quorate.stop();

@@ -63,6 +63,13 @@ test('what an application makes of such a message by Object.assign passes for no
   }
 });
 
+test('a clone that has the class of its original, and a proxy, are written as the original', () => {
+  for (const term of [OK, new Pid(OK, 1, 0, 1), new Ref(OK, 1, [1])]) {
+    const clone: unknown = Object.assign(Object.create(Object.getPrototypeOf(term) as object), term, { bytes: [0] });
+    assert.deepEqual(encodeTerm([clone, new Proxy(term, {})]), encodeTerm([term, term]));
+  }
+});
+
 test('a tuple with more elements than a function takes arguments is answered', async () => {
   const echo = await echoOf(Object.assign(tuple(), [deep, ...new Array<number>(200_000).fill(0)]));
   assert.ok(isTuple(echo) && echo.length === 200_001);

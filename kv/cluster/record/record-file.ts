@@ -101,7 +101,9 @@ async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Pr
       throw new StateError('state_in_use', `the state in ${stateDir} is ${error.message}: ${remedy}`);
     }
     const remedy = (error as Error).message === HANGS ? 'see to that disk; ' : remedyOf(error);
-    const message = `cannot use ${stateDir} for the boot record (${(error as Error).message}): ${remedy}a node that has nothing there yet can be given another stateDir`;
+    const message =
+      `cannot use ${stateDir} for the boot record (${(error as Error).message}): ${remedy}` +
+      `a node that has nothing there yet can be given another stateDir`;
     throw new StateError('state_unusable', message, { cause: error });
   }
 }

@@ -4,7 +4,7 @@ import { copyTerm } from '../../term/copy.ts';
 import { describeTerm } from '../../term/describe.ts';
 import type { Signal } from '../../term/signal.ts';
 import type { ProcessState } from '../process-state.ts';
-import type { Scheduler } from '../scheduler.ts';
+import type { Ways } from '../home.ts';
 /** Those behind a gate are the library's: they change nothing, and must not pay for what a peer gave as a reason. */
 export function reasonFor(receiver: ProcessState, reason: unknown): unknown {
   if (receiver.gate !== null) return reason;
@@ -18,10 +18,7 @@ export function reasonFor(receiver: ProcessState, reason: unknown): unknown {
 }
 
 /** To another thread or node. An end has to be told, be it with words for a reason that cannot be sent. */
-export function routeEnd(
-  scheduler: Pick<Scheduler, 'route'>,
-  signal: Extract<Signal, { kind: 'down' | 'linkExit' }>,
-): void {
+export function routeEnd(scheduler: Ways, signal: Extract<Signal, { kind: 'down' | 'linkExit' }>): void {
   try {
     scheduler.route(signal.to, signal);
   } catch (error) {

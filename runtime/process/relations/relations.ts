@@ -385,7 +385,7 @@ export class Relations {
         else routeEnd(scheduler, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
       }
     }
-    if (self.links !== null) for (const [key] of self.links) this.#tellLink(self, key, reason);
+    self.links?.forEachKey((key) => this.#tellLink(self, key, reason));
     self.aliases = self.monitors = self.watchers = self.links = null;
   }
 
