@@ -1,12 +1,13 @@
 /**
  * Reports of a worker thread on their way to the thread that started the node, where they are published again: a log or
- * another subscriber sees every thread's. What in a report cannot be sent goes as its description.
+ * another subscriber sees every thread's. What in a report cannot be sent, or is large, goes as its description.
  */
 import { crashChannel, distChannel, subscribe, supervisorChannel, traceChannel } from '../channels.ts';
 import { OWN_ATOMS } from '../codec/atom-budget.ts';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
+import { isLarge } from '../term/is-large.ts';
 import { isTuple } from '../term/tuple.ts';
 
 export type ReportKind = 'crash' | 'supervisor' | 'trace' | 'dist';
@@ -21,11 +22,30 @@ const CHANNELS = {
 /** Hands every report that is published on this thread to `forward`, until the returned function is called. */
 export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) => void): () => void {
   const stops = (Object.keys(CHANNELS) as ReportKind[]).map((kind) =>
-    subscribe<unknown>(CHANNELS[kind], (report) => forward(kind, encodeTerm(sendable(report)))),
+    subscribe<unknown>(CHANNELS[kind], (report) => forward(kind, encodeTerm(sendable(shortened(report as object))))),
   );
   return () => {
     for (const stop of stops) stop();
   };
+}
+
+const TERMS: readonly string[] = ['reason', 'error', 'message', 'state', 'lastMessage'];
+
+function shortened(report: object): object {
+  const short = (name: string, field: unknown): unknown => {
+    if (name === 'server' && field !== undefined) return shortened(field as object);
+    if (name === 'messages') return (field as unknown[]).map(shortTerm);
+    return TERMS.includes(name) ? shortTerm(field) : field;
+  };
+  return Object.fromEntries(Object.entries(report).map(([name, field]) => [name, short(name, field)]));
+}
+
+function shortTerm(term: unknown): unknown {
+  try {
+    return isLarge(term) ? describeTerm(term) : term;
+  } catch {
+    return term; // a getter
+  }
 }
 
 /** Publishes a report of another thread here. */

@@ -22,6 +22,8 @@ import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { constants } from 'node:os';
 import { writeLog, writeOrLose, type Logger, type LogLevel } from '../../runtime/log.ts';
 import { scheduler } from '../../runtime/node/default.ts';
+import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -83,6 +85,8 @@ export class Application {
     this.ended = new Promise((resolve) => {
       const run = async (self: Self): Promise<void> => {
         this.#self = self;
+        // without it no signal would end the program any more
+        innerOf(self).gate = onlyAsked(innerOf(self));
         try {
           await trees.start(self);
         } catch (error) {
@@ -92,7 +96,7 @@ export class Application {
         started(null);
         resolve(await this.#runUntilStopped(self));
       };
-      this.#scheduler.spawn(run, { trapExit: true });
+      shutUntilBegun(this.#scheduler.spawn(run, { trapExit: true }));
     });
   }
 

@@ -15,7 +15,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { CallError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 import { readOutcome, refOfResult, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';
@@ -144,7 +144,22 @@ class Stream<Item, Result> {
   begin(): void {
     const run = (self: Self): Promise<void> => this.#run(self);
     const own = this.#owner === undefined ? scheduler() : innerOf(this.#owner).scheduler;
-    own.spawn(run, { trapExit: true });
+    const process = own.find(own.spawn(run, { trapExit: true }));
+    if (process !== undefined) process.onEnd = () => this.#onEnd();
+  }
+
+  /** One that is killed does not get to the end of its function. */
+  #onEnd(): void {
+    if (this.#over) return;
+    this.#fail(new QuorateError('noproc', 'Task.asyncStream: the process of the stream was killed, or its node stops'));
+    this.#close().catch(() => undefined);
+  }
+
+  async #close(): Promise<void> {
+    if (this.#over) return;
+    this.#over = true;
+    this.#deliver();
+    await this.#iterator.return?.();
   }
 
   /** The next outcome, null at the end. */
@@ -181,10 +196,8 @@ class Stream<Item, Result> {
     } catch (error) {
       this.#fail(error);
     } finally {
-      this.#over = true;
-      this.#deliver();
       for (const { task } of this.#running.values()) self.exit(task.pid, Exit.kill);
-      await this.#iterator.return?.();
+      await this.#close();
     }
   }
 

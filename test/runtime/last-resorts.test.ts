@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { crashChannel, type CrashReport } from '../../runtime/channels.ts';
-import { atom, isExit, LocalNode, type Self } from '../../runtime/index.ts';
+import { crashChannel, subscribe, type CrashReport } from '../../runtime/channels.ts';
+import { atom, isDown, isExit, LocalNode, type Self } from '../../runtime/index.ts';
 import { ExportFun } from '../../runtime/term/opaque.ts';
 import { freePort } from '../kit/ports.ts';
 
@@ -39,4 +39,22 @@ test('why a message could not be read is said also when it was for another threa
   const pid = a.spawn((self) => self.receive());
   await b.run((self) => self.send(pid, new ExportFun(atom('m'), atom('f'), 256)));
   assert.match(String(await refused), /the arity of a fun/);
+});
+
+test('a large reason is not copied for each who watches, nor into the report for another thread', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  t.after(() => node.stop());
+  const many = new Array<number>(20_000).fill(0);
+  await node.run(async (self) => {
+    for (const part of [0, many, new Map([[0, { many }]]), new Error('', { cause: many }), new Uint8Array(1e6)]) {
+      const pid = self.spawn((own) => own.receive());
+      const [first, second] = [isDown(self.monitor(pid)), isDown(self.monitor(pid))];
+      self.exit(pid, [part]);
+      assert.equal((await self.receive(first)).reason === (await self.receive(second)).reason, part !== 0);
+    }
+    const report = new Promise<CrashReport>((resolve) => t.after(subscribe(crashChannel, resolve)));
+    const far = await self.spawn(placed, 'throwMessage', [], { thread: 1 });
+    for (const message of [many, many, 'now']) self.send(far, message);
+    assert.ok(JSON.stringify(await report).length < many.length);
+  });
 });

@@ -1,13 +1,18 @@
 /** One end is told to many, and none of them may see what another does to its message. */
 import { hasCode } from '../../errors.ts';
+import { isAtom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
 import { describeTerm } from '../../term/describe.ts';
+import { isLarge } from '../../term/is-large.ts';
 import type { Signal } from '../../term/signal.ts';
 import type { ProcessState } from '../process-state.ts';
 import type { Ways } from '../home.ts';
-/** Those behind a gate are the library's: they change nothing, and must not pay for what a peer gave as a reason. */
+/**
+ * Those behind a gate are the library's: they change nothing, and must not pay for what a peer gave as a reason. A
+ * large one is shared, or one message would cost its size for each who watches.
+ */
 export function reasonFor(receiver: ProcessState, reason: unknown): unknown {
-  if (receiver.gate !== null) return reason;
+  if (receiver.gate !== null || isAtom(reason) || isLarge(reason)) return reason;
   try {
     return copyTerm(reason);
   } catch (error) {

@@ -1,0 +1,37 @@
+/** A peer may end ordinary processes, also those that the application does not know of. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { atom, Exit, LocalNode, type Pid } from '../../runtime/index.ts';
+import { Application, Supervisor, Task } from '../../supervisors/index.ts';
+import { freePort } from '../kit/ports.ts';
+
+const PATIENCE = { timeout: 60_000 };
+
+test('a stream whose process is killed rejects, and closes its source', PATIENCE, async (t) => {
+  const node = await LocalNode.start({ threads: 0 });
+  t.after(() => node.stop());
+  const source = (async function* () {
+    for (;;) yield await new Promise((resolve) => setImmediate(resolve));
+  })();
+  const stream = Task.asyncStream(source, (_, task) => task.exit(task.processInfo().monitoredBy[0] as Pid, Exit.kill), {
+    maxConcurrency: 2,
+  });
+  await assert.rejects(stream.next(), { code: 'noproc', message: /the process of the stream was killed/ });
+  assert.equal((await source.next()).done, true);
+});
+
+test('the process of an Application obeys no peer', PATIENCE, async (t) => {
+  const options = { cookie: 'far', threads: 0, epmd: { port: await freePort() } };
+  const own = await LocalNode.start({ ...options, name: 'own@127.0.0.1' });
+  const application = await Application.start({ name: 'tree', children: [] }, { signals: [] });
+  const peer = await LocalNode.start({ ...options, name: 'peer@127.0.0.1' });
+  t.after(() => Promise.all([own.stop(), peer.stop()]));
+  const tree = application.supervisor('tree');
+  const pid = (await own.run((self) => self.processInfo(tree)))?.links[0] as Pid;
+  await peer.run(async (self) => {
+    self.send(pid, atom('$stop'));
+    self.exit(pid, Exit.kill);
+    assert.deepEqual(await Supervisor.whichChildren(tree, { self }), []);
+  });
+  assert.equal((await application.stop()).exitCode, 0);
+});
