@@ -9,6 +9,7 @@ import { hasCode } from '../runtime/errors.ts';
 import { endWith, EXIT_CODES } from './cli/exit-codes.ts';
 import { runNodeCommand } from './cli/node-command.ts';
 import { parseCommand } from './cli/options.ts';
+import { tell } from './cli/print.ts';
 import type { Command } from './cli/commands.ts';
 import { runAskCommand } from './cli/ask-command.ts';
 import { runObserveCommand } from './cli/observe-command.ts';
@@ -56,9 +57,14 @@ function readVersion(): string {
   return (createRequire(import.meta.url)('quorate/package.json') as { version: string }).version;
 }
 
-// A reader that has had enough, as `head`, is no failure.
-process.stdout.on('error', (error) => {
-  if (!hasCode(error, 'EPIPE')) throw error;
+let isUnwritten = false;
+// A full disk ends neither a node nor a command under a lock. A reader that has had enough, as `head`, is no failure.
+process.stderr.on('error', () => undefined);
+process.stdout.on('error', (error: Error) => {
+  if (isUnwritten || hasCode(error, 'EPIPE')) return;
+  isUnwritten = true;
+  tell(`output is lost: ${error.message}`);
+  process.once('exit', (code) => (process.exitCode = code || EXIT_CODES.failed.code));
 });
 // Not process.exit: what was written to a pipe would be lost.
 process.exitCode = await endWith(() => run(parseCommand(process.argv.slice(2))));

@@ -13,6 +13,7 @@
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
 import { explainFault } from './errors.ts';
+import { warnOrLose } from './log.ts';
 import { plainText } from './plain-text.ts';
 import type { Atom } from './term/atom.ts';
 import type { Pid } from './term/pid.ts';
@@ -110,9 +111,7 @@ export function subscribe<T>(to: Channel<unknown, T>, onReport: (report: T) => v
     try {
       onReport(report as T);
     } catch (error) {
-      process.emitWarning(`a report on ${String(to.name)} was lost: ${plainText(String(error))}`, {
-        code: 'QUORATE_REPORT_LOST',
-      });
+      warnOrLose('QUORATE_REPORT_LOST', `a report on ${String(to.name)} was lost: ${plainText(String(error))}`);
     }
   };
   to.subscribe(guarded);

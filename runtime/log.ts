@@ -16,6 +16,7 @@ export interface LogMethods {
 
 /**
  * A function, or a logger as pino's. Where an option takes one, `false` is silence, and without it lines go to stderr.
+ * Those are lost when its disk is full; `console.log` can end the program then, unless it listens for errors of stdout.
  *
  * ```ts
  * await startQuorate({ name, cookie, logger: (level, text) => console.log(level, text) });
@@ -32,7 +33,7 @@ export function writeLog(logger: Logger | false, level: LogLevel, words: string,
   if (logger === false) return;
   const text = plainLines(words, LINE_CHARACTERS_MAX);
   const warn = (error: unknown): void =>
-    process.emitWarning(`the logger threw (${String(error)}) when it got: ${text}`, { code: 'QUORATE_LOGGER' });
+    warnOrLose('QUORATE_LOGGER', `the logger threw (${String(error)}) when it got: ${text}`);
   try {
     const written: unknown = isMethods(logger) ? logger[level](fields, text) : logger(level, text, fields);
     Promise.resolve(written).catch(warn);
@@ -46,6 +47,12 @@ export function writeOrLose(text: string, stream: NodeJS.WritableStream = proces
   stream.write(text, (error) => {
     if (error && stream.listenerCount('error', ignore) === 0) stream.once('error', ignore);
   });
+}
+
+/** A warning of Node's. That is written later, and Node does not say when: from now on stderr may fail. */
+export function warnOrLose(code: string, text: string): void {
+  process.stderr.off('error', ignore).on('error', ignore);
+  process.emitWarning(text, { code });
 }
 
 const ignore = (): void => undefined;

@@ -7,7 +7,7 @@ import { tell } from './print.ts';
 
 export const EXIT_CODES = {
   ok: { code: 0, meaning: 'all went well' },
-  failed: { code: 1, meaning: 'a step of the tour did not hold, or code that was given threw' },
+  failed: { code: 1, meaning: 'a step of the tour did not hold, given code threw, or output was lost' },
   usage: { code: 2, meaning: 'wrong arguments' },
   portInUse: { code: 3, meaning: 'a port is in use by another program' },
   nameTaken: { code: 4, meaning: 'a node of that name runs already' },

@@ -10,6 +10,7 @@ import { QuorateError } from '../errors.ts';
 import { askOnce, type EpmdAsk } from './epmd-client.ts';
 import { listenForRequests } from './epmd-listener.ts';
 import { encodeRegisterAnswer } from './epmd-messages.ts';
+import { addressOf } from '../transport/loopback.ts';
 import type { Listener } from '../transport/transport.ts';
 import type { TimerHandle } from '../env.ts';
 
@@ -54,7 +55,9 @@ export class EpmdDoor {
               ? encodeRegisterAnswer(request.registration.versionHighest, null)
               : await askOnce(this.#ask, request),
         }));
-        this.#listeners.set(host, listener);
+        // a name for the address of the EPMD itself, which is free while another node takes that over
+        if (listener.host === addressOf(address.host)) await listener.close();
+        else this.#listeners.set(host, listener);
       } catch (error) {
         // Taken, or not an address of this machine (now).
         if (!(error instanceof QuorateError)) throw error;

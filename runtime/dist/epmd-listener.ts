@@ -45,6 +45,7 @@ export async function listenForRequests(
     });
   });
   return {
+    host: listener.host,
     port: listener.port,
     close: () => {
       const closed = listener.close();

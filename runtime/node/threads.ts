@@ -9,6 +9,7 @@ import { createSharedTable, clearSharedTable, findRunning } from '../process/tab
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
 import { realEnv, sleep } from '../env.ts';
 import { fromPlainError, QuorateError } from '../errors.ts';
+import { warnOrLose } from '../log.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import type { Atom } from '../term/atom.ts';
 import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
@@ -314,7 +315,7 @@ export class Threads {
     const modules = [this.#options.entry, ...this.#options.preload].join(', ');
     const slow = realEnv.setTimer(SLOW_START_MS, () => {
       const text = `thread ${thread} of ${this.#options.nodeName.name} has not started within ${SLOW_START_MS} ms`;
-      process.emitWarning(`${text}: it still loads its modules: ${modules}`, { code: 'QUORATE_SLOW_START' });
+      warnOrLose('QUORATE_SLOW_START', `${text}: it still loads its modules: ${modules}`);
     });
     let isLate = false;
     const timer = realEnv.setTimer(START_MS, () => {

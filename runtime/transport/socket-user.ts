@@ -10,9 +10,16 @@ import { promisify } from 'node:util';
 const readFile = promisify(readFileThen);
 const TABLES: readonly string[] = ['/proc/net/tcp', '/proc/net/tcp6'];
 const LOOPBACK_6 = '01000000'.padStart(32, '0');
+/** Before an address of IPv4 in the table of IPv6. */
+const MAPPED = 'FFFF0000'.padStart(24, '0');
+/** Both ends; established (one that is over is said to be root's); queues, timer, retransmissions; the user. */
+const ROW = new RegExp(`: (?:${MAPPED})?(\\S+) (?:${MAPPED})?(\\S+) 01 \\S+ \\S+ \\S+ +(\\d+)`, 'g');
 
-let reading: Promise<string> | null = null;
-let next: Promise<string> | null = null;
+/** By both ends of a socket. */
+type Users = ReadonlyMap<string, number>;
+
+let reading: Promise<Users> | null = null;
+let next: Promise<Users> | null = null;
 
 /** The number of the user; null: unknown. */
 export async function userOfSocket(socket: Socket): Promise<number | null> {
@@ -21,10 +28,7 @@ export async function userOfSocket(socket: Socket): Promise<number | null> {
     endText(socket.localAddress, socket.localPort),
   ];
   if (other === null || own === null) return null;
-  // established (one that is over is said to be root's), queues, timer, retransmissions, then the user
-  const line = new RegExp(`${other} [0-9A-F]*${own} 01 \\S+ \\S+ \\S+ +(\\d+)`);
-  const user = line.exec(await readTables())?.[1];
-  return user === undefined ? null : Number(user);
+  return (await readTables()).get(`${other} ${own}`) ?? null;
 }
 
 function endText(address = '', port = 0): string | null {
@@ -34,11 +38,12 @@ function endText(address = '', port = 0): string | null {
 }
 
 /** As they are from now on. One reading at a time, however many ask: the tables are as long as others make them. */
-function readTables(): Promise<string> {
+function readTables(): Promise<Users> {
   next ??= (reading ?? Promise.resolve()).then(() => {
     next = null;
-    reading = Promise.all(TABLES.map((path) => readFile(path, 'latin1').catch(() => ''))).then((texts) =>
-      texts.join(''),
+    reading = Promise.all(TABLES.map((path) => readFile(path, 'latin1').catch(() => ''))).then(
+      (texts) =>
+        new Map(Array.from(texts.join('').matchAll(ROW), ([, one, other, user]) => [`${one} ${other}`, Number(user)])),
     );
     return reading;
   });

@@ -75,6 +75,7 @@ export const tcpTransport: Transport = {
     });
     await listenOn(server, address);
     return {
+      host: (server.address() as AddressInfo).address,
       port: (server.address() as AddressInfo).port,
       close: () => new Promise((resolve) => server.close(() => resolve())),
     };

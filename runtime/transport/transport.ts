@@ -68,6 +68,8 @@ export interface Connection {
 }
 
 export interface Listener {
+  /** The address that a name has turned out to be, where that is known. */
+  readonly host?: string | undefined;
   /** The port in use, also when port 0 (any) was asked for. */
   readonly port: number;
   /** Stops accepting. Connections that exist go on. */

@@ -1,0 +1,41 @@
+/** What else is on the machine of an EPMD that a node serves. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { test } from 'node:test';
+import { EpmdDoor } from '../../runtime/dist/epmd-door.ts';
+import { realEnv } from '../../runtime/env.ts';
+import { userOfSocket } from '../../runtime/transport/socket-user.ts';
+import { tcpTransport } from '../../runtime/transport/tcp.ts';
+import { freePort } from '../kit/ports.ts';
+
+const host = '127.0.0.1';
+
+test('a door under another name of the address of the EPMD leaves that free', async (t) => {
+  const address = { host, port: await freePort() };
+  const door = new EpmdDoor({ env: realEnv, transport: tcpTransport, address }, () => ['localhost']);
+  t.after(() => door.close());
+  await door.open();
+  await (await tcpTransport.listen(address, () => assert.fail())).close();
+});
+
+test(
+  'who asks for the user of a socket does not pay for all sockets of the machine',
+  { skip: process.platform !== 'linux' && 'only Linux tells' },
+  async (t) => {
+    const server = createServer().listen(0, host);
+    t.after(() => server.close());
+    await once(server, 'listening');
+    const { port } = server.address() as AddressInfo;
+    for (let i = 0; i < 2000; i++) await once(connect(port, host).end(), 'close');
+    const gone = (remotePort: number): Socket =>
+      ({ remoteAddress: host, remotePort, localAddress: host, localPort: port }) as Socket;
+    const costOf = async (count: number): Promise<number> => {
+      const start = process.cpuUsage();
+      await Promise.all(Array.from({ length: count }, (_, i) => userOfSocket(gone(i))));
+      return process.cpuUsage(start).user / 1000;
+    };
+    const [one, many] = [await costOf(1), await costOf(10_000)];
+    assert.ok(many < 5 * one + 400, `one takes ${one} ms, many ${many} ms`);
+  },
+);
