@@ -1,7 +1,7 @@
 /**
  * Diagnostics: named channels of `node:diagnostics_channel`, free while nobody listens. A log is a subscriber. What is
  * published on a worker thread of a node is published on the thread that started the node as well, there with terms
- * that came over as copies, and with descriptions of those that have more than 10,000 parts.
+ * that came over as copies, and with descriptions of those that have more than a million parts.
  *
  * | channel | published when | message |
  * | --- | --- | --- |

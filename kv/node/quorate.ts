@@ -175,13 +175,13 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
+    onStarted?.();
     if (takesSignals) stopOnSignals(running);
   } catch (error) {
     await running?.stop();
     probes?.close();
-    throw error;
-  } finally {
     onStarted?.();
+    throw error;
   }
   return running;
 }

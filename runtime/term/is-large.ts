@@ -1,26 +1,27 @@
 /** Whether a term is too large to be copied once more, at a cost that does not grow with it. */
 import { kindOf } from './kind.ts';
 
-const PARTS_MAX = 10_000;
 const PART_BYTES = 8;
-/** The fields of an object cannot be had without all of them. */
-const known: WeakSet<object> = new WeakSet();
+/** What each was found to exceed: the fields of an object cannot be had without all of them. */
+const known: WeakMap<object, number> = new WeakMap();
 
-/** Texts count as one part: their copies share them. So does what is no term; a cycle is large. */
-export function isLarge(term: unknown): boolean {
+/** A text is one part, as its copies share it; so is what is no term. What is there twice is gone through once. */
+export function isLarge(term: unknown, partsMax: number): boolean {
   if (typeof term !== 'object' || term === null) return false;
-  if (known.has(term)) return true;
-  const open: object[] = [term];
-  let left = PARTS_MAX;
-  for (let next = open.pop(); next !== undefined && left >= 0; next = open.pop()) {
+  if ((known.get(term) ?? 0) >= partsMax) return true;
+  const found = new Set([term]);
+  let left = partsMax;
+  for (const next of found) {
     if (ArrayBuffer.isView(next)) left -= next.byteLength / PART_BYTES;
     for (const part of partsOf(next)) {
       if (--left < 0) break;
-      if (typeof part === 'object' && part !== null) open.push(part);
+      if (typeof part === 'object' && part !== null) found.add(part);
     }
+    if (left >= 0) continue;
+    known.set(term, partsMax);
+    return true;
   }
-  if (left < 0) known.add(term);
-  return left < 0;
+  return false;
 }
 
 function partsOf(value: object): Iterable<unknown> {

@@ -116,7 +116,7 @@ class Struct {
 export function struct<T extends object>(fields: T): T {
   const made = emptyStruct();
   // or the assignment would set the prototype
-  if (Object.hasOwn(fields, '__proto__')) setField(made, '__proto__', undefined);
+  if (Object.hasOwn(Object(fields) as object, '__proto__')) setField(made, '__proto__', undefined);
   return Object.assign(made, fields);
 }
 

@@ -7,6 +7,7 @@ import { OWN_ATOMS } from '../codec/atom-budget.ts';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
+import { describeValue } from '../term/describe-value.ts';
 import { isLarge } from '../term/is-large.ts';
 import { isTuple } from '../term/tuple.ts';
 
@@ -29,6 +30,7 @@ export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) =
   };
 }
 
+const PARTS_MAX = 1_000_000;
 const TERMS: readonly string[] = ['reason', 'error', 'message', 'state', 'lastMessage'];
 
 function shortened(report: object): object {
@@ -42,7 +44,7 @@ function shortened(report: object): object {
 
 function shortTerm(term: unknown): unknown {
   try {
-    return isLarge(term) ? describeTerm(term) : term;
+    return isLarge(term, PARTS_MAX) ? describeValue(term) : term;
   } catch {
     return term; // a getter
   }

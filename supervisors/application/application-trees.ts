@@ -24,7 +24,7 @@ export interface ApplicationSpec extends SupervisorFlags {
   readonly children: readonly ChildSpec[];
   /** Registers the supervisor. */
   readonly registeredName?: ServerName;
-  /** Before the children are ended: stop taking in work. Counts into the time. */
+  /** Before the children are ended: stop taking in work. Counts into the time. Of a tree that gave up they are gone. */
   readonly prepareStop?: () => unknown;
   /** After the children have ended. Both are called also when the supervisor has given up. */
   readonly stopped?: () => unknown;

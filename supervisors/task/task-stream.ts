@@ -145,13 +145,15 @@ class Stream<Item, Result> {
     const run = (self: Self): Promise<void> => this.#run(self);
     const own = this.#owner === undefined ? scheduler() : innerOf(this.#owner).scheduler;
     const process = own.find(own.spawn(run, { trapExit: true }));
-    if (process !== undefined) process.onEnd = () => this.#onEnd();
+    if (process !== undefined) process.onEnd = (reason) => this.#onEnd(reason);
   }
 
   /** One that is killed does not get to the end of its function. */
-  #onEnd(): void {
+  #onEnd(reason: unknown): void {
     if (this.#over) return;
     this.#fail(new QuorateError('noproc', 'Task.asyncStream: the process of the stream was killed, or its node stops'));
+    // at a stop who waits goes on waiting, as in a receive: a rejection would cut the program's own end short
+    if (reason !== Exit.killed) this.#consumer = null;
     this.#close().catch(() => undefined);
   }
 

@@ -44,7 +44,7 @@ test('why a message could not be read is said also when it was for another threa
 test('a large reason is not copied for each who watches, nor into the report for another thread', async (t) => {
   const node = await LocalNode.start({ threads: 1, logger: false });
   t.after(() => node.stop());
-  const many = new Array<number>(20_000).fill(0);
+  const many = new Array<number>(1_100_000).fill(0);
   await node.run(async (self) => {
     for (const part of [0, many, new Map([[0, { many }]]), new Error('', { cause: many }), new Uint8Array(1e6)]) {
       const pid = self.spawn((own) => own.receive());
@@ -57,4 +57,15 @@ test('a large reason is not copied for each who watches, nor into the report for
     for (const message of [many, many, 'now']) self.send(far, message);
     assert.ok(JSON.stringify(await report).length < many.length);
   });
+});
+
+test('an error with the body of a request is still that error in the report of another thread', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  t.after(() => node.stop());
+  const report = new Promise<CrashReport>((resolve) => t.after(subscribe(crashChannel, resolve)));
+  await node.run(async (self) => {
+    const far = await self.spawn(placed, 'throwMessage', [], { thread: 1 });
+    for (const message of [new TypeError('upload', { cause: new Uint8Array(1e6) }), 'now']) self.send(far, message);
+  });
+  assert.ok((await report).error instanceof TypeError);
 });

@@ -20,6 +20,14 @@ test('a stream whose process is killed rejects, and closes its source', PATIENCE
   assert.equal((await source.next()).done, true);
 });
 
+test('who waits for a stream when its node stops is not thrown at', PATIENCE, async () => {
+  const node = await LocalNode.start({ threads: 0 });
+  const next = Task.asyncStream([1], (_, task) => task.receive()).next();
+  await new Promise(setImmediate);
+  await node.stop();
+  assert.equal(await Promise.race([next, new Promise((resolve) => setImmediate(resolve, 'waits'))]), 'waits');
+});
+
 test('the process of an Application obeys no peer', PATIENCE, async (t) => {
   const options = { cookie: 'far', threads: 0, epmd: { port: await freePort() } };
   const own = await LocalNode.start({ ...options, name: 'own@127.0.0.1' });

@@ -7,12 +7,14 @@ import { isLarge } from '../../term/is-large.ts';
 import type { Signal } from '../../term/signal.ts';
 import type { ProcessState } from '../process-state.ts';
 import type { Ways } from '../home.ts';
+const PARTS_MAX = 10_000;
+
 /**
  * Those behind a gate are the library's: they change nothing, and must not pay for what a peer gave as a reason. A
  * large one is shared, or one message would cost its size for each who watches.
  */
 export function reasonFor(receiver: ProcessState, reason: unknown): unknown {
-  if (receiver.gate !== null || isAtom(reason) || isLarge(reason)) return reason;
+  if (receiver.gate !== null || isAtom(reason) || isLarge(reason, PARTS_MAX)) return reason;
   try {
     return copyTerm(reason);
   } catch (error) {
