@@ -169,7 +169,8 @@ class MapBuilder {
 
   finish(): Map<unknown, unknown> {
     if (!this.#hasObjects) return this.#entries;
-    if (this.#hasBigints) for (const key of this.#wholeFloats ?? []) this.#markFloat(key);
+    if (this.#hasBigints)
+      for (const key of this.#wholeFloats ?? []) if (Number.isSafeInteger(key)) this.#markFloat(key);
     if (hasEqualKeys(this.#entries)) this.#reader.fail('a map has a key twice');
     return this.#entries;
   }

@@ -76,3 +76,11 @@ test('a fun whose module or function is called as a value of JavaScript goes on 
     assert.equal(sentOn(fun, false), joined([VERSION], fun).join());
   }
 });
+
+test('a float that no integer can be taken for stays a number beside a bigint', () => {
+  const map = new Map<unknown, number>([
+    [0n, 1],
+    [2 ** 53, 2],
+  ]);
+  assert.deepEqual(decodeTerm(encodeTerm(map)), map);
+});
