@@ -4,7 +4,7 @@ const FEW = 32;
 /**
  * A map in which one key may come and go again and again beside many that stay. A Map of V8 keeps each deleted entry in
  * the chain of its hash until it is laid out anew, so there that costs as much as the Map is large. Here a key that is
- * deleted keeps its entry, until half of all are such.
+ * deleted keeps its entry until half of all are such: the keys have no order to count on.
  */
 export class SteadyMap<K, V extends object> {
   readonly #entries: Map<K, V | undefined> = new Map();

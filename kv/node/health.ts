@@ -9,7 +9,7 @@ import type { BucketStatus, ClusterStatus, ConfigStatus } from '../cluster/statu
 import type { BucketSpec } from './cluster-tree.ts';
 
 export interface Health {
-  /** The node's part of the store runs, and its thread has not stood still for 30 s. If not, a restart helps. */
+  /** The node's part of the store runs or starts, and its thread has not stood still for 30 s. Else restart it. */
   readonly live: boolean;
   /** It was ready once since it started. */
   readonly started: boolean;

@@ -31,9 +31,9 @@ export function stopOnSignals(node: Stoppable): void {
 
 /** Until the result is called a signal ends the program at once, also as the first of a container. */
 export function endOnSignals(): () => void {
-  const starting = { stop: () => Promise.resolve() };
-  if (IS_FIRST) stopOnSignals(starting);
-  return () => forget(starting);
+  const nothing = { stop: () => Promise.resolve() };
+  if (IS_FIRST) stopOnSignals(nothing);
+  return () => forget(nothing);
 }
 
 export function forget(node: Stoppable): void {
@@ -47,9 +47,10 @@ function onSignal(signal: NodeJS.Signals): void {
   // once more, passed on by a parent in the same process group.
   const company = (): void => undefined;
   process.on(signal, company);
+  let unlisten: (() => void) | undefined;
   const afterEcho = (): void => {
     process.off(signal, company);
-    endOnSignals();
+    unlisten = endOnSignals();
   };
   realEnv.setTimer(ECHO_MS, afterEcho, true);
   if (process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', outlive);
@@ -59,6 +60,7 @@ function onSignal(signal: NodeJS.Signals): void {
     return node.stop({ endsProgram: true });
   });
   void Promise.allSettled(stopped).then(() => {
+    unlisten?.();
     process.off(signal, company).off('uncaughtException', outlive).kill(process.pid, signal);
     if (IS_FIRST && process.listenerCount(signal) === deferringListeners())
       process.exit(128 + constants.signals[signal]);

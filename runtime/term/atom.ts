@@ -21,7 +21,7 @@ export class Atom<N extends string = string> {
     this.name = name;
   }
 
-  /** It is encoded once. The bytes are written unseen, so they are no field that data could have. @internal */
+  /** It is encoded once. The bytes are written unchecked: so they are private, where no data gets to. @internal */
   static encoded(atom: Atom, encode: (name: string) => Uint8Array): Uint8Array {
     const own = Atom.is(atom as object) ? atom : nameAtom(atom.name);
     return (own.#bytes ??= encode(own.name));

@@ -77,7 +77,7 @@ const typedArrayNameOf = Object.getOwnPropertyDescriptor(
 
 /**
  * By the prototype itself, never by `instanceof`: `Object.assign({}, message)` makes an heir of whatever the sender has
- * put under `__proto__`, with fields of the sender's choice, and the fields of these are written unseen.
+ * put under `__proto__`, with fields of the sender's choice, and the fields of these are written unchecked.
  */
 const OWN_KINDS: ReadonlyMap<unknown, ObjectKind> = new Map<unknown, ObjectKind>([
   [Atom.prototype, 'atom'],
