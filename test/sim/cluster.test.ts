@@ -2,29 +2,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { compareTwice } from './cli/recording.ts';
-import { CLUSTER_CONTROLS } from './cluster/controls.ts';
 import { createClusterScenario, CLUSTER_SCENARIOS } from './cluster/scenarios.ts';
 import { loadSystem } from './cluster/system.ts';
-import { REDIS_SCENARIOS } from './redis/scenarios.ts';
+import { firstViolation, SCENARIOS } from './whole-nodes.ts';
 import type { Scenario } from './scenario.ts';
 import { isThorough, unlessThorough } from '../kit/thorough.ts';
 
 /** More on demand: `npm run sim -- cluster --seeds 1000`. */
 const SEEDS = isThorough ? 24 : 2;
-/**
- * Controls that take more are run on demand: `npm run sim -- cluster/founders --off record-saved-late --seeds 1000`.
- */
-const SEEDS_OF_CONTROLS = 60;
-
-const SCENARIOS = [...CLUSTER_SCENARIOS, ...REDIS_SCENARIOS];
-
-async function firstViolation(scenario: Scenario, seeds: number, off?: string): Promise<string | null> {
-  for (let seed = 1; seed <= seeds; seed++) {
-    const { violation, parameters } = await scenario.run(seed, { print: null, ...(off === undefined ? {} : { off }) });
-    if (violation !== null) return `seed ${seed}: ${violation}\n${parameters}`;
-  }
-  return null;
-}
 
 describe('a cluster of whole nodes', () => {
   for (const scenario of SCENARIOS) {
@@ -32,19 +17,6 @@ describe('a cluster of whole nodes', () => {
     it(`holds in ${seeds} seeds of ${scenario.name}`, async () => {
       assert.equal(await firstViolation(scenario, seeds), null);
     });
-  }
-
-  const controls = CLUSTER_CONTROLS.filter(({ seedsMax }) => seedsMax <= SEEDS_OF_CONTROLS);
-  for (const control of controls) {
-    const isQuick = control === controls.find(({ seedsMax }) => seedsMax <= 20);
-    it(
-      `catches it within ${control.seedsMax} seeds of ${control.scenario} when this is off: ${control.rule}`,
-      { skip: !isQuick && unlessThorough },
-      async () => {
-        const scenario = SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
-        assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name), null);
-      },
-    );
   }
 
   for (const scenario of SCENARIOS) {

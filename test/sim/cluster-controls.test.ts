@@ -1,0 +1,27 @@
+/** Whole clusters under virtual time, each with one rule switched off. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { unlessThorough } from '../kit/thorough.ts';
+import { CLUSTER_CONTROLS } from './cluster/controls.ts';
+import type { Scenario } from './scenario.ts';
+import { firstViolation, SCENARIOS } from './whole-nodes.ts';
+
+/**
+ * Controls that take more are run on demand: `npm run sim -- cluster/founders --off record-saved-late --seeds 1000`.
+ */
+const SEEDS_OF_CONTROLS = 60;
+
+describe('the simulation of whole nodes', () => {
+  const controls = CLUSTER_CONTROLS.filter(({ seedsMax }) => seedsMax <= SEEDS_OF_CONTROLS);
+  for (const control of controls) {
+    const isQuick = control === controls.find(({ seedsMax }) => seedsMax <= 20);
+    it(
+      `catches it within ${control.seedsMax} seeds of ${control.scenario} when this is off: ${control.rule}`,
+      { skip: !isQuick && unlessThorough },
+      async () => {
+        const scenario = SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
+        assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name), null);
+      },
+    );
+  }
+});

@@ -1,0 +1,14 @@
+/** The scenarios with whole nodes, for two files of tests that run side by side. */
+import { CLUSTER_SCENARIOS } from './cluster/scenarios.ts';
+import { REDIS_SCENARIOS } from './redis/scenarios.ts';
+import type { Scenario } from './scenario.ts';
+
+export const SCENARIOS: readonly Scenario[] = [...CLUSTER_SCENARIOS, ...REDIS_SCENARIOS];
+
+export async function firstViolation(scenario: Scenario, seeds: number, off?: string): Promise<string | null> {
+  for (let seed = 1; seed <= seeds; seed++) {
+    const { violation, parameters } = await scenario.run(seed, { print: null, ...(off === undefined ? {} : { off }) });
+    if (violation !== null) return `seed ${seed}: ${violation}\n${parameters}`;
+  }
+  return null;
+}
