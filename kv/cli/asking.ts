@@ -108,7 +108,7 @@ async function findAnswering(
   if (strangers.length === 0) throw nobody(names, hint());
   throw new CommandError(
     'wrongCookie',
-    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie: give its --cookie, or its --state-dir`,
+    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie: give its --cookie-file, or its --state-dir`,
   );
 }
 

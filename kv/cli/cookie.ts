@@ -8,34 +8,22 @@ import { join } from 'node:path';
 import type { Env } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { randomId } from '../cluster/random-id.ts';
+import { readVariable } from '../node/settings.ts';
 import { CommandError } from './exit-codes.ts';
 
 const COOKIE_FILE = 'cookie';
 const COOKIE_BYTES = 24;
-const COOKIE = /^[\x21-\x7e]{1,255}$/;
-export const COOKIE_RULE = 'must be 1 to 255 visible ASCII characters';
 
 interface GivenCookie {
   readonly cookie: string | undefined;
   readonly cookieFile: string | undefined;
 }
 
-export function isCookie(text: string): boolean {
-  return COOKIE.test(text);
-}
-
-/**
- * Of the arguments, else of `QUORATE_COOKIE` or the file `QUORATE_COOKIE_FILE`, where empty counts as not set; null:
- * none is given.
- */
+/** Of the arguments, else of the environment, as the library reads it; null: none is given. */
 export function givenCookie(given: GivenCookie, environment: NodeJS.ProcessEnv = process.env): string | null {
   if (given.cookie !== undefined) return given.cookie;
   if (given.cookieFile !== undefined) return readGivenFile(given.cookieFile);
-  const text = environment['QUORATE_COOKIE'] ?? '';
-  if (text !== '' && !isCookie(text)) throw new CommandError('usage', `QUORATE_COOKIE ${COOKIE_RULE}`);
-  if (text !== '') return text;
-  const file = environment['QUORATE_COOKIE_FILE'] ?? '';
-  return file === '' ? null : readGivenFile(file);
+  return readVariable('QUORATE_COOKIE', environment);
 }
 
 /**
@@ -82,11 +70,18 @@ function readCookie(file: string, flags: number, refusal: (mode: number, uid: nu
   } catch (error) {
     if (error instanceof CommandError) throw error;
     const found = hasCode(error, 'ELOOP') ? 'it is a link' : (error as Error).message;
-    throw new CommandError('state', `cannot read the cookie in ${file} (${found}): give one with --cookie-file`, error);
+    throw new CommandError(
+      'state',
+      `cannot read the cookie in ${file} (${found}): give another file by --cookie-file`,
+      error,
+    );
   }
-  if (isCookie(text)) return text;
-  if (text !== '') throw new CommandError('state', `the cookie in ${file} ${COOKIE_RULE}`);
-  throw new CommandError('state', `${file} holds no cookie: remove it on all nodes, or give one with --cookie-file`);
+  // a loss of power can leave zeros
+  if (/[^\0]/.test(text)) return text;
+  throw new CommandError(
+    'state',
+    `${file} holds no cookie: write that of the cluster there, or give another file by --cookie-file`,
+  );
 }
 
 /** The cookie of the folder, made at the first start. Two first starts at once get the same one. */

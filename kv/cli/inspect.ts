@@ -3,7 +3,7 @@
  * They ask; nothing is stopped. A supervisor that is busy for longer than a second is shown without its children.
  */
 import type { LocalNode, ProcessInfo } from '../../runtime/index.ts';
-import { BadArgumentError, describeTerm, Pid } from '../../runtime/index.ts';
+import { BadArgumentError, describeTerm, isPid, type Pid } from '../../runtime/index.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import { getStatus, Supervisor, type ChildInfo } from '../../supervisors/index.ts';
 
@@ -50,7 +50,7 @@ export interface DetailedInfo extends ProcessInfo {
 export function createInspection(node: LocalNode): Inspection {
   const find = (given: Pid | string): Pid => {
     const pid = typeof given === 'string' ? node.whereis(given) : given;
-    if (pid instanceof Pid) return pid;
+    if (isPid(pid)) return pid;
     throw new BadArgumentError(`info, tree: no process is registered as ${String(given)} here; give a pid or a name`);
   };
   return {

@@ -137,7 +137,7 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   }
   node.off('unreachable', onUnreachable).off('refused', onRefused);
   if (strangers.size === 0) return;
-  const same = 'start all nodes with the same --cookie, or with the same --state-dir';
+  const same = 'start all nodes with the same --cookie-file, or with the same --state-dir';
   throw new CommandError(
     'wrongCookie',
     `${[...strangers].join(', ')} ${strangers.size === 1 ? 'has' : 'have'} another cookie than ${node.name}: ${same}`,

@@ -13,7 +13,6 @@ import type {
   NodeCommand,
   SchedulesCommand,
 } from './commands.ts';
-import { COOKIE_RULE, isCookie } from './cookie.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { filled, isLookUp, nodeName, nodeNames, readServe, whole } from './checks.ts';
 
@@ -77,7 +76,7 @@ export const OPTIONS: readonly OptionRow[] = [
     value: 'TEXT',
     help: 'shared secret of the cluster (default: made at the first start)',
     commands: ['node', ...ASK],
-    check: (value) => (isCookie(value) ? undefined : COOKIE_RULE),
+    check: filled,
   },
   {
     name: 'cookie-file',

@@ -15,6 +15,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { givenCookie, keepCookie, keptCookie } from '../../../kv/cli/cookie.ts';
 import { CommandError } from '../../../kv/cli/exit-codes.ts';
+import { withEnvironment } from '../../../kv/node/settings.ts';
 import { realEnv } from '../../../runtime/env.ts';
 
 const NOT_GIVEN = { cookie: undefined, cookieFile: undefined };
@@ -64,7 +65,8 @@ test('the arguments go before the environment, and its empty variables count as 
   const environment = { QUORATE_COOKIE: 'from-environment', QUORATE_COOKIE_FILE: file };
   assert.equal(givenCookie({ cookie: 'given', cookieFile: undefined }, environment), 'given');
   assert.equal(givenCookie({ cookie: undefined, cookieFile: file }, environment), 'from-file');
-  assert.equal(givenCookie(NOT_GIVEN, environment), 'from-environment');
+  assert.throws(() => givenCookie(NOT_GIVEN, environment), /are both set/);
+  assert.equal(givenCookie(NOT_GIVEN, { ...environment, QUORATE_COOKIE_FILE: '' }), 'from-environment');
   assert.equal(givenCookie(NOT_GIVEN, { ...environment, QUORATE_COOKIE: '' }), 'from-file');
   assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE: '', QUORATE_COOKIE_FILE: '' }), null);
 });
@@ -78,5 +80,14 @@ test('a given file that others can write, or that is not there, is refused', (t)
   writeFileSync(file, 'secret');
   chmodSync(file, 0o666);
   refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /can write \S+secret: chmod go-w/);
-  assert.throws(() => givenCookie(NOT_GIVEN, { QUORATE_COOKIE: 'a b' }), /QUORATE_COOKIE must be 1 to 255/);
+});
+
+test('the command takes any cookie that the library takes, as the two lines of openssl rand -base64 64', (t) => {
+  const file = join(folderFor(t), 'secret');
+  writeFileSync(file, 'first\nsecond\n', { mode: 0o600 });
+  const { cookie } = withEnvironment({}, { QUORATE_COOKIE_FILE: file });
+  assert.equal(givenCookie({ cookie: undefined, cookieFile: file }, {}), cookie);
+  assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: file }), cookie);
+  writeFileSync(file, Buffer.alloc(32));
+  refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /holds no cookie/);
 });

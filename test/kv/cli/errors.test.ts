@@ -121,10 +121,6 @@ test('a damaged cookie file ends with 6, and the cookie is readable by its owner
   chmodSync(join(folder, 'cookie'), 0o600);
   writeFileSync(join(folder, 'cookie'), '\n');
   assertFailure(await machine.run(['node', '1', '--state-dir', folder, '--eval', '1']), 'state', /holds no cookie/);
-  const given = join(machine.folder, 'given');
-  writeFileSync(given, 'Käse\n', { mode: 0o600 });
-  const words = /the cookie in \S+given must be 1 to 255 visible ASCII characters$/;
-  assertFailure(await machine.run(['node', '1', '--cookie-file', given, '--eval', '1']), 'state', words);
 });
 
 test('reset forgets stopped nodes, refuses running ones, and has nothing to do in an empty folder', async (context) => {
