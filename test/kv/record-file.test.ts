@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { execSync } from 'node:child_process';
+import { execFileSync, execSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { hasCode } from '../../runtime/errors.ts';
@@ -14,7 +14,14 @@ import { hasValues, openRecordFile, removeRecord, resetCommandFor } from '../../
 import { defaultStateDir } from '../../kv/cluster/record/state-folder.ts';
 import { startQuorate } from '../../kv/index.ts';
 import { freePort } from '../kit/ports.ts';
-import { OWN_PIDS, skipWithoutPidNamespaces } from '../kit/machine.ts';
+import {
+  mountDrive,
+  OWN_PIDS,
+  skipWithoutDrives,
+  skipWithoutMounts,
+  skipWithoutPidNamespaces,
+} from '../kit/machine.ts';
+import { unlessThorough } from '../kit/thorough.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 
 async function inFolder(fn: (folder: string) => Promise<void>): Promise<void> {
@@ -243,3 +250,39 @@ test('the advice to reset a node can be pasted into a shell', () => {
   const path = "/srv/my app's $HOME";
   assert.equal(execSync(`quorate() { printf %s "$3"; }; ${resetCommandFor(path)}`, { encoding: 'utf8' }), path);
 });
+
+test(
+  'a folder whose disk hangs is refused, and can be taken later',
+  { skip: unlessThorough || skipWithoutDrives() },
+  async (t) => {
+    const drive = mountDrive('16M');
+    t.after(() => drive.remove());
+    drive.freeze();
+    await assert.rejects(openRecordFile(drive.folder), {
+      code: 'state_unusable',
+      message: /not answered.*see to that disk/,
+    });
+    drive.thaw();
+    await (await openRecordFile(drive.folder)).release();
+  },
+);
+
+const AS_USER = `
+import { openRecordFile } from '${new URL('../../kv/cluster/record/record-file.js', import.meta.url).href}';
+process.setuid(Number(process.argv[2]));
+console.log(await openRecordFile(process.argv[1]).then(() => 'taken', String));
+`;
+
+test('the owner of a folder in which root has left a lock is told what helps', { skip: skipWithoutMounts() }, () =>
+  inFolder(async (folder) => {
+    const takeAs = (uid: string): string =>
+      execFileSync(process.execPath, ['--input-type=module', '-e', AS_USER, folder, uid], { encoding: 'utf8' });
+    const giveAll = (): unknown => execFileSync('chown', ['-R', '12345', dirname(folder)]);
+    await mkdir(folder);
+    giveAll();
+    assert.match(takeAs('0'), /^taken/);
+    assert.match(takeAs('12345'), /another user has run a node there.*chown -R/);
+    giveAll();
+    assert.match(takeAs('12345'), /^taken/);
+  }),
+);

@@ -100,9 +100,8 @@ async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Pr
       const remedy = 'stop that one if it is this node, else give every node a state folder of its own';
       throw new StateError('state_in_use', `the state in ${stateDir} is ${error.message}: ${remedy}`);
     }
-    const remedy = (error as Error).message === HANGS ? 'see to that disk; ' : remedyOf(error);
     const message =
-      `cannot use ${stateDir} for the boot record (${(error as Error).message}): ${remedy}` +
+      `cannot use ${stateDir} for the boot record (${(error as Error).message}): ${remedyOf(error)}` +
       `a node that has nothing there yet can be given another stateDir`;
     throw new StateError('state_unusable', message, { cause: error });
   }
@@ -276,6 +275,10 @@ const REMEDIES: Readonly<Record<string, string>> = {
 
 /** What would help, with a semicolon; empty when that is not known. */
 export function remedyOf(error: unknown, access = 'write'): string {
+  const { message, syscall } = error as NodeJS.ErrnoException;
+  if (message === HANGS) return 'see to that disk; ';
+  if (hasCode(error, 'EACCES') && syscall === 'connect')
+    return 'another user has run a node there: once that has ended, give all in the folder to this one (chown -R); ';
   if (hasCode(error, 'EACCES') || hasCode(error, 'EPERM')) return `let this user ${access} there; `;
   if (isOverQuota(error)) return 'free some space there, or raise the quota; ';
   return REMEDIES[(error as NodeJS.ErrnoException).code ?? ''] ?? '';
