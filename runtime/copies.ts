@@ -8,6 +8,7 @@
  * only what fails speaks of it.
  */
 import { fileURLToPath } from 'node:url';
+import { warnOrLose } from './log.ts';
 
 const COPIES: unique symbol = Symbol.for('quorate.copies');
 const INSTALLED_IN = /[\\/]dist[\\/](?:package[\\/])?runtime[\\/]copies\.js$/;
@@ -31,7 +32,7 @@ function register(place: string): void {
     ? 'For code of a bundled program on other threads give `threadEntry: import.meta.url`, and in the same file ' +
       '`export default createThreadEntry()`.'
     : 'Install one for all: `npm ls quorate` shows who brings which; a library has it in its peerDependencies.';
-  process.emitWarning(`${about} ${remedy} If both are meant: --disable-warning=${WARNING}`, { code: WARNING });
+  warnOrLose(WARNING, `${about} ${remedy} If both are meant: --disable-warning=${WARNING}`);
 }
 
 /** For the end of a message about something that another copy may have made; empty when there is none. */

@@ -250,9 +250,11 @@ class RunningQuorate implements Quorate {
 
   async start(): Promise<void> {
     if (this.#hasGlobalNames) installGlobalNames();
-    spawnShut(this.node, (self) => followCluster(self, this.#events));
+    const follower = spawnShut(this.node, (self) => followCluster(self, this.#events));
     spawnShut(this.node, runAnchor, { name: ANCHOR });
     await this.#store.start();
+    // it need not wait for its next look
+    this.node.send(follower, null);
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
     if (this.#tree.locks !== null) await runShielded(this.node.scheduler, (self) => startNamesServer(self));
     await this.#observatory.start();

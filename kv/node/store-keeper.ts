@@ -2,7 +2,7 @@
  * Keeps the store of a node running, from the thread that started the node. A system thread that dies takes the tree
  * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
  */
-import { distChannel, type DistReport } from '../../runtime/channels.ts';
+import { distChannel, subscribe, type DistReport } from '../../runtime/channels.ts';
 import { realEnv, repeat, sleep } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
@@ -43,6 +43,7 @@ export class StoreKeeper {
   #root: Pid | null = null;
   /** One after the other: a start whose thread is lost under it may come about on the next one. */
   #starts: Promise<void> = Promise.resolve();
+  #unsubscribe: (() => void) | null = null;
   #threadsLost = 0;
   /** It is being started again, and that has not failed: a restart of the program would not be quicker. */
   #isGettingOn = false;
@@ -70,7 +71,7 @@ export class StoreKeeper {
         this.#standIns.push(spawnShut(node, (self) => standInForLocks(self, locks.stopMs), { name: LOCK_STAND_IN }));
     }
     await this.#startRoot(this.#tree);
-    if (node.systemThread !== 0) distChannel.subscribe(this.#onDist);
+    if (node.systemThread !== 0) this.#unsubscribe = subscribe(distChannel, this.#onDist);
     node.on('thread', (thread, what) => {
       if (thread !== node.systemThread) return;
       this.#stuck = null;
@@ -86,8 +87,7 @@ export class StoreKeeper {
   }
 
   /** It is in the log already. */
-  readonly #onDist = (report: unknown): void => {
-    const { node, code, message } = report as DistReport;
+  readonly #onDist = ({ node, code, message }: DistReport): void => {
     if (node === this.#node.name && code === 'restart_failed' && this.#ended !== null)
       this.#ended = `the store of this node waits for its thread: ${message}`;
   };
@@ -124,7 +124,7 @@ export class StoreKeeper {
 
   async stop(): Promise<void> {
     this.#isStopping = true;
-    distChannel.unsubscribe(this.#onDist);
+    this.#unsubscribe?.();
     const root = this.#root;
     if (root === null) return;
     if (!this.#node.isStopping) spawnShut(this.#node, standIn, { name: STOPPING });

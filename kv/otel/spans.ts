@@ -10,7 +10,7 @@ import { ProcessExit } from '../../runtime/process/exit.ts';
 import { follower, setFollower, type Follower, type Step } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/index.ts';
-import { Atom } from '../../runtime/term/atom.ts';
+import { isAtom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isTagged, isTuple } from '../../runtime/term/tuple.ts';
 import { GEN_CALL } from '../../supervisors/atoms.ts';
@@ -253,5 +253,5 @@ function messaging(operation: string, type: 'send' | 'process'): Attributes {
 /** Spans are told apart by few names: a registered name is one, pids and names that registries keep are not. */
 function withName(operation: string, of: unknown): string {
   const name = isTuple(of) ? of[0] : of;
-  return typeof name === 'string' || name instanceof Atom ? `${operation} ${String(name)}` : operation;
+  return typeof name === 'string' || isAtom(name) ? `${operation} ${String(name)}` : operation;
 }

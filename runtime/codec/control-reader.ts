@@ -4,11 +4,11 @@
  * those of our nodes are what goes along with a message (process/follower.ts). Anything else - an unknown
  * operation, a wrong number of elements, a wrong type - is a WireError, and the end of the connection.
  */
-import { Atom } from '../term/atom.ts';
+import { Atom, isAtom } from '../term/atom.ts';
 import { WireError } from '../errors.ts';
 import { textOf } from '../term/describe-value.ts';
-import { Pid } from '../term/pid.ts';
-import { Ref } from '../term/ref.ts';
+import { isPid, type Pid } from '../term/pid.ts';
+import { isRef, type Ref } from '../term/ref.ts';
 import type { MessageSignal, Signal } from '../term/signal.ts';
 import { Tuple } from '../term/tuple.ts';
 import * as Op from './control-ops.ts';
@@ -66,19 +66,18 @@ function readMessage(reader: TermReader, op: number, size: number): PendingSigna
   if (op === Op.SEND_SENDER && size === 3) {
     const from = reader.term();
     const to = reader.term();
-    if (from instanceof Pid && to instanceof Pid)
-      return { signal: { kind: 'send', from, to, message }, payload: 'message' };
+    if (isPid(from) && isPid(to)) return { signal: { kind: 'send', from, to, message }, payload: 'message' };
   } else if (op === Op.ALIAS_SEND && size === 3) {
     const from = reader.term();
     const alias = reader.term();
-    if (from instanceof Pid && alias instanceof Ref) {
+    if (isPid(from) && isRef(alias)) {
       return { signal: { kind: 'sendAlias', from, alias, message }, payload: 'message' };
     }
   } else if (op === Op.REG_SEND && size === 4) {
     const from = reader.term();
     reader.term();
     const name = reader.term();
-    if (from instanceof Pid && name instanceof Atom) {
+    if (isPid(from) && isAtom(name)) {
       return { signal: { kind: 'sendName', from, name, message }, payload: 'message' };
     }
   }
@@ -273,17 +272,17 @@ class ControlFields {
 
   #pid(index: number): Pid {
     const value = this.#fields[index];
-    return value instanceof Pid ? value : this.#wrong(index, 'a pid');
+    return isPid(value) ? value : this.#wrong(index, 'a pid');
   }
 
   #ref(index: number): Ref {
     const value = this.#fields[index];
-    return value instanceof Ref ? value : this.#wrong(index, 'a reference');
+    return isRef(value) ? value : this.#wrong(index, 'a reference');
   }
 
   #pidOrName(index: number): Pid | Atom {
     const value = this.#fields[index];
-    return value instanceof Pid ? value : this.#name(index);
+    return isPid(value) ? value : this.#name(index);
   }
 
   /**
@@ -292,7 +291,7 @@ class ControlFields {
    */
   #name(index: number): Atom {
     const value = this.#fields[index];
-    if (value instanceof Atom) return value;
+    if (isAtom(value)) return value;
     if (value === null) return new Atom('nil');
     if (value === undefined && index < this.#fields.length) return new Atom('undefined');
     return typeof value === 'boolean' ? new Atom(String(value)) : this.#wrong(index, 'an atom');

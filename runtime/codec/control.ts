@@ -3,7 +3,7 @@
  * that OTP 25 and later use, which keep reasons and arguments out of the tuple; `control-reader.ts` understands the
  * older ones as well.
  */
-import { Pid } from '../term/pid.ts';
+import { isPid, type Pid } from '../term/pid.ts';
 import type { Atom } from '../term/atom.ts';
 import { nameAtom } from '../term/atom.ts';
 import type { MessageSignal, Signal, SpawnReplySignal, SpawnRequestSignal } from '../term/signal.ts';
@@ -157,7 +157,7 @@ function writeWithId(writer: TermWriter, op: number, id: bigint, from: Pid, to: 
 }
 
 function writePidOrAtom(writer: TermWriter, value: Pid | Atom): void {
-  if (value instanceof Pid) writePid(writer, value);
+  if (isPid(value)) writePid(writer, value);
   else writeAtom(writer, value);
 }
 

@@ -2,7 +2,7 @@
  * Tuples and lists. Arrays are grown and not made at the announced length: nested lists that each claim all the
  * bytes that are left would otherwise multiply what they cost.
  */
-import { Atom, nameAtom } from '../term/atom.ts';
+import { isAtom, nameAtom } from '../term/atom.ts';
 import { NodeLocal } from '../term/node-local.ts';
 import { ImproperList } from '../term/opaque.ts';
 import { Tuple } from '../term/tuple.ts';
@@ -77,7 +77,7 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
     elements[i] = reader.value(inner);
   }
   if (kind === localAtom && size === 3) return reader.isOwnNode ? new NodeLocal(elements[2]) : elements[2];
-  const value = kind instanceof Atom ? buildJsValue(reader, kind.name, elements, lastTag) : NOT_A_FORM;
+  const value = isAtom(kind) ? buildJsValue(reader, kind.name, elements, lastTag) : NOT_A_FORM;
   if (isSet && value === NOT_A_FORM) reader.fail('the list of a set is improper');
   if (left < 1 && (value === NOT_A_FORM || value instanceof Set || value instanceof Error)) reader.tooDeep();
   return value === NOT_A_FORM ? elements : value;

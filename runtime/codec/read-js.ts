@@ -2,7 +2,7 @@
  * `{'$js', Kind, ...}` back to the JavaScript value. The elements were decoded like any others; a tuple that has not
  * the shape of its kind is nobody's form and stays a tuple.
  */
-import { Atom } from '../term/atom.ts';
+import { isAtom } from '../term/atom.ts';
 import { rebuildError } from '../term/error-fields.ts';
 import { KeySpread } from './key-spread.ts';
 import { KEY_COST, type ByteReader } from './byte-reader.ts';
@@ -99,7 +99,7 @@ function buildRegExp(reader: ByteReader, source: unknown, flags: unknown): unkno
 }
 
 function buildTypedArray(reader: ByteReader, kind: unknown, bytes: Uint8Array | null): unknown {
-  const Class = kind instanceof Atom ? typedArrayClasses.get(kind.name) : undefined;
+  const Class = isAtom(kind) ? typedArrayClasses.get(kind.name) : undefined;
   if (bytes === null || Class === undefined) return NOT_A_FORM;
   const copy = new Uint8Array(bytes).buffer;
   try {

@@ -2,7 +2,7 @@
  * Maps: an object when all keys are text, a struct when all are atoms, else a Map. Properties are created, never
  * assigned through a setter. A key that comes twice is an error, as it is to the BEAM.
  */
-import { Atom } from '../term/atom.ts';
+import { isAtom } from '../term/atom.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX, needsMark } from '../term/map-keys.ts';
 import { emptyStruct, Float } from '../term/opaque.ts';
 import { setField } from '../term/set-field.ts';
@@ -111,7 +111,7 @@ function readStruct(reader: ByteReader, size: number, left: number): object {
 
 /** The property that stands for a key which is a string or an atom. */
 function fieldName(key: unknown): string {
-  if (key instanceof Atom) return key.name;
+  if (isAtom(key)) return key.name;
   return key === null ? 'nil' : String(key);
 }
 

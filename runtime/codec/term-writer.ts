@@ -5,10 +5,10 @@
  * The walk keeps no path and no set of ancestors. When it meets something that cannot be sent, or gets deep, the value
  * is walked again by `assertSendable`, which finds the place, or a cycle.
  */
-import { Atom } from '../term/atom.ts';
+import { isAtom } from '../term/atom.ts';
 import { isStruct } from '../term/opaque.ts';
-import { Pid } from '../term/pid.ts';
-import { Ref } from '../term/ref.ts';
+import { isPid } from '../term/pid.ts';
+import { isRef } from '../term/ref.ts';
 import { assertSendable, DEPTH_BEFORE_CHECK, DEPTH_MAX, REFUSED, TOO_DEEP, unstable } from '../term/sendable.ts';
 import { Tuple } from '../term/tuple.ts';
 import { writeKind } from './js-forms.ts';
@@ -81,13 +81,13 @@ export class TermWriter extends ValueWriter {
 }
 
 function writeObject(writer: TermWriter, value: object, left: number): void {
-  if (Atom.is(value)) return writeAtom(writer, value);
+  if (isAtom(value)) return writeAtom(writer, value);
   if (Array.isArray(value)) {
     if (left === 0) throw TOO_DEEP;
     return value instanceof Tuple ? writeTuple(writer, value, left) : writeList(writer, value, left);
   }
-  if (Pid.is(value)) return writePid(writer, value);
-  if (Ref.is(value)) return writeRef(writer, value);
+  if (isPid(value)) return writePid(writer, value);
+  if (isRef(value)) return writeRef(writer, value);
   if (Object.getPrototypeOf(value) === Object.prototype) return writeFields(writer, value, left, false);
   if (isStruct(value)) return writeFields(writer, value, left, true);
   writeKind(writer, value, left);

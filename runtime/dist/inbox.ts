@@ -12,7 +12,7 @@ import type { DecodeOptions } from '../codec/byte-reader.ts';
 import { SendCache } from './send-cache.ts';
 import { WireError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
-import { Pid } from '../term/pid.ts';
+import { isPid, type Pid } from '../term/pid.ts';
 import type { Signal } from '../term/signal.ts';
 
 const VERSION = 131;
@@ -95,7 +95,7 @@ export class Inbox {
 
 /** An old kind of send names no sender; what ended may be named as it was asked for. */
 function isFrom(sender: Pid | Atom | null, node: Atom): boolean {
-  return !(sender instanceof Pid) || sender.nodeAtom === node;
+  return !isPid(sender) || sender.nodeAtom === node;
 }
 
 /**

@@ -16,7 +16,7 @@ import { TermWriter } from '../codec/term-writer.ts';
 import { readControl, signalPayload, withoutContext, writeControl } from '../codec/control.ts';
 import { PartQueue } from './part-queue.ts';
 import type { EncodedSignal, PartSink } from './part-queue.ts';
-import { Pid } from '../term/pid.ts';
+import { isPid } from '../term/pid.ts';
 import type { Signal } from '../term/signal.ts';
 import type { Env } from '../env.ts';
 import type { Connection } from '../transport/transport.ts';
@@ -276,7 +276,7 @@ export class Outbox {
 
 /** Key of the process that a signal is from, or null. */
 function senderOf(signal: Signal): string | null {
-  return 'from' in signal && signal.from instanceof Pid ? signal.from.key : null;
+  return 'from' in signal && isPid(signal.from) ? signal.from.key : null;
 }
 
 /** A real copy: the `slice` of a Buffer would be a view. */

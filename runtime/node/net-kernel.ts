@@ -6,8 +6,8 @@ import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
 import { ImproperList } from '../term/opaque.ts';
-import { Pid } from '../term/pid.ts';
-import { Ref } from '../term/ref.ts';
+import { isPid, type Pid } from '../term/pid.ts';
+import { isRef, type Ref } from '../term/ref.ts';
 import { isTagged, isTuple, tuple2 } from '../term/tuple.ts';
 import { shutUntilBegun } from '../process/gate.ts';
 import { innerOf } from '../process/inner.ts';
@@ -44,13 +44,13 @@ async function netKernel(self: Self): Promise<void> {
     const message = await self.receive();
     if (!isTagged(message, GEN_CALL, 3) || !isTagged(message[2], IS_AUTH)) continue;
     const from = message[1];
-    if (isTuple(from) && from[0] instanceof Pid) replyToCall(self, from[0], from[1], YES);
+    if (isTuple(from) && isPid(from[0])) replyToCall(self, from[0], from[1], YES);
   }
 }
 
 /** A tag `[alias | Ref]` is answered to the alias, so that late answers go nowhere. No third node is answered. */
 export function replyToCall(self: Self, caller: Pid, tag: unknown, answer: unknown): void {
-  const isAlias = tag instanceof ImproperList && tag.elements[0] === ALIAS && tag.tail instanceof Ref;
+  const isAlias = tag instanceof ImproperList && tag.elements[0] === ALIAS && isRef(tag.tail);
   const to = isAlias ? (tag.tail as Ref) : caller;
   if (to.giver === null) self.send(to, tuple2(tag, answer));
 }

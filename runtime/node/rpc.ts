@@ -11,10 +11,10 @@ import { ProcessExit, reasonOf } from '../process/exit.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
 import { findRegistered, type ModuleTable } from '../process/spawn/load-function.ts';
-import { Atom, nameAtom } from '../term/atom.ts';
+import { isAtom, nameAtom, type Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { markForeign } from '../term/foreign.ts';
-import { givenBy, Pid } from '../term/pid.ts';
+import { givenBy, isPid, type Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { isTagged, isTuple, tuple, tuple2, tuple3 } from '../term/tuple.ts';
 import { keepRunning, replyToCall } from './net-kernel.ts';
@@ -60,7 +60,7 @@ export function withRpc(modules: ModuleTable): ModuleTable {
 }
 
 async function apply(modules: ModuleTable, self: Self, module: unknown, fn: unknown, args: unknown): Promise<Result> {
-  const isNamed = module instanceof Atom && fn instanceof Atom;
+  const isNamed = isAtom(module) && isAtom(fn);
   const found = isNamed ? findRegistered(modules, module.name, fn.name) : undefined;
   if (found === undefined || !Array.isArray(args)) {
     return { kind: ERROR, value: UNDEF, stack: [tuple(module, fn, args, [])] };
@@ -93,14 +93,13 @@ async function rex(self: Self, modules: ModuleTable): Promise<void> {
     const message = await self.receive();
     if (!isTuple(message)) continue;
     const [label, from, request] = message as readonly unknown[];
-    if (label === GEN_CALL && isTuple(from) && from[0] instanceof Pid) {
+    if (label === GEN_CALL && isTuple(from) && isPid(from[0])) {
       const [caller, tag] = from as readonly [Pid, unknown];
       const call = serve(self, modules, request, (other, answer) => replyToCall(other, caller, tag, answer));
       if (call !== null && isTagged(request, BLOCK_CALL, 5)) await untilEnded(self, call);
     } else if (label === GEN_CAST && isTagged(from, CAST, 5)) {
       serve(self, modules, from, () => undefined);
-    } else if (label instanceof Pid && label.giver === null && message.length === 2)
-      serveOld(self, modules, label, from);
+    } else if (isPid(label) && label.giver === null && message.length === 2) serveOld(self, modules, label, from);
   }
 }
 
@@ -119,7 +118,7 @@ function serveOld(self: Self, modules: ModuleTable, from: Pid, request: unknown)
 
 /** Of `rpc:sbcast`. The message stays that of who asked: it gets no further than if he had sent it himself. */
 function passOn(self: Self, from: Pid, name: unknown, message: unknown): void {
-  const pid = name instanceof Atom ? self.whereis(name) : undefined;
+  const pid = isAtom(name) ? self.whereis(name) : undefined;
   if (pid !== undefined) self.send(givenBy(from.nodeAtom, pid), message);
   self.send(from, tuple3(REX, self.nodeAtom, pid === undefined ? tuple2(NONEXISTING_NAME, name) : self.nodeAtom));
 }

@@ -15,7 +15,7 @@ import { QuorateError, toPlainError } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import { ELSEWHERE, GONE } from '../process/place.ts';
 import type { Atom } from '../term/atom.ts';
-import { Pid } from '../term/pid.ts';
+import { isPid, type Pid } from '../term/pid.ts';
 import { refThread } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import type { NetworkOptions, NodeControl } from '../thread/control.ts';
@@ -154,7 +154,7 @@ function onSignal(
  */
 function threadFor({ scheduler, farRelations }: NodeThread, node: Atom, signal: Signal): number {
   // The name may be gone, or another's by now. Of the monitors of thread 0 no account is kept here.
-  if (signal.kind === 'demonitor' && !(signal.to instanceof Pid))
+  if (signal.kind === 'demonitor' && !isPid(signal.to))
     return scheduler.relations.hasMonitorByName(signal.ref)
       ? scheduler.thread
       : (farRelations.threadOf(node, signal) ?? 0);
@@ -165,7 +165,7 @@ function threadFor({ scheduler, farRelations }: NodeThread, node: Atom, signal: 
   // Modules that other nodes may start are registered with the thread that started the node.
   if (signal.kind === 'spawnRequest') return 0;
   const to = signal.kind === 'sendName' ? signal.name : signal.to;
-  const pid = to instanceof Pid ? to : scheduler.whereis(to);
+  const pid = isPid(to) ? to : scheduler.whereis(to);
   if (pid === undefined) return scheduler.thread;
   const place = scheduler.locate(pid);
   return place === ELSEWHERE || place === GONE ? scheduler.thread : place;

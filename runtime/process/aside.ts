@@ -4,7 +4,7 @@
  * A reply is known by its reference, so thousands of waits cost a message no more than one; all who wait for it get it.
  */
 import { ImproperList } from '../term/opaque.ts';
-import { Ref } from '../term/ref.ts';
+import { isRef, type Ref } from '../term/ref.ts';
 import { isTuple } from '../term/tuple.ts';
 import type { Predicate } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
@@ -23,7 +23,7 @@ export interface Wait {
 function refIn(message: unknown): Ref | null {
   if (!isTuple(message)) return null;
   const first = message[0] instanceof ImproperList ? message[0].tail : message[0];
-  return first instanceof Ref ? first : message[1] instanceof Ref ? message[1] : null;
+  return isRef(first) ? first : isRef(message[1]) ? message[1] : null;
 }
 
 export class Aside {

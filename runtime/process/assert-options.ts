@@ -3,9 +3,9 @@
  * caller, and nothing has happened.
  */
 import { BadArgumentError } from '../errors.ts';
-import { Atom } from '../term/atom.ts';
-import { Pid } from '../term/pid.ts';
-import { Ref } from '../term/ref.ts';
+import { isAtom } from '../term/atom.ts';
+import { isPid } from '../term/pid.ts';
+import { isRef } from '../term/ref.ts';
 import { isTuple } from '../term/tuple.ts';
 import type { DemonitorOptions, ReceiveOrOptions, SendOptions, SpawnOptions, WithMonitor } from './self.ts';
 import { assertMonitorOptions, isNameless } from './targets.ts';
@@ -101,8 +101,8 @@ export function assertTimeout({ timeoutMs }: { readonly timeoutMs?: unknown }, w
 
 /** For what is sent later: a destination that is none would be found out when nobody can be told any more. */
 export function assertDestination(to: unknown, what: string): void {
-  if (to instanceof Pid || to instanceof Ref || to instanceof Atom || typeof to === 'string') return;
-  const isName = isTuple(to) && to.length === 2 && (to[0] instanceof Atom || isNameless(to[0]));
-  if (isName && to[1] instanceof Atom) return;
+  if (isPid(to) || isRef(to) || isAtom(to) || typeof to === 'string') return;
+  const isName = isTuple(to) && to.length === 2 && (isAtom(to[0]) || isNameless(to[0]));
+  if (isName && isAtom(to[1])) return;
   throw new BadArgumentError(`${what}: takes a pid, an alias, a registered name, or tuple(atom(name), atom(node))`);
 }

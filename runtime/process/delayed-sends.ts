@@ -3,10 +3,10 @@
  * process, if that is of this thread.
  */
 import { BadArgumentError } from '../errors.ts';
-import { Atom } from '../term/atom.ts';
+import { isAtom, type Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
-import { Pid } from '../term/pid.ts';
-import { Ref, refThread } from '../term/ref.ts';
+import { isPid, type Pid } from '../term/pid.ts';
+import { isRef, refThread, type Ref } from '../term/ref.ts';
 import { assertDestination } from './assert-options.ts';
 import type { Places, Refs, Ways } from './home.ts';
 import type { ProcessState } from './process-state.ts';
@@ -42,11 +42,11 @@ export class DelayedSends {
     const ref = scheduler.makeRef();
     const count = scheduler.countOf(ref);
     const copy = copyTerm(message);
-    const receiver = to instanceof Pid ? scheduler.find(to) : undefined;
-    if (to instanceof Pid && receiver === undefined && scheduler.locate(to) === scheduler.thread) return ref;
+    const receiver = isPid(to) ? scheduler.find(to) : undefined;
+    if (isPid(to) && receiver === undefined && scheduler.locate(to) === scheduler.thread) return ref;
     const timer = scheduler.timers.add(delayMs, () => {
       this.#take(count);
-      const isName = to instanceof Atom || typeof to === 'string';
+      const isName = isAtom(to) || typeof to === 'string';
       if (!isName || scheduler.whereis(to) !== undefined) scheduler.send(from, to, copy);
     });
     this.#delayed.set(count, { timer, receiver });
@@ -56,7 +56,7 @@ export class DelayedSends {
 
   /** Milliseconds that were left; false when it had run or never was, or when another thread has to be told. */
   cancel(ref: Ref): number | false {
-    if (!(ref instanceof Ref)) throw new BadArgumentError('cancelTimer: takes the reference that sendAfter returned');
+    if (!isRef(ref)) throw new BadArgumentError('cancelTimer: takes the reference that sendAfter returned');
     const scheduler = this.#scheduler;
     if (!scheduler.isOwnNode(ref.nodeAtom, ref.creation)) return false;
     if (refThread(ref) === scheduler.thread) return this.#take(scheduler.countOf(ref));

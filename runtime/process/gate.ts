@@ -9,7 +9,7 @@
  */
 import type { Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
-import { Pid } from '../term/pid.ts';
+import { isPid, type Pid } from '../term/pid.ts';
 import type { DownSignal, Signal } from '../term/signal.ts';
 import type { Places, Refs, Ways } from './home.ts';
 import type { Gate, HeldMonitor, ProcessState } from './process-state.ts';
@@ -46,7 +46,7 @@ export function onlyAsked(helper: Pick<ProcessState, 'monitors'>): Gate {
 /** The other node by whose pid or alias a signal of this one finds its receiver. */
 export function giverOf(signal: Signal): Atom | null {
   if (signal.kind === 'sendAlias') return signal.alias.giver;
-  return 'to' in signal && signal.to instanceof Pid ? signal.to.giver : null;
+  return 'to' in signal && isPid(signal.to) ? signal.to.giver : null;
 }
 
 /** Whether a signal from `node`, or in its name, may act here. */

@@ -5,8 +5,8 @@
  * `send_nosuspend` and `process_flag(async_dist, ...)`.
  */
 import type { Atom } from '../term/atom.ts';
-import { Pid } from '../term/pid.ts';
-import { Ref } from '../term/ref.ts';
+import { isPid } from '../term/pid.ts';
+import { isRef } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import { isTuple } from '../term/tuple.ts';
 import type { Outside } from './outside.ts';
@@ -16,7 +16,7 @@ import type { Destination } from './self.ts';
 /** The node is over its mark after this signal: if it is a message, its sender is held back. */
 export function holdBack(signal: Signal, node: Atom): void {
   if (signal.kind !== 'send' && signal.kind !== 'sendName' && signal.kind !== 'sendAlias') return;
-  const process = signal.from instanceof Pid ? (signal.from.target as ProcessState | null) : null;
+  const process = isPid(signal.from) ? (signal.from.target as ProcessState | null) : null;
   if (process === null || process.asyncDist || !process.alive) return;
   process.heldBy ??= new Set();
   process.heldBy.add(node);
@@ -38,6 +38,6 @@ export function sendNosuspend(process: Resident, outside: Outside, to: Destinati
 
 /** The node that a destination names; null for a name of this node. */
 function nodeOf(to: Destination): Atom | null {
-  if (to instanceof Pid || to instanceof Ref) return to.nodeAtom;
+  if (isPid(to) || isRef(to)) return to.nodeAtom;
   return isTuple(to) ? (to[1] as Atom) : null;
 }

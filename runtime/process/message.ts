@@ -5,8 +5,8 @@
 import type { Atom } from '../term/atom.ts';
 import { isAtom, nameAtom } from '../term/atom.ts';
 import { ImproperList } from '../term/opaque.ts';
-import { Pid, samePid } from '../term/pid.ts';
-import { Ref, sameRef } from '../term/ref.ts';
+import { isPid, samePid, type Pid } from '../term/pid.ts';
+import { isRef, sameRef, type Ref } from '../term/ref.ts';
 import { isTagged, Tuple, tuple2, type TupleOf } from '../term/tuple.ts';
 import type { RemoteName } from './self.ts';
 
@@ -81,8 +81,7 @@ export function isDown(ref?: Ref): (message: unknown) => message is Down {
  * OTP does.
  */
 export function isDownOf(ref: Ref): (message: unknown) => boolean {
-  return (message) =>
-    message instanceof Tuple && message.length === 5 && message[1] instanceof Ref && sameRef(message[1], ref);
+  return (message) => message instanceof Tuple && message.length === 5 && isRef(message[1]) && sameRef(message[1], ref);
 }
 
 /**
@@ -117,7 +116,7 @@ export function isCast(message: unknown): message is Tuple {
 
 /** `{Pid, Tag}`: where an answer goes. */
 export function isFrom(value: unknown): value is TupleOf<readonly [Pid, unknown]> {
-  return value instanceof Tuple && value.length === 2 && value[0] instanceof Pid;
+  return value instanceof Tuple && value.length === 2 && isPid(value[0]);
 }
 
 /** `{[alias | Ref], Reply}`, or the DOWN of that monitor. */
@@ -130,6 +129,6 @@ export function isAnswerTo(ref: Ref, message: unknown): message is Tuple {
 export function answeredBy(message: unknown): Ref | null {
   if (!(message instanceof Tuple)) return null;
   const head = message[0];
-  if (message.length === 2) return head instanceof ImproperList && head.tail instanceof Ref ? head.tail : null;
-  return message.length === 5 && head === DOWN && message[1] instanceof Ref ? message[1] : null;
+  if (message.length === 2) return head instanceof ImproperList && isRef(head.tail) ? head.tail : null;
+  return message.length === 5 && head === DOWN && isRef(message[1]) ? message[1] : null;
 }

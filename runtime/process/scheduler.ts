@@ -9,8 +9,8 @@ import { Fifo } from '../fifo.ts';
 import type { Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { Exit } from '../term/exit-reason.ts';
-import { makePid, Pid, pidCount, pidCountOf, pidThread, THREAD_BITS } from '../term/pid.ts';
-import { Ref, refThread } from '../term/ref.ts';
+import { isPid, makePid, pidCount, pidCountOf, pidThread, THREAD_BITS, type Pid } from '../term/pid.ts';
+import { isRef, Ref, refThread } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import { assertSpawnOptions } from './assert-options.ts';
 import { isThenable, runAs, runOutside } from './context.ts';
@@ -186,11 +186,11 @@ export class Scheduler {
 
   /** `context`: what goes along (follower.ts). */
   send(from: Pid, to: Destination, message: unknown, context?: unknown): void {
-    if (to instanceof Pid) {
+    if (isPid(to)) {
       const target = this.find(to);
       if (target !== undefined && target.isOpenTo(to)) target.deliver(copyTerm(message), context);
       else sendAway(this, from, to, message, context);
-    } else if (to instanceof Ref) sendToAlias(this, from, to, message, context);
+    } else if (isRef(to)) sendToAlias(this, from, to, message, context);
     else sendToName(this, from, to, message, context);
   }
 
@@ -200,7 +200,7 @@ export class Scheduler {
    */
   sendMade(from: Pid, to: Pid | Ref, message: unknown[], context?: unknown): void {
     const last = message.length - 1;
-    if (to instanceof Pid) {
+    if (isPid(to)) {
       const target = this.find(to);
       if (target === undefined || !target.isOpenTo(to)) return sendAway(this, from, to, message, context);
       message[last] = copyTerm(message[last]);

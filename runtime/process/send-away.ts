@@ -1,10 +1,10 @@
 /** Sending to what is not a live process of this thread: pids of elsewhere, aliases, names. */
 import { describeCopies } from '../copies.ts';
 import { BadArgumentError } from '../errors.ts';
-import { Atom } from '../term/atom.ts';
+import { isAtom, type Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
-import { Pid } from '../term/pid.ts';
-import { Ref, refThread } from '../term/ref.ts';
+import { isPid, type Pid } from '../term/pid.ts';
+import { isRef, refThread, type Ref } from '../term/ref.ts';
 import type { MessageSignal, Signal } from '../term/signal.ts';
 import { isTuple } from '../term/tuple.ts';
 import { ELSEWHERE, GONE } from './place.ts';
@@ -47,14 +47,14 @@ function withContext(signal: MessageSignal, context: unknown): Signal {
 }
 
 export function sendToName(scheduler: Sender, from: Pid, to: unknown, message: unknown, context: unknown): void {
-  if (to instanceof Atom || typeof to === 'string') {
+  if (isAtom(to) || typeof to === 'string') {
     const pid = scheduler.whereis(to);
     if (pid === undefined) throw new BadArgumentError(`send: no process is registered as ${toName(to, 'send').name}`);
     scheduler.send(from, pid, message, context);
-  } else if (isTuple(to) && to.length === 2 && isNameless(to[0]) && to[1] instanceof Atom) {
+  } else if (isTuple(to) && to.length === 2 && isNameless(to[0]) && isAtom(to[1])) {
     // Erlang sends to `{undefined, Node}`, which nobody can be.
     void copyTerm(message);
-  } else if (isTuple(to) && to.length === 2 && to[0] instanceof Atom && to[1] instanceof Atom) {
+  } else if (isTuple(to) && to.length === 2 && isAtom(to[0]) && isAtom(to[1])) {
     const [name, node] = to;
     if (node !== scheduler.nodeName)
       scheduler.routeToNode(node, withContext({ kind: 'sendName', from, name, message }, context));
@@ -78,8 +78,8 @@ export function sendExit(scheduler: Sender, from: Pid, to: Pid, reason: unknown)
 
 /** Whether a message to `to` would leave at once: it stays in this node, or goes to one that is connected. */
 export function isConnected(scheduler: Sender, to: Destination): boolean {
-  const isLocalName = to instanceof Atom || typeof to === 'string';
+  const isLocalName = isAtom(to) || typeof to === 'string';
   if (isLocalName) return true;
-  const node = to instanceof Pid || to instanceof Ref ? to.nodeAtom : isTuple(to) ? to[1] : scheduler.nodeName;
+  const node = isPid(to) || isRef(to) ? to.nodeAtom : isTuple(to) ? to[1] : scheduler.nodeName;
   return node === scheduler.nodeName || scheduler.outside.nodes().includes(node as Atom);
 }

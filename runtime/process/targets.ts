@@ -1,8 +1,8 @@
 /** What the functions of a process are given, checked: pids, names, monitor targets and options. */
 import { describeCopies } from '../copies.ts';
 import { BadArgumentError, QuorateError } from '../errors.ts';
-import { Atom, nameAtom } from '../term/atom.ts';
-import { Pid } from '../term/pid.ts';
+import { isAtom, nameAtom, type Atom } from '../term/atom.ts';
+import { isPid, type Pid } from '../term/pid.ts';
 import { isTuple, tuple2 } from '../term/tuple.ts';
 import type { NameTable } from './names.ts';
 import { ELSEWHERE } from './place.ts';
@@ -28,14 +28,14 @@ interface Registrar {
 }
 
 export function resolveTarget(scheduler: Named, target: Exclude<MonitorTarget, Pid>): AskedTarget {
-  if (target instanceof Atom || typeof target === 'string') {
+  if (isAtom(target) || typeof target === 'string') {
     const name = toName(target, 'monitor');
     return { pid: scheduler.whereis(name) ?? null, node: null, object: tuple2(name, scheduler.nodeName) };
   }
-  if (isTuple(target) && target.length === 2 && target[1] instanceof Atom) {
+  if (isTuple(target) && target.length === 2 && isAtom(target[1])) {
     const [name, node] = target as readonly [unknown, Atom];
     if (isNameless(name)) return { pid: null, node: null, object: tuple2(name, node) as unknown as RemoteName };
-    if (!(name instanceof Atom)) throw new BadArgumentError('monitor: in {Name, Node} the name must be an atom');
+    if (!isAtom(name)) throw new BadArgumentError('monitor: in {Name, Node} the name must be an atom');
     const own = node === scheduler.nodeName;
     return { pid: own ? (scheduler.whereis(name) ?? null) : null, node: own ? null : node, object: tuple2(name, node) };
   }
@@ -67,13 +67,13 @@ export function assertMonitorOptions(options: MonitorOptions): void {
 
 /** A registered name or node name as an atom. @throws `badarg` */
 export function toName(name: Atom | string, what: string): Atom {
-  if (name instanceof Atom) return name;
+  if (isAtom(name)) return name;
   if (typeof name === 'string') return nameAtom(name);
   throw new BadArgumentError(`${what}: a name must be an atom or a string, not ${name === null ? 'nil' : typeof name}`);
 }
 
 export function assertPid(pid: unknown, what: string): asserts pid is Pid {
-  if (!(pid instanceof Pid)) {
+  if (!isPid(pid)) {
     throw new BadArgumentError(
       `${what}: takes a pid, not ${typeof pid}${typeof pid === 'object' ? describeCopies() : ''}`,
     );

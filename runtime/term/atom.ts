@@ -23,13 +23,13 @@ export class Atom<N extends string = string> {
 
   /** It is encoded once. The bytes are written unchecked: so they are private, where no data gets to. @internal */
   static encoded(atom: Atom, encode: (name: string) => Uint8Array): Uint8Array {
-    const own = Atom.is(atom as object) ? atom : nameAtom(atom.name);
+    const own = #bytes in (atom as object) ? atom : nameAtom(atom.name);
     return (own.#bytes ??= encode(own.name));
   }
 
-  /** Quicker than `kindOf`, which has to tell clones of one from its heirs: neither counts here. @internal */
-  static is(value: object): value is Atom {
-    return value instanceof Atom && #bytes in value;
+  /** For `isAtom`, and why in kind.ts. The private field is only the quicker way. @internal */
+  static isNoHeir(value: object): boolean {
+    return #bytes in value || Object.getPrototypeOf(value) === Atom.prototype;
   }
 
   toString(): string {
@@ -116,7 +116,7 @@ export function internedAtomCount(): number {
  * ```
  */
 export function isAtom(value: unknown): value is Atom {
-  return value instanceof Atom;
+  return value instanceof Atom && Atom.isNoHeir(value);
 }
 
 /** An atom as Erlang would print it: quoted when it has to be. */

@@ -5,13 +5,13 @@
  * Like the encoder it keeps no path and no ancestors; `assertSendable` explains a refusal.
  */
 import { hasCode } from '../errors.ts';
-import { Atom, isAtomName } from './atom.ts';
+import { isAtom, isAtomName } from './atom.ts';
 import { errorFields, rebuildError } from './error-fields.ts';
 import { kindOf, typedArrayClasses, typedArrayName, type TypedArray } from './kind.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX } from './map-keys.ts';
 import { BitString, emptyStruct, Float, ImproperList, significantBytes } from './opaque.ts';
-import { Pid } from './pid.ts';
-import { Ref } from './ref.ts';
+import { isPid } from './pid.ts';
+import { isRef } from './ref.ts';
 import { assertSendable, DEPTH_BEFORE_CHECK, DEPTH_MAX, REFUSED, TOO_DEEP, unstable } from './sendable.ts';
 import { setField } from './set-field.ts';
 import { Tuple } from './tuple.ts';
@@ -63,12 +63,12 @@ function copyValue(value: unknown, left: number): unknown {
 }
 
 function copyObject(value: object, left: number): unknown {
-  if (Atom.is(value)) return value;
+  if (isAtom(value)) return value;
   if (Array.isArray(value)) {
     if (left === 0) throw TOO_DEEP;
     return value instanceof Tuple ? copyTuple(value, left - 1) : copyList(value, left - 1);
   }
-  if (Pid.is(value) || Ref.is(value)) return value;
+  if (isPid(value) || isRef(value)) return value;
   if (Object.getPrototypeOf(value) === Object.prototype) return copyFields(value, {}, left);
   return copyOther(value, left);
 }

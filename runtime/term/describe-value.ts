@@ -2,7 +2,7 @@
  * Any value on one line, as JavaScript would write it: `{ a: [1, "two"] }`. For messages and logs that people read;
  * what has no notation of its own there is shown as `describeTerm` does. Never throws, and cuts what is long or deep.
  */
-import { Atom } from './atom.ts';
+import { isAtom } from './atom.ts';
 import { beginningOf, describeTerm, showItems, showSafely } from './describe.ts';
 import { kindOf } from './kind.ts';
 
@@ -16,7 +16,7 @@ export function describeValue(value: unknown, charactersMax: number = CHARACTERS
 
 /** As `String`, for quoting what others have sent: that throws for `{ toString: 1 }`, and has no end. */
 export function textOf(term: unknown): string {
-  const isWords = term instanceof Atom || (typeof term === 'string' && term.length <= CHARACTERS_MAX);
+  const isWords = isAtom(term) || (typeof term === 'string' && term.length <= CHARACTERS_MAX);
   return isWords ? String(term) : describeValue(term, 200);
 }
 

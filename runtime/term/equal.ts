@@ -2,12 +2,12 @@
  * Equality of terms: true when a BEAM node would say `A =:= B`. So `1` equals `1n` and not `float(1)`, a string equals
  * its bytes, a Down equals the tuple that it is, and the order of a map's or a Set's entries does not matter.
  */
-import { Atom } from './atom.ts';
+import { isAtom } from './atom.ts';
 import { isPlain, kindOf } from './kind.ts';
 import { termKey } from './map-keys.ts';
 import { isStruct } from './opaque.ts';
-import { Pid, samePid } from './pid.ts';
-import { Ref, sameRef } from './ref.ts';
+import { isPid, samePid } from './pid.ts';
+import { isRef, sameRef } from './ref.ts';
 import { Tuple } from './tuple.ts';
 
 /** For sendable terms: what cannot be sent equals only itself, and a cycle is not found. */
@@ -25,14 +25,14 @@ function isNumeric(value: unknown): boolean {
 }
 
 function mayMix(value: unknown): boolean {
-  if (value === null || value instanceof Atom) return false;
+  if (value === null || isAtom(value)) return false;
   return typeof value === 'string' || isNumeric(value) || typeof value === 'object';
 }
 
 function equalObjects(a: object, b: object): boolean {
-  if (a instanceof Atom || b instanceof Atom) return false;
-  if (a instanceof Pid) return b instanceof Pid && samePid(a, b);
-  if (a instanceof Ref) return b instanceof Ref && sameRef(a, b);
+  if (isAtom(a) || isAtom(b)) return false;
+  if (isPid(a)) return isPid(b) && samePid(a, b);
+  if (isRef(a)) return isRef(b) && sameRef(a, b);
   if (Array.isArray(a) && Array.isArray(b)) return a instanceof Tuple === b instanceof Tuple && equalItems(a, b);
   if (isPlain(a) && isPlain(b)) return equalFields(a, b);
   if (isStruct(a) && isStruct(b)) return equalFields(a, b);

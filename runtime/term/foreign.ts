@@ -3,9 +3,9 @@
  * to load here. The mark is a private field, so that code sees the objects as they are; a WeakSet takes a minute for
  * three million.
  */
-import { Atom } from './atom.ts';
-import { Pid } from './pid.ts';
-import { Ref } from './ref.ts';
+import { isAtom } from './atom.ts';
+import { isPid } from './pid.ts';
+import { isRef } from './ref.ts';
 
 /** Gives the fields of a subclass to an object that exists. */
 class Upon extends Object {
@@ -48,7 +48,7 @@ function objectsIn(value: unknown): Set<object> {
   const add = (item: unknown): void => {
     if (typeof item !== 'object' || item === null) return;
     // these are the same objects in what is this node's own, and name nothing to load
-    if (item instanceof Atom || item instanceof Pid || item instanceof Ref) return;
+    if (isAtom(item) || isPid(item) || isRef(item)) return;
     if (!Array.isArray(item) || item.length > 0) found.add(item);
   };
   add(value);

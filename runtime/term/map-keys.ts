@@ -5,7 +5,7 @@
  * `termKey` gives terms that are equal there (`=:=`) the same string, and different ones different strings.
  */
 import { createHash } from 'node:crypto';
-import { Atom } from './atom.ts';
+import { isAtom, type Atom } from './atom.ts';
 import { errorFields } from './error-fields.ts';
 import { kindOf, typedArrayName, type TypedArray } from './kind.ts';
 import type { NodeLocal } from './node-local.ts';
@@ -45,7 +45,7 @@ export function shortened(key: string): string {
 function hasObjectKey(map: ReadonlyMap<unknown, unknown>): boolean {
   for (const key of map.keys()) {
     if (typeof key === 'bigint') return true;
-    if (typeof key === 'object' && key !== null && !(key instanceof Atom)) return true;
+    if (typeof key === 'object' && key !== null && !isAtom(key)) return true;
   }
   return false;
 }
@@ -66,7 +66,7 @@ export function needsMark(map: ReadonlyMap<unknown, unknown>): boolean {
 }
 
 function isAtomValue(key: unknown): boolean {
-  return key === null || key === undefined || typeof key === 'boolean' || key instanceof Atom;
+  return key === null || key === undefined || typeof key === 'boolean' || isAtom(key);
 }
 
 /** Recursive: only for sendable terms. */

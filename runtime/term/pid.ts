@@ -57,16 +57,16 @@ export class Pid {
   }
 
   equals(other: unknown): boolean {
-    return other instanceof Pid && samePid(this, other);
+    return isPid(other) && samePid(this, other);
   }
 
   toString(): string {
     return `#Pid<${this.node}.${this.id}.${this.serial}>`;
   }
 
-  /** Quicker than `kindOf`, which has to tell clones of one from its heirs: neither counts here. @internal */
-  static is(value: object): value is Pid {
-    return value instanceof Pid && #key in value;
+  /** For `isPid`, and why in kind.ts. The private field is only the quicker way. @internal */
+  static isNoHeir(value: object): boolean {
+    return #key in value || Object.getPrototypeOf(value) === Pid.prototype;
   }
 
   toJSON(): string {
@@ -82,7 +82,7 @@ export class Pid {
  * ```
  */
 export function isPid(value: unknown): value is Pid {
-  return value instanceof Pid;
+  return value instanceof Pid && Pid.isNoHeir(value);
 }
 
 /**

@@ -58,16 +58,16 @@ export class Ref {
   }
 
   equals(other: unknown): boolean {
-    return other instanceof Ref && sameRef(this, other);
+    return isRef(other) && sameRef(this, other);
   }
 
   toString(): string {
     return `#Ref<${this.node}.${this.words.join('.')}>`;
   }
 
-  /** Quicker than `kindOf`, which has to tell clones of one from its heirs: neither counts here. @internal */
-  static is(value: object): value is Ref {
-    return value instanceof Ref && #key in value;
+  /** For `isRef`, and why in kind.ts. The private field is only the quicker way. @internal */
+  static isNoHeir(value: object): boolean {
+    return #key in value || Object.getPrototypeOf(value) === Ref.prototype;
   }
 
   toJSON(): string {
@@ -90,7 +90,7 @@ function createKey(ref: Ref): string {
  * ```
  */
 export function isRef(value: unknown): value is Ref {
-  return value instanceof Ref;
+  return value instanceof Ref && Ref.isNoHeir(value);
 }
 
 /**

@@ -181,7 +181,7 @@ function mapKeyText(key: unknown): string {
 function describeRefused(value: object): string {
   const prototype = Object.getPrototypeOf(value) as { constructor?: unknown };
   if (!Object.hasOwn(prototype, 'constructor') && !(Symbol.toStringTag in prototype))
-    return 'an object that inherits from another';
+    return 'an object that inherits from another (copy it by { ...it })';
   const { constructor } = prototype;
   const name = typeof constructor === 'function' ? constructor.name : '';
   if (name === '') return 'an instance of a class';

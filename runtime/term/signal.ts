@@ -4,7 +4,7 @@
  * Names and meaning follow the Erlang distribution protocol; between a pair they arrive in order.
  */
 import type { Atom } from './atom.ts';
-import { Pid } from './pid.ts';
+import { isPid, type Pid } from './pid.ts';
 import type { Ref } from './ref.ts';
 
 /** What may go along with a message, beside it: see process/follower.ts. */
@@ -149,5 +149,5 @@ export type Signal =
 
 /** The node whose process did it; null: an old kind of signal that does not say. */
 export function senderNode(signal: Signal): Atom | null {
-  return 'from' in signal && signal.from instanceof Pid ? signal.from.nodeAtom : null;
+  return 'from' in signal && isPid(signal.from) ? signal.from.nodeAtom : null;
 }

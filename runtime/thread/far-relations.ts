@@ -14,7 +14,7 @@ import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
 import type { Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
-import { Pid } from '../term/pid.ts';
+import { isPid, type Pid } from '../term/pid.ts';
 import type { Signal } from '../term/signal.ts';
 
 const FIELDS_AT = 4;
@@ -56,7 +56,7 @@ export class FarRelations {
       case 'linkExit':
         return this.#delete(thread, node, this.#breakLink(signal.to, signal.from));
       case 'monitor':
-        return this.#add(thread, node, this.#down(signal), signal.to instanceof Pid && !this.#isAlive(signal.to));
+        return this.#add(thread, node, this.#down(signal), isPid(signal.to) && !this.#isAlive(signal.to));
       case 'demonitor':
         return this.#delete(thread, node, this.#down(signal));
       case 'down': {
@@ -65,7 +65,7 @@ export class FarRelations {
       }
       case 'spawnReply': {
         const { to, result, ref, linked, monitored } = signal;
-        if (!(result instanceof Pid)) return;
+        if (!isPid(result)) return;
         if (linked) this.#add(thread, node, this.#breakLink(to, result));
         if (monitored) this.#add(thread, node, this.#encode({ kind: 'demonitor', from: to, to: result, ref }));
         return;

@@ -23,7 +23,9 @@ const CHANNELS = {
 /** Hands every report that is published on this thread to `forward`, until the returned function is called. */
 export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) => void): () => void {
   const stops = (Object.keys(CHANNELS) as ReportKind[]).map((kind) =>
-    subscribe<unknown>(CHANNELS[kind], (report) => forward(kind, encodeTerm(sendable(shortened(report as object))))),
+    subscribe<unknown>(CHANNELS[kind], (report) =>
+      forward(kind, encodeTerm(sendable(withShortTerms(report as object)))),
+    ),
   );
   return () => {
     for (const stop of stops) stop();
@@ -33,9 +35,9 @@ export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) =
 const PARTS_MAX = 1_000_000;
 const TERMS: readonly string[] = ['reason', 'error', 'message', 'state', 'lastMessage'];
 
-function shortened(report: object): object {
+function withShortTerms(report: object): object {
   const short = (name: string, field: unknown): unknown => {
-    if (name === 'server' && field !== undefined) return shortened(field as object);
+    if (name === 'server' && field !== undefined) return withShortTerms(field as object);
     if (name === 'messages') return (field as unknown[]).map(shortTerm);
     return TERMS.includes(name) ? shortTerm(field) : field;
   };

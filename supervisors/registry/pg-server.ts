@@ -8,7 +8,7 @@ import { canBeWrapped } from '../start/can-be-wrapped.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown, type Down } from '../../runtime/process/message.ts';
-import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
@@ -119,8 +119,8 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     else if (isTagged(message, JOIN, 4) && isPid(message[1])) this.#onJoin(message[1], message[2], listOf(message[3]));
     else if (isTagged(message, LEAVE, 4) && isPid(message[1]) && Array.isArray(message[3])) {
       this.#onLeave(message[1], listOf(message[2]), message[3]);
-    } else if (isTagged(message, NODEUP, 2) && message[1] instanceof Atom) this.#discover(message[1]);
-    else if (isTagged(message, AGAIN, 3) && message[1] instanceof Atom && typeof message[2] === 'number')
+    } else if (isTagged(message, NODEUP, 2) && isAtom(message[1])) this.#discover(message[1]);
+    else if (isTagged(message, AGAIN, 3) && isAtom(message[1]) && typeof message[2] === 'number')
       this.#searchAgain(message[1], message[2]);
     return Next.noreply(state);
   }

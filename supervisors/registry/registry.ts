@@ -19,7 +19,7 @@ import { BadArgumentError } from '../../runtime/errors.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
@@ -151,7 +151,7 @@ export class Registry {
     const self = requireCaller(options, 'Registry.register');
     const answer = await callServer(self, registry, ['register', key, value]);
     if (!isTagged(answer, ERROR, 2)) return;
-    if (answer[1] instanceof Atom) throw tooDeep('register');
+    if (isAtom(answer[1])) throw tooDeep('register');
     const why = answer[1] as readonly unknown[];
     const holder = isPid(why[1]) ? why[1] : undefined;
     throw new SupervisorError(ALREADY_REGISTERED.name, 'Registry.register', tuple2(why[0], holder), holder);
@@ -277,7 +277,7 @@ function read<T>(
   return inProcess(options, 'Registry', CALLER_OPTIONS, async (self: Self) => {
     const server = RegistryServer.onThisThread(self.whereis(registry));
     if (server !== undefined) return copyTerm(direct(server)) as T;
-    if (typeof registry !== 'string' && !(registry instanceof Atom)) {
+    if (typeof registry !== 'string' && !isAtom(registry)) {
       throw new BadArgumentError('a registry is known by its name on this node');
     }
     return (await callServer(self, registry, request)) as T;

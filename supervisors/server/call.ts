@@ -13,14 +13,14 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import { isAnswerTo } from '../../runtime/process/message.ts';
 import type { MailMark } from '../../runtime/process/receiver.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeValue, textOf } from '../../runtime/term/describe-value.ts';
 import { explainReason, nameOf } from '../../runtime/term/explain.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { ImproperList } from '../../runtime/term/opaque.ts';
-import { Pid, pidThread, samePid } from '../../runtime/term/pid.ts';
-import { Ref } from '../../runtime/term/ref.ts';
+import { isPid, pidThread, samePid, type Pid } from '../../runtime/term/pid.ts';
+import { isRef, type Ref } from '../../runtime/term/ref.ts';
 import { isTuple, tuple2, tuple3, type Tuple } from '../../runtime/term/tuple.ts';
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
 import { CallError, type CallErrorCode } from '../errors.ts';
@@ -153,7 +153,7 @@ async function askPatiently(
         return fail(failed);
       });
     } catch (error) {
-      next = isGone && triesLeft > 0 && target instanceof Pid ? successorOf(server, target) : undefined;
+      next = isGone && triesLeft > 0 && isPid(target) ? successorOf(server, target) : undefined;
       if (next === undefined) throw error;
     }
   }
@@ -178,7 +178,7 @@ function askTarget(
 ): Promise<unknown> {
   try {
     if (target === undefined) throw fail({ code: 'noproc', why: Exit.noproc });
-    if (target instanceof Pid && samePid(target, self.pid)) throw fail({ code: 'calling_self', why: CALLING_SELF });
+    if (isPid(target) && samePid(target, self.pid)) throw fail({ code: 'calling_self', why: CALLING_SELF });
     const mark = innerOf(self).expectReply();
     const ref = sendRequestTo(self, target, label, request, true);
     // Not an async function: a call costs one promise.
@@ -204,14 +204,14 @@ function giveUp(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: F
  * answer at once.
  */
 export function sendRequestTo(self: Self, target: DirectRef, label: Atom, request: unknown, isAwaited = false): Ref {
-  const isDirect = isAwaited && target instanceof Pid;
+  const isDirect = isAwaited && isPid(target);
   if (!isAwaited) innerOf(self).expectReply();
   const ref = isDirect ? innerOf(self).monitorForCall(target) : self.monitor(target, MONITOR_WITH_ALIAS);
   const from = tuple2(self.pid, new ImproperList(ALIAS_HEAD, ref));
   try {
     const message = tuple3(label, from, request);
     const context = follower === null || label !== GEN_CALL ? undefined : follower.carry();
-    if (target instanceof Pid) innerOf(self).sendMade(target, message, context);
+    if (isPid(target)) innerOf(self).sendMade(target, message, context);
     else innerOf(self).scheduler.send(innerOf(self).sender, target, message, context);
   } catch (error) {
     self.demonitor(ref, { flush: true });
@@ -233,14 +233,14 @@ export function describeDown(reason: unknown, target: DirectRef): FailedRequest 
 }
 
 function nodeOf(target: DirectRef): unknown {
-  if (target instanceof Pid) return target.nodeAtom;
+  if (isPid(target)) return target.nodeAtom;
   return isTuple(target) ? target[1] : undefined;
 }
 
 /** The pid of a local name, or undefined when nobody has it; other references as they are. */
 export function locate(self: Self, server: DirectRef): DirectRef | undefined {
-  if (server instanceof Pid) return server;
-  if (typeof server === 'string' || server instanceof Atom) return self.whereis(server);
+  if (isPid(server)) return server;
+  if (typeof server === 'string' || isAtom(server)) return self.whereis(server);
   if (!Array.isArray(server)) throw createNoServerError(server);
   return server[1] === self.nodeAtom ? self.whereis(server[0]) : server;
 }
@@ -252,7 +252,7 @@ function createNoServerError(given: unknown): BadArgumentError {
 
 /** As `locate`, for names that a registry keeps too. */
 export function resolveServer(self: Self, server: ServerRef): DirectRef | undefined | Promise<Pid | undefined> {
-  if (server instanceof Pid) return server;
+  if (isPid(server)) return server;
   return isKeptName(server) ? targetOfKept(self, server) : locate(self, server);
 }
 
@@ -263,7 +263,7 @@ export type Place = 'thread' | 'node' | 'away';
  * counts as here.
  */
 export function placeOfTarget(self: Self, target: DirectRef | undefined): Place {
-  if (!(target instanceof Pid)) return isTuple(target) ? 'away' : 'thread';
+  if (!isPid(target)) return isTuple(target) ? 'away' : 'thread';
   if (target.nodeAtom !== self.nodeAtom) return 'away';
   return pidThread(target) === pidThread(self.pid) ? 'thread' : 'node';
 }
@@ -353,7 +353,7 @@ export function replyTo(self: Self, from: From, reply: unknown): void {
 /** The alias that a caller waits at; older releases of OTP have none. */
 export function aliasOf(tag: unknown): Ref | undefined {
   if (tag instanceof ImproperList) {
-    if (tag.elements[0] === ALIAS && tag.tail instanceof Ref) return tag.tail;
+    if (tag.elements[0] === ALIAS && isRef(tag.tail)) return tag.tail;
     return aliasOf(tag.elements[0]);
   }
   return Array.isArray(tag) && tag[0] instanceof ImproperList ? aliasOf(tag[0]) : undefined;

@@ -28,7 +28,7 @@ import { type OptionNames } from '../../runtime/process/assert-options.ts';
 import { ProcessError } from '../../runtime/process/exit.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Pid } from '../../runtime/term/pid.ts';
+import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { Behaviour, type BehaviourClass, type CallOptions, type InstanceOf } from './behaviour.ts';
 import { callServer, resolveServer } from './call.ts';
 import {
@@ -154,7 +154,7 @@ export class GenServer<
   static whereis(server: ServerRef, options?: CallerOptions): Promise<Pid | undefined> {
     return inProcess(options, 'GenServer.whereis', CALLER_OPTIONS, async (self) => {
       const found = await resolveServer(self, server);
-      return found instanceof Pid ? found : undefined;
+      return isPid(found) ? found : undefined;
     });
   }
 

@@ -15,7 +15,7 @@ import { hurryTo, innerOf } from '../../runtime/process/inner.ts';
 import { isCast, isFrom } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { Pid, samePid } from '../../runtime/term/pid.ts';
+import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, Tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { BAD_RETURN_VALUE, EXIT, GEN_CALL, SYSTEM, TIMEOUT } from '../atoms.ts';
 import { replyTo } from './call.ts';
@@ -169,7 +169,7 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   #isParentExit(message: unknown): boolean {
-    return isTagged(message, EXIT, 3) && message[1] instanceof Pid && samePid(message[1], this.parent);
+    return isTagged(message, EXIT, 3) && isPid(message[1]) && samePid(message[1], this.parent);
   }
 
   /**

@@ -4,7 +4,7 @@
  */
 import { type OptionNames } from '../../runtime/process/assert-options.ts';
 import type { Placement, Self } from '../../runtime/process/self.ts';
-import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 import { termKey } from '../../runtime/term/map-keys.ts';
@@ -243,9 +243,9 @@ export function describeSpec(given: unknown): unknown {
 }
 
 function readFields(given: unknown): Record<string, unknown> | null {
-  if (typeof given !== 'object' || given === null || Array.isArray(given) || given instanceof Atom) return null;
+  if (typeof given !== 'object' || given === null || Array.isArray(given) || isAtom(given)) return null;
   if (!(given instanceof Map)) return { ...given };
-  return Object.fromEntries([...given].flatMap(([key, value]) => (key instanceof Atom ? [[key.name, value]] : [])));
+  return Object.fromEntries([...given].flatMap(([key, value]) => (isAtom(key) ? [[key.name, value]] : [])));
 }
 
 function readStart(value: unknown): Start | undefined {
@@ -262,7 +262,7 @@ function readStart(value: unknown): Start | undefined {
 }
 
 function nameOf(value: unknown): string | undefined {
-  return value instanceof Atom ? value.name : typeof value === 'string' ? value : undefined;
+  return isAtom(value) ? value.name : typeof value === 'string' ? value : undefined;
 }
 
 function readWord<W extends string>(

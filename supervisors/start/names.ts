@@ -15,7 +15,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
-import { Pid } from '../../runtime/term/pid.ts';
+import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { assertOwn, loadExport } from './load.ts';
 import { canonicalId } from './canonical-id.ts';
@@ -96,9 +96,7 @@ function refuseGlobal(name: unknown): never {
 
 /** Whether a reference or name is kept by a registry. */
 export function isKeptName(ref: DirectRef | ViaName | GlobalName): ref is ViaName | GlobalName {
-  return (
-    !(ref instanceof Pid) && typeof ref === 'object' && (ref as unknown) !== null && ('via' in ref || 'global' in ref)
-  );
+  return !isPid(ref) && typeof ref === 'object' && (ref as unknown) !== null && ('via' in ref || 'global' in ref);
 }
 
 function registryOf(ref: ViaName | GlobalName): NameRegistry {
@@ -232,10 +230,11 @@ const REGISTRY = { module: new URL('../registry/registry.js', import.meta.url).h
 /** A name that was never packed stays what it is. */
 export async function unpackName(self: Self, packed: unknown): Promise<ServerName | undefined> {
   const isVia = typeof packed === 'object' && packed !== null && 'via' in packed;
-  if (!isVia || typeof (packed.via as NameRegistry).whereis === 'function') return packed as ServerName | undefined;
+  if (!isVia || typeof (packed.via as NameRegistry | null)?.whereis === 'function')
+    return packed as ServerName | undefined;
   const { via, name } = packed as unknown as { via: { module: string; exported: string }; name: unknown };
   if (!isForeign(packed)) return { via: (await loadExport(self, via, 'a registry of names')) as NameRegistry, name };
-  if (via.exported === REGISTRY.exported)
+  if ((via as typeof via | null)?.exported === REGISTRY.exported)
     return { via: (await loadExport(self, REGISTRY, 'names')) as NameRegistry, name };
   throw new QuorateError('notsup', 'a start by another node can have a name of this node, of Registry, or { global }');
 }

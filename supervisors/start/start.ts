@@ -8,7 +8,7 @@ import type { Placement, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { Ref, sameRef } from '../../runtime/term/ref.ts';
+import { isRef, sameRef, type Ref } from '../../runtime/term/ref.ts';
 import { isTagged, isTuple, tuple2, tuple3, type TupleOf } from '../../runtime/term/tuple.ts';
 import { ERROR, IGNORE, OK, TIMEOUT } from '../atoms.ts';
 import { StartError } from '../errors.ts';
@@ -72,7 +72,7 @@ export type Starter = TupleOf<readonly [Pid, Ref, boolean | Pid]>;
 /** For what another node gave: with a name in the place of a pid, what is sent there would count as this node's own. */
 export function isStarter(value: unknown): value is Starter {
   if (!isTuple(value) || value.length !== 3) return false;
-  return isPid(value[0]) && value[1] instanceof Ref && (typeof value[2] === 'boolean' || isPid(value[2]));
+  return isPid(value[0]) && isRef(value[1]) && (typeof value[2] === 'boolean' || isPid(value[2]));
 }
 
 export interface AwaitStartOptions {
@@ -146,7 +146,7 @@ export async function startAndWait(
   const [pid, monitor] = isPid(spawned) ? [spawned, self.monitor(spawned)] : await spawned;
   const isDownOfIt = isDown(monitor);
   const isAckOrDown = (message: unknown): message is readonly unknown[] =>
-    isDownOfIt(message) || (isTagged(message, ACK, 3) && message[1] instanceof Ref && sameRef(message[1], ackRef));
+    isDownOfIt(message) || (isTagged(message, ACK, 3) && isRef(message[1]) && sameRef(message[1], ackRef));
   const answer = await inner.receiveReply(mark, [ackRef, monitor], isAckOrDown, timeoutMs);
   if (answer === null) {
     if (link) self.unlink(pid);

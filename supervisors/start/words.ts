@@ -2,7 +2,7 @@
  * The words of supervision as TypeScript has them ('oneForOne') and as OTP has them (the atom one_for_one), one table
  * each.
  */
-import { Atom, nameAtom } from '../../runtime/term/atom.ts';
+import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 
 export interface Words<W extends string> {
   readonly all: readonly W[];
@@ -25,7 +25,7 @@ export function createWords<const W extends string>(all: readonly W[]): Words<W>
   const quoted = all.map((word) => `'${word}'`);
   return {
     all,
-    read: (value) => known.get(value instanceof Atom ? value.name : typeof value === 'string' ? value : ''),
+    read: (value) => known.get(isAtom(value) ? value.name : typeof value === 'string' ? value : ''),
     term: (word) => terms.get(word) as Atom,
     describe: () => `${quoted.slice(0, -1).join(', ')} or ${quoted.at(-1) ?? ''}`,
   };

@@ -108,7 +108,7 @@ test('who wants a lock meanwhile waits for the store, as long as he said', async
 
 test('while it stands still the node is not ready, and then not live', async (t) => {
   const a = await start(t);
-  await until(() => a.health().ready);
+  assert.ok(a.health().ready);
   const { systemThread: thread } = a.node;
   await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread }));
   await until(() => !a.health().ready);

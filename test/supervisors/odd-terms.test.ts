@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeKey } from '../../kv/key.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
-import { atom, isStruct, isTuple, Pid, Ref, struct, tuple } from '../../runtime/index.ts';
+import { atom, isAtom, isPid, isRef, isStruct, isTuple, Pid, Ref, struct, tuple } from '../../runtime/index.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import { BitString, ExportFun, Float, Fun, ImproperList, Port } from '../../runtime/term/opaque.ts';
@@ -62,6 +62,15 @@ test('what an application makes of such a message by Object.assign passes for no
     }
   }
 });
+
+test('nor does it pass for an address', () =>
+  node.run(async (self) => {
+    for (const term of [OK, self.pid, self.alias()]) {
+      const heir: unknown = Object.assign({}, { ['__proto__']: term, giver: null });
+      assert.ok(!isAtom(heir) && !isPid(heir) && !isRef(heir));
+      assert.throws(() => self.send(heir as Pid, 1), { code: 'badarg' });
+    }
+  }));
 
 test('a clone that has the class of its original, and a proxy, are written as the original', () => {
   for (const term of [OK, new Pid(OK, 1, 0, 1), new Ref(OK, 1, [1])]) {

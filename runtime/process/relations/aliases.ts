@@ -1,6 +1,6 @@
 /** The aliases of a thread's processes: references that messages can be sent to for a while. */
 import { BadArgumentError } from '../../errors.ts';
-import { Ref, sameRef } from '../../term/ref.ts';
+import { isRef, sameRef, type Ref } from '../../term/ref.ts';
 import type { Refs } from '../home.ts';
 import type { ProcessState } from '../process-state.ts';
 import type { AliasMode } from '../self.ts';
@@ -29,7 +29,7 @@ export class Aliases {
   }
 
   unalias(self: ProcessState, ref: Ref): boolean {
-    if (!(ref instanceof Ref)) throw new BadArgumentError('unalias: takes a reference that alias or monitor returned');
+    if (!isRef(ref)) throw new BadArgumentError('unalias: takes a reference that alias or monitor returned');
     const found = this.find(ref);
     if (found === undefined || found.process !== self) return false;
     this.drop(self, this.#refs.countOf(ref));

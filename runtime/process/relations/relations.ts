@@ -9,8 +9,8 @@ import { BadArgumentError } from '../../errors.ts';
 import { SteadyMap } from '../../steady-map.ts';
 import type { Atom } from '../../term/atom.ts';
 import { Exit } from '../../term/exit-reason.ts';
-import { Pid } from '../../term/pid.ts';
-import { Ref, sameRef } from '../../term/ref.ts';
+import { isPid, type Pid } from '../../term/pid.ts';
+import { isRef, sameRef, type Ref } from '../../term/ref.ts';
 import { Aliases } from './aliases.ts';
 import { assertDemonitorOptions } from '../assert-options.ts';
 import { Faraway } from './faraway.ts';
@@ -143,7 +143,7 @@ export class Relations {
   monitor(self: ProcessState, target: MonitorTarget, options: MonitorOptions = {}): Ref {
     assertMonitorOptions(options);
     const scheduler = this.#scheduler;
-    const asked = target instanceof Pid ? null : resolveTarget(scheduler, target);
+    const asked = isPid(target) ? null : resolveTarget(scheduler, target);
     const ref = scheduler.makeRef();
     const pid = asked === null ? (target as Pid) : asked.pid;
     // A process that monitors itself gets a reference and nothing else, no alias either.
@@ -215,7 +215,7 @@ export class Relations {
   demonitor(self: ProcessState, ref: Ref, options: DemonitorOptions = NO_OPTIONS): boolean {
     if (options !== NO_OPTIONS) assertDemonitorOptions(options);
     const scheduler = this.#scheduler;
-    if (!(ref instanceof Ref)) throw new BadArgumentError('demonitor: takes the reference that monitor returned');
+    if (!isRef(ref)) throw new BadArgumentError('demonitor: takes the reference that monitor returned');
     if (!scheduler.isOwnNode(ref.nodeAtom, ref.creation)) {
       throw new BadArgumentError(`demonitor: ${ref.toString()} is a reference of another node`);
     }
@@ -252,15 +252,15 @@ export class Relations {
 
   onMonitor(from: Pid, to: Pid | Atom, ref: Ref): void {
     const scheduler = this.#scheduler;
-    const pid = to instanceof Pid ? to : scheduler.whereis(to);
+    const pid = isPid(to) ? to : scheduler.whereis(to);
     const self = pid === undefined ? undefined : scheduler.find(pid);
     if (self === undefined) {
       scheduler.route(from, { kind: 'down', from: to, to: from, ref, reason: Exit.noproc });
       return;
     }
-    self.addWatcher(scheduler.refKey(ref), { ref, from, name: to instanceof Pid ? null : to });
+    self.addWatcher(scheduler.refKey(ref), { ref, from, name: isPid(to) ? null : to });
     this.#faraway.add(self, from);
-    if (!(to instanceof Pid)) this.#byName.set(scheduler.refKey(ref), self);
+    if (!isPid(to)) this.#byName.set(scheduler.refKey(ref), self);
   }
 
   hasMonitorByName(ref: Ref): boolean {
@@ -269,7 +269,7 @@ export class Relations {
 
   onDemonitor(to: Pid | Atom, ref: Ref): void {
     const key = this.#scheduler.refKey(ref);
-    const self = to instanceof Pid ? this.#scheduler.find(to) : this.#byName.get(key);
+    const self = isPid(to) ? this.#scheduler.find(to) : this.#byName.get(key);
     if (self?.watchers?.delete(key) === true) this.#byName.delete(key);
   }
 

@@ -1,5 +1,5 @@
 /** The options of a spawn that another node asks for, as OTP checks them. Those about heaps and priority do nothing. */
-import { Atom } from '../../term/atom.ts';
+import { isAtom } from '../../term/atom.ts';
 import { isTuple } from '../../term/tuple.ts';
 import { LINK, MONITOR } from './spawn-requests.ts';
 
@@ -9,7 +9,7 @@ const isSize: Check = (value) => Number.isInteger(value) && (value as number) >=
 const oneOf =
   (...names: readonly string[]): Check =>
   (value) =>
-    value instanceof Atom && names.includes(value.name);
+    isAtom(value) && names.includes(value.name);
 
 /** What is inside of the list of a monitor is the business of the node that asks. */
 const VALUES: ReadonlyMap<string, Check> = new Map([
@@ -23,11 +23,11 @@ const VALUES: ReadonlyMap<string, Check> = new Map([
   ['fullsweep_after', isSize],
   ['min_heap_size', isSize],
   ['min_bin_vheap_size', isSize],
-  ['max_heap_size', (value) => isSize(value) || (typeof value === 'object' && !(value instanceof Atom))],
+  ['max_heap_size', (value) => isSize(value) || (typeof value === 'object' && !isAtom(value))],
 ]);
 
 export function isOtpOption(option: unknown): boolean {
   if (!isTuple(option)) return option === LINK || option === MONITOR;
   const [name, value] = option;
-  return option.length === 2 && name instanceof Atom && VALUES.get(name.name)?.(value) === true;
+  return option.length === 2 && isAtom(name) && VALUES.get(name.name)?.(value) === true;
 }

@@ -6,7 +6,7 @@
 import { BadArgumentError, fromPlainError, QuorateError, type PlainError } from '../../errors.ts';
 import { atom, nameAtom, type Atom } from '../../term/atom.ts';
 import { Exit } from '../../term/exit-reason.ts';
-import { Pid } from '../../term/pid.ts';
+import { isPid, type Pid } from '../../term/pid.ts';
 import type { Ref } from '../../term/ref.ts';
 import type { SpawnReplySignal, SpawnRequestSignal } from '../../term/signal.ts';
 import { tuple } from '../../term/tuple.ts';
@@ -106,7 +106,7 @@ export class SpawnRequests {
     if (pending === undefined || (from !== null && from !== pending.place)) return disown(this.#scheduler, reply);
     this.#pending.delete(this.#scheduler.countOf(ref));
     if (!pending.process.alive) disown(this.#scheduler, reply);
-    else if (result instanceof Pid) this.#relate(pending, result);
+    else if (isPid(result)) this.#relate(pending, result);
     pending.settle(result, pending.refusal);
   }
 
@@ -134,7 +134,7 @@ export class SpawnRequests {
 
 /** The child is linked to, or monitored by, nobody: it is told as it would have been had the other side died later. */
 export function disown(scheduler: Ways, { ref, to, linked, monitored, result }: SpawnReplySignal): void {
-  if (!(result instanceof Pid)) return;
+  if (!isPid(result)) return;
   if (linked) scheduler.route(result, { kind: 'linkExit', from: to, to: result, reason: Exit.noproc });
   if (monitored) scheduler.route(result, { kind: 'demonitor', from: to, to: result, ref });
 }
@@ -142,7 +142,7 @@ export function disown(scheduler: Ways, { ref, to, linked, monitored, result }: 
 /** Puts the answer to `spawnRequest` into the mailbox, as far as it was wanted. */
 export function deliverReply(process: ProcessState, ref: Ref, options: SpawnRequestOptions, result: Pid | Atom): void {
   const { reply = 'yes' } = options;
-  const made = result instanceof Pid;
+  const made = isPid(result);
   if (!process.alive || reply === 'no' || reply === (made ? 'errorOnly' : 'successOnly')) return;
   const tag = 'replyTag' in options ? options.replyTag : SPAWN_REPLY;
   process.deliver(tuple(tag, ref, made ? OK : ERROR, result));

@@ -5,11 +5,11 @@
  */
 import { sleep, type Env } from '../../env.ts';
 import { QuorateError, toPlainError, type PlainError } from '../../errors.ts';
-import { Atom, atom, nameAtom } from '../../term/atom.ts';
+import { atom, isAtom, nameAtom, type Atom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
 import { markForeign } from '../../term/foreign.ts';
 import { Exit } from '../../term/exit-reason.ts';
-import { Pid, pidThread } from '../../term/pid.ts';
+import { isPid, pidThread, type Pid } from '../../term/pid.ts';
 import type { Ref } from '../../term/ref.ts';
 import type { SpawnReplySignal, SpawnRequestSignal } from '../../term/signal.ts';
 import { isTuple } from '../../term/tuple.ts';
@@ -102,7 +102,7 @@ export class Spawner {
       const settle = (result: Pid | Atom, error?: QuorateError): void => {
         // who has asked hears of the pid before a receive beside him gets mail from it
         process.resumeLater();
-        if (result instanceof Pid) resolve({ pid: result, ref });
+        if (isPid(result)) resolve({ pid: result, ref });
         else reject(error ?? createSpawnError(what, result));
       };
       const { link = false, monitor } = options;
@@ -256,7 +256,7 @@ export class Spawner {
 
   #answer(signal: SpawnRequestSignal, result: Pid | Atom): void {
     const reply = replyWanted(signal.options);
-    const made = result instanceof Pid;
+    const made = isPid(result);
     if (reply === 'no' || (reply === 'error_only' && made) || (reply === 'success_only' && !made)) return;
     this.#scheduler.route(signal.from, {
       kind: 'spawnReply',
@@ -294,5 +294,5 @@ function wants(options: readonly unknown[], option: Atom): boolean {
 function replyWanted(options: readonly unknown[]): string {
   const found = options.find((given) => isTuple(given) && given[0] === REPLY);
   const value = found === undefined ? atom('yes') : (found as readonly unknown[])[1];
-  return value instanceof Atom ? value.name : 'yes';
+  return isAtom(value) ? value.name : 'yes';
 }
