@@ -27,11 +27,6 @@ export class Atom<N extends string = string> {
     return (own.#bytes ??= encode(own.name));
   }
 
-  /** For `isAtom`, and why in kind.ts. The private field is only the quicker way. @internal */
-  static isNoHeir(value: object): boolean {
-    return #bytes in value || Object.getPrototypeOf(value) === Atom.prototype;
-  }
-
   toString(): string {
     return this.name;
   }
@@ -116,7 +111,8 @@ export function internedAtomCount(): number {
  * ```
  */
 export function isAtom(value: unknown): value is Atom {
-  return value instanceof Atom && Atom.isNoHeir(value);
+  // as `isPid`
+  return value instanceof Atom && value.constructor === Atom && Object.getPrototypeOf(value) === Atom.prototype;
 }
 
 /** An atom as Erlang would print it: quoted when it has to be. */

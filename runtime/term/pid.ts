@@ -64,11 +64,6 @@ export class Pid {
     return `#Pid<${this.node}.${this.id}.${this.serial}>`;
   }
 
-  /** For `isPid`, and why in kind.ts. The private field is only the quicker way. @internal */
-  static isNoHeir(value: object): boolean {
-    return #key in value || Object.getPrototypeOf(value) === Pid.prototype;
-  }
-
   toJSON(): string {
     return this.toString();
   }
@@ -82,7 +77,8 @@ export class Pid {
  * ```
  */
 export function isPid(value: unknown): value is Pid {
-  return value instanceof Pid && Pid.isNoHeir(value);
+  // The last decides (see kind.ts). After the others the engine knows the shape, and it costs nothing.
+  return value instanceof Pid && value.constructor === Pid && Object.getPrototypeOf(value) === Pid.prototype;
 }
 
 /**

@@ -65,11 +65,6 @@ export class Ref {
     return `#Ref<${this.node}.${this.words.join('.')}>`;
   }
 
-  /** For `isRef`, and why in kind.ts. The private field is only the quicker way. @internal */
-  static isNoHeir(value: object): boolean {
-    return #key in value || Object.getPrototypeOf(value) === Ref.prototype;
-  }
-
   toJSON(): string {
     return this.toString();
   }
@@ -90,7 +85,8 @@ function createKey(ref: Ref): string {
  * ```
  */
 export function isRef(value: unknown): value is Ref {
-  return value instanceof Ref && Ref.isNoHeir(value);
+  // as `isPid`
+  return value instanceof Ref && value.constructor === Ref && Object.getPrototypeOf(value) === Ref.prototype;
 }
 
 /**
