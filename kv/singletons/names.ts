@@ -83,7 +83,8 @@ class SingletonName implements NameRegistry {
  * await Counter.call(counter, 'increment');
  * ```
  *
- * An init that takes an argument gets it by `Class.childSpec(argument)` in the place of the class.
+ * An init that takes an argument gets it by `Class.childSpec(argument)` in the place of the class. A node with the
+ * cookie can have the class started with any other: see SECURITY.md.
  *
  * A use rejects with a StartError when the init of the process failed; the next one tries again. It waits while the
  * process starts, while it is taken over from a node that was lost, and without a quorum (`timeout` after `timeoutMs`);

@@ -37,7 +37,6 @@ test('every key and value that a caller may store is taken', () => {
     }),
     { numRuns: 400 },
   );
-  for (const key of probeKeys(7)) assert.ok(isTaken(key));
   for (const value of [
     'x'.repeat(VALUE_BYTES_MAX - 6),
     new Uint8Array(VALUE_BYTES_MAX - 10),
@@ -68,6 +67,15 @@ test('keys that are no canonical encoding, and what is over a limit, are refused
   };
   assert.ok(isTaken(TEXT));
   for (const [what, changes] of Object.entries(cells)) assert.equal(isTaken(TEXT, changes), false, what);
+});
+
+test('the key of a probe gets no value, also once it is in the table, and guards none', () => {
+  for (const key of probeKeys(7)) {
+    assert.ok(isTaken(key, { live: false, value: null }));
+    const accept = { kind: 'accept', epoch: 1, key, ballot: b, cell, next: null } as const;
+    assert.throws(() => assertStorable(accept, new Set([key])), { code: 'bad_frame' });
+    assert.ok(!isTaken(TEXT, { guard: { lock: key, token: tokenOf(b) } }));
+  }
 });
 
 test('a cell with a longer history than any has is not even read', () => {

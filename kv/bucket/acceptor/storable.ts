@@ -15,14 +15,18 @@ const PROBE_CHARACTERS_MAX = 8;
 /** `keys`: those that are in the table, and were judged. Only a Prepare or an Accept makes a new one. */
 export function assertStorable(message: RegisterRequest, keys: { has(key: Key): boolean }): void {
   if (message.kind !== 'prepare' && message.kind !== 'accept') return;
-  if (!keys.has(message.key)) assertKey(message.key);
-  const cell = message.kind === 'accept' ? message.cell : message.fast;
-  if (cell !== null) assertCell(cell);
+  assertHeld(message.key, message.kind === 'accept' ? message.cell : message.fast, keys.has(message.key));
 }
 
 /** Of a snapshot. */
 export function assertEntry([key, { cell }]: KeyedEntry): void {
-  assertKey(key);
+  assertHeld(key, cell, false);
+}
+
+/** A probe is no term (see `probeKeys`). It may get a promise and a tombstone, but nothing that would be listed. */
+function assertHeld(key: Key, cell: Cell | null, isJudged: boolean): void {
+  const isProbe = key.length <= PROBE_CHARACTERS_MAX && (key === '' || key.startsWith('\0'));
+  if (isProbe ? cell?.live === true : !isJudged) assertKey(key);
   if (cell !== null) assertCell(cell);
 }
 
@@ -38,11 +42,10 @@ export function assertKey(key: Key): void {
   if (!isKey(key)) throw malformed('a key that is none, or longer than one may be');
 }
 
-/** A key is the canonical encoding of a term; or a probe, which is no term (see `probeKeys`). */
+/** A key is the canonical encoding of a term. */
 function isKey(key: Key): boolean {
   if (key.length > VALUE_BYTES_MAX) return false;
   if (key.startsWith(BINARY)) return isBinary(key);
-  if (key === '' || (key.startsWith('\0') && key.length <= PROBE_CHARACTERS_MAX)) return true;
   try {
     return canonicalKey(decodeCanonicalKey(key, { keepFloats: true, skimsPatterns: true }), true) === key;
   } catch (error) {
