@@ -1,6 +1,6 @@
 /**
  * The process `net_kernel` that every Erlang node has: `net_adm:ping` asks it `is_auth`, and disconnects a node that
- * does not answer `yes`.
+ * does not answer `yes`. As the group leader of what we spawn there it has their own node print what they print.
  */
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
@@ -12,14 +12,16 @@ import { isTagged, isTuple, tuple2 } from '../term/tuple.ts';
 import { shutUntilBegun } from '../process/gate.ts';
 import { innerOf } from '../process/inner.ts';
 import { GEN_CALL, isDown } from '../process/message.ts';
+import { NET_KERNEL } from '../process/spawn/spawn-requests.ts';
 
-const NAME = nameAtom('net_kernel');
+const IO_REQUEST = nameAtom('io_request');
+const USER = nameAtom('user');
 const IS_AUTH = nameAtom('is_auth');
 const YES = nameAtom('yes');
 const ALIAS = nameAtom('alias');
 
 export function startNetKernel(scheduler: Scheduler): void {
-  keepRunning(scheduler, NAME, netKernel);
+  keepRunning(scheduler, NET_KERNEL, netKernel);
 }
 
 /**
@@ -42,6 +44,8 @@ async function netKernel(self: Self): Promise<void> {
   self.setAsyncDist(true);
   for (;;) {
     const message = await self.receive();
+    if (isTagged(message, IO_REQUEST, 4) && isPid(message[1]) && message[1].giver === null)
+      self.send(tuple2(USER, message[1].nodeAtom), message);
     if (!isTagged(message, GEN_CALL, 3) || !isTagged(message[2], IS_AUTH)) continue;
     const from = message[1];
     if (isTuple(from) && isPid(from[0])) replyToCall(self, from[0], from[1], YES);

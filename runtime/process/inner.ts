@@ -2,9 +2,11 @@
  * What behaviours, and the runtime itself, use of a process besides `Self`, which is for programs. Every `self` has it.
  */
 import type { Atom } from '../term/atom.ts';
+import { Exit } from '../term/exit-reason.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import type { ServerFace } from './crash.ts';
+import { ProcessExit } from './exit.ts';
 import type { Duty, Gate, HeldMonitor } from './process-state.ts';
 import type { MailMark } from './receiver.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -47,4 +49,9 @@ export function innerOf(self: Self): InnerSelf {
 export function hurryTo(self: Self, pid: Pid): void {
   const { scheduler } = innerOf(self);
   if (scheduler.locate(pid) !== scheduler.thread) scheduler.outside.hurry(pid.nodeAtom);
+}
+
+/** Before a behaviour calls the application: JavaScript goes on in a process that was ended, its callbacks do not. */
+export function assertAlive(self: Self): void {
+  if (!innerOf(self).alive) throw new ProcessExit(Exit.killed);
 }

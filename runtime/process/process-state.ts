@@ -11,6 +11,9 @@ import { Receiver, type Turns } from './receiver.ts';
 import type { MonitorOptions, ProcessFunction, ProcessInfo, RemoteName, Self } from './self.ts';
 import type { Link } from './exit-rules.ts';
 
+/** The monitor of a request to a server. */
+export const OF_REQUEST: MonitorOptions = { alias: 'replyDemonitor' };
+
 /** A monitor that the process holds. */
 export interface HeldMonitor {
   readonly ref: Ref;
@@ -22,6 +25,7 @@ export interface HeldMonitor {
   readonly object: Pid | RemoteName;
   readonly tag: unknown;
   readonly hasTag: boolean;
+  readonly isRequest: boolean;
   alias: MonitorOptions['alias'] | null;
 }
 

@@ -12,6 +12,7 @@ import { assertOptions, assertSendOptions } from './assert-options.ts';
 import { sendFollowed } from './follower.ts';
 import { sendNosuspend } from './hold.ts';
 import type { InnerSelf } from './inner.ts';
+import { answeredBy } from './message.ts';
 import { ProcessState } from './process-state.ts';
 import { Scheduler } from './scheduler.ts';
 import type { SchedulerOptions } from './scheduler-options.ts';
@@ -34,6 +35,17 @@ import type {
 
 export class Process extends ProcessState implements InnerSelf {
   declare readonly scheduler: Scheduler;
+
+  /** A reply ends the monitor of its request also when it comes to the pid, as from a server written by hand. */
+  override deliver(message: unknown, context?: unknown): void {
+    const ref = this.call === null && this.monitors === null ? null : answeredBy(message);
+    if (ref !== null) {
+      const held = this.monitors?.get(this.scheduler.countOf(ref));
+      const request = held?.isRequest === true ? held : this.call;
+      if (request?.ref.equals(ref) === true) this.scheduler.relations.demonitor(this, request.ref);
+    }
+    super.deliver(message, context);
+  }
 
   // Self: thin, so that the hot ones inline
 

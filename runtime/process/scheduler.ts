@@ -318,6 +318,8 @@ export class Scheduler {
   /** Ends a process. Ends that follow from it, through links, are worked off one after the other. */
   terminate(process: ProcessState, reason: unknown): void {
     if (!process.alive) return;
+    process.isCutShort ||= reason !== Exit.normal || process.awaitsReply;
+    process.close(); // at once: nothing wakes it while its end waits for its turn
     if (this.#isEnding) return void this.#ending.push([process, reason]);
     this.#isEnding = true;
     this.#end(process, reason);
@@ -331,7 +333,6 @@ export class Scheduler {
 
   #end(process: ProcessState, reason: unknown): void {
     process.alive = false;
-    process.isCutShort = reason !== Exit.normal || process.awaitsReply;
     this.exits[kindOfExit(reason)] += 1;
     process.pid.target = null;
     this.#table.delete(process.count);

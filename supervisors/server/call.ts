@@ -11,6 +11,7 @@ import { BadArgumentError } from '../../runtime/errors.ts';
 import { follower } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isAnswerTo } from '../../runtime/process/message.ts';
+import { OF_REQUEST } from '../../runtime/process/process-state.ts';
 import type { MailMark } from '../../runtime/process/receiver.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -42,7 +43,6 @@ export const CALL_TIMEOUT_MS = 5000;
 /** Of a name whose processes all end as soon as they have started. */
 const TRIES_MAX = 5;
 
-const MONITOR_WITH_ALIAS = { alias: 'replyDemonitor' } as const;
 const ALIAS_HEAD: readonly unknown[] = [ALIAS];
 const CALLING_SELF: Atom = nameAtom('calling_self');
 const MODULE: Atom = nameAtom('gen_server');
@@ -206,7 +206,7 @@ function giveUp(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: F
 export function sendRequestTo(self: Self, target: DirectRef, label: Atom, request: unknown, isAwaited = false): Ref {
   const isDirect = isAwaited && isPid(target);
   if (!isAwaited) innerOf(self).expectReply();
-  const ref = isDirect ? innerOf(self).monitorForCall(target) : self.monitor(target, MONITOR_WITH_ALIAS);
+  const ref = isDirect ? innerOf(self).monitorForCall(target) : self.monitor(target, OF_REQUEST);
   const from = tuple2(self.pid, new ImproperList(ALIAS_HEAD, ref));
   try {
     const message = tuple3(label, from, request);

@@ -11,7 +11,7 @@ import { traceChannel, type TraceReport } from '../../runtime/channels.ts';
 import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
 import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
-import { hurryTo, innerOf } from '../../runtime/process/inner.ts';
+import { assertAlive, hurryTo, innerOf } from '../../runtime/process/inner.ts';
 import { isCast, isFrom } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -60,6 +60,7 @@ export async function runServer(
   if (name !== undefined) {
     const taken = await claimName(self, name);
     if (taken !== null) return acknowledge(self, starter, taken);
+    assertAlive(self);
   }
   const running = new ServerProcess(self, server, parent);
   innerOf(self).server = running;
@@ -141,12 +142,14 @@ class ServerProcess implements ServerFace, SystemTarget {
     if (first !== undefined) this.#follow(first);
     for (let inRow = 0; ;) {
       while (this.#continuation !== NONE) {
+        assertAlive(this.self);
         const pending = this.#continue();
         if (pending !== null) await pending;
       }
       const queued = inRow < CALLS_IN_ROW && !this.isSuspended ? innerOf(this.self).takeNext(isCall) : null;
       inRow = queued === null ? 0 : inRow + 1;
       const message = queued ?? (await this.#next());
+      assertAlive(this.self);
       const pending = follower === null ? this.#handle(message) : this.#handleFollowed(message, follower);
       if (pending !== null) await pending;
     }
@@ -239,19 +242,11 @@ class ServerProcess implements ServerFace, SystemTarget {
   async #settle(result: PromiseLike<unknown>): Promise<void> {
     let pending: Promise<void> | null;
     try {
-      const settled = await result;
-      this.#assertAlive();
-      pending = this.#accept(settled);
+      pending = this.#accept(await result);
     } catch (thrown) {
-      this.#assertAlive();
       pending = this.#fail(thrown);
     }
     if (pending !== null) await pending;
-  }
-
-  /** A process that was killed while its callback waited for I/O must not go on to act, not even to terminate. */
-  #assertAlive(): void {
-    if (this.self.signal.aborted) throw new ProcessExit(Exit.killed);
   }
 
   #accept(result: unknown): Promise<void> | null {
@@ -310,13 +305,14 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   async #leave(reason: unknown): Promise<void> {
+    assertAlive(this.self);
     try {
       await this.#server.terminate(reason, this.state);
     } catch (failure) {
       if (failure instanceof ProcessExit) this.isFailing = !isCleanExit(failure.reason);
       if (failure instanceof Error) throw failure;
     }
-    this.#assertAlive();
+    assertAlive(this.self);
   }
 
   async #handOver(from: From, leaveMs: number | null): Promise<void> {
@@ -324,15 +320,13 @@ class ServerProcess implements ServerFace, SystemTarget {
     limitEnd(this.self, leaveMs, () => endHandedOver(this.self, from, handed, Exit.killed));
     try {
       handed = await this.#server.handOver?.(this.state);
-      this.#assertAlive();
     } catch (thrown) {
-      this.#assertAlive();
       return this.#terminate(reasonOf(thrown), thrown);
     }
     try {
       await this.#leave(Exit.shutdown);
     } catch (failure) {
-      this.#assertAlive();
+      assertAlive(this.self);
       giveHanded(this.self, from, handed);
       throw failure;
     }
@@ -344,7 +338,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     try {
       return await this.#terminate(reason);
     } finally {
-      if (!this.self.signal.aborted) replyTo(this.self, from, reply);
+      if (innerOf(this.self).alive) replyTo(this.self, from, reply);
     }
   }
 

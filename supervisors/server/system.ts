@@ -162,8 +162,8 @@ type StatusTerm = readonly [
 
 /** The state stands in the last `{data, [{"State", State}]}`. */
 function findState(misc: readonly unknown[]): unknown {
-  const last = misc.at(-1);
-  const [entry] = isTagged(last, nameAtom('data'), 2) && Array.isArray(last[1]) ? (last[1] as unknown[]) : [];
+  const last = misc.findLast((one) => isTagged(one, nameAtom('data'), 2));
+  const [entry] = isTuple(last) && Array.isArray(last[1]) ? (last[1] as unknown[]) : [];
   return isTuple(entry) ? entry[1] : misc;
 }
 

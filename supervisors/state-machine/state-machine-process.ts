@@ -10,11 +10,11 @@
 import { SteadyMap } from '../../runtime/steady-map.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { Fifo } from '../../runtime/fifo.ts';
-import { ProcessError, ProcessExit } from '../../runtime/process/exit.ts';
+import { ProcessError } from '../../runtime/process/exit.ts';
+import { assertAlive } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { replyTo } from '../server/call.ts';
@@ -158,6 +158,7 @@ export class StateMachineProcess implements ServerCallbacks {
     return this.#repeat(null, () => {
       const event = this.#events.pop() ?? this.#nextLate();
       if (event === undefined) return Next.noreply(this.#makePair());
+      assertAlive(this.#self);
       this.#cancel('eventTimeout');
       const step = settle(() => this.#machine.onEvent(event, this.#state, this.#data));
       return this.#then(step, (found) => this.#apply(event, found));
@@ -174,15 +175,8 @@ export class StateMachineProcess implements ServerCallbacks {
   /** A loop, as a chain of promises would keep all its links for as long as the machine drives itself. */
   async #repeatLater(again: unknown, once: () => unknown, first: Promise<unknown>): Promise<unknown> {
     let end = await first;
-    while (end === again) {
-      this.#assertAlive();
-      end = await once();
-    }
+    while (end === again) end = await once();
     return end;
-  }
-
-  #assertAlive(): void {
-    if (this.#self.signal.aborted) throw new ProcessExit(Exit.killed);
   }
 
   #nextLate(): AnyEvent | undefined {
@@ -249,8 +243,8 @@ export class StateMachineProcess implements ServerCallbacks {
   #enter(oldState: unknown): MaybeLater<Outcome | null> {
     const { onEnter } = this.#machine;
     if (onEnter === null) return null;
-    this.#assertAlive();
     return this.#repeat(REPEAT, () => {
+      assertAlive(this.#self);
       const step = settle(() => onEnter(oldState, this.#state, this.#data));
       return this.#then(step, (found) => this.#applyEnter(found));
     });

@@ -3,7 +3,7 @@
  * OTP's reason `{'EXIT', {Error, Stack}}`; one that lets a StartError pass gives that error's own reason.
  */
 import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { assertAlive, innerOf } from '../../runtime/process/inner.ts';
 import { isDown, isExit, type Down, type ExitMessage } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -34,9 +34,11 @@ export async function startChildProcess(
 ): Promise<StartResult> {
   starting.add(self);
   try {
+    assertAlive(self);
     if (typeof start === 'function') return readStartTerm(await start(self, ...extra));
     if ('server' in start) return await startClassChild(self, start, extra);
     const exported = await loadFunction(self, start, 'start of a child');
+    assertAlive(self);
     if (isRunnable(exported)) {
       const { name: packed, ...place } = placeOf(start);
       const name = await unpackName(self, packed);

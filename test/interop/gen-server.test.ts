@@ -1,8 +1,8 @@
 /** Servers and supervisors of ours and Erlang's gen_server and supervisor modules, calling each other. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { atom, LocalNode, tuple } from '../../runtime/index.ts';
-import { GenServer, Next, Supervisor } from '../../supervisors/index.ts';
+import { atom, Exit, isDown, LocalNode, tuple } from '../../runtime/index.ts';
+import { GenServer, getStatus, Next, Supervisor } from '../../supervisors/index.ts';
 import type { CallError, CallResult, CastResult, From } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
@@ -72,6 +72,14 @@ for (const threads of SYSTEM_THREADS) {
       const rex = tuple(atom('rex'), atom(ERLANG));
       const request = tuple(atom('call'), atom('erlang'), atom('+'), [40, 2], self.pid);
       assert.equal(await GenServer.call(rex, request), 42);
+      const printing = self.spawnRequest('io', 'format', ['from ~w~n', [atom('afar')]], {
+        node: ERLANG,
+        monitor: {},
+      });
+      assert.equal((await self.receive(isDown(printing), { timeoutMs: 20_000 })).reason, Exit.normal);
+      await erlang.printed(/from afar/);
+      const { state } = await getStatus(tuple(atom('kernel_sup'), atom(ERLANG)));
+      assert.equal((state as unknown[])[0], atom('state'));
       const nobody = await GenServer.call(tuple(atom('nobody'), atom(ERLANG)), 1).catch((e: CallError) => e);
       assert.equal((nobody as CallError).code, 'noproc');
       const lost = GenServer.call(rex, tuple(atom('call'), atom('timer'), atom('sleep'), [60_000], self.pid), {

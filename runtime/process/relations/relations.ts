@@ -17,7 +17,7 @@ import { Faraway } from './faraway.ts';
 import { LocalCalls } from './local-calls.ts';
 import { createDown, createExitMessage, DOWN, isDownOf } from '../message.ts';
 import { NodeWatchers } from './node-watchers.ts';
-import type { HeldMonitor, ProcessState } from '../process-state.ts';
+import { OF_REQUEST, type HeldMonitor, type ProcessState } from '../process-state.ts';
 import { ELSEWHERE, GONE } from '../place.ts';
 import { reasonFor, routeEnd } from './own-reason.ts';
 import type { Places, Refs, Ways } from '../home.ts';
@@ -153,10 +153,10 @@ export class Relations {
     return ref;
   }
 
-  /** `monitor(target, { alias: 'replyDemonitor' })` for a call whose reply is waited for. @internal */
+  /** `monitor(target, OF_REQUEST)` for a call whose reply is waited for. @internal */
   monitorForCall(self: ProcessState, target: Pid): Ref {
     const server = self.call === null ? this.#scheduler.find(target) : undefined;
-    if (server === undefined || server === self) return this.monitor(self, target, { alias: 'replyDemonitor' });
+    if (server === undefined || server === self) return this.monitor(self, target, OF_REQUEST);
     return this.#calls.begin(self, server);
   }
 
@@ -176,15 +176,8 @@ export class Relations {
     object: Pid | RemoteName,
     options: MonitorOptions,
   ): HeldMonitor {
-    const held: HeldMonitor = {
-      ref,
-      target,
-      node,
-      object,
-      tag: options.tag,
-      hasTag: 'tag' in options,
-      alias: options.alias ?? null,
-    };
+    const { tag, alias = null } = options;
+    const held = { ref, target, node, object, tag, hasTag: 'tag' in options, alias, isRequest: options === OF_REQUEST };
     if (options.alias !== undefined) this.#aliases.add(self, ref, options.alias);
     (self.monitors ??= new Map()).set(this.#scheduler.countOf(ref), held);
     return held;
@@ -347,6 +340,8 @@ export class Relations {
     }
     const cut = [...(self.links ?? [])].filter(([, link]) => this.#faraway.isAt(link.pid, place));
     const isFatal = effectOfLinkExit(reason, self.trapping).kind === 'terminate';
+    const isDoomed = isFatal && cut.some(([, link]) => link.active);
+    if (isDoomed) self.close();
     for (const [key, { pid }] of cut) {
       if (isFatal) self.links?.delete(key);
       else this.#breakLink(self, key, pid, reasonFor(self, reason));
@@ -355,7 +350,7 @@ export class Relations {
       const there = held.target === null ? held.node === place : this.#faraway.isAt(held.target, place);
       if (there) this.onDown(held.ref, self.pid, reasonFor(self, reason));
     }
-    return isFatal && cut.some(([, link]) => link.active);
+    return isDoomed;
   }
 
   // The end of a process

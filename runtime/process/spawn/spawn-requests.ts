@@ -24,6 +24,8 @@ export const LINK: Atom = nameAtom('link');
 export const MONITOR: Atom = nameAtom('monitor');
 export const NOTSUP: Atom = nameAtom('notsup');
 export const BADOPT: Atom = nameAtom('badopt');
+/** It is the group leader of what is spawned on other nodes. */
+export const NET_KERNEL: Atom = nameAtom('net_kernel');
 const SPAWN_REPLY = atom('spawn_reply');
 const OK = atom('ok');
 const ERROR = atom('error');
@@ -35,6 +37,7 @@ const MEMORY_LIMIT_MB_MIN = 16;
 
 interface Requester extends Ways, Refs {
   readonly relations: Relations;
+  whereis(name: Atom): Pid | undefined;
 }
 
 /** Who wants what, and what becomes of the result. */
@@ -80,7 +83,7 @@ export class SpawnRequests {
       kind: 'spawnRequest',
       ref,
       from: process.pid,
-      groupLeader: process.pid,
+      groupLeader: local ? process.pid : (scheduler.whereis(NET_KERNEL) ?? process.pid),
       module: local ? THREAD_MODULE : nameAtom(module),
       fn: local ? SPAWN : nameAtom(exported),
       arity: args.length,

@@ -51,6 +51,7 @@ interface Nursery extends Ways, Refs {
   readonly env: Env;
   readonly relations: Relations;
   readonly onEnded: (() => void) | null;
+  whereis(name: Atom): Pid | undefined;
   create(fn: ProcessFunction): Resident;
   begin(process: Resident): void;
   register(name: Atom | string, pid: Pid): void;
