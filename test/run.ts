@@ -1,14 +1,15 @@
 /**
  * Finds the compiled dist/test/ files itself, because `node --test <folder>` means different things on Node 20 and 24.
  *
- * A run of all files is made cheaper than those of some: the programs that tests start come from a bundle, and no
+ * A run of all files is made cheaper than those of some: the library comes from bundles, and no
  * process reads source maps. What fails in it names compiled lines; run alone, that file names those of its source.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
-import { dirname, join, relative, sep } from 'node:path';
+import { basename, dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { JOINED } from './tooling/repository.ts';
 
 const HELP = `npm test -- [WORD...] [options]
 
@@ -96,18 +97,29 @@ interface Outcome {
   readonly failed: readonly string[];
 }
 
-/** Does something while the programs that tests start come from a bundle of the package. */
-function withBundle<T>(fn: () => T): T {
+/** These read the compiler's output, change it, or import the package by its name. */
+const AS_COMPILED = /^dist.test.(?:sim|tooling|docs|types|http-api)\b/;
+
+/** Runs the files while the library, and the programs that they start, come from bundles. */
+async function runBundled(files: readonly string[], options: readonly string[]): Promise<Outcome> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-bundled-'));
+  // beside dist/, from where tests find the repository
+  const joined = mkdtempSync(join(root, JOINED));
+  const placeOf = (file: string): string => (AS_COMPILED.test(file) ? file : file.replace('dist', basename(joined)));
+  // the runner gets it too, and then the folders go
+  process.once('SIGINT', () => undefined);
   try {
     const stage = [join(testFolder, 'tooling', 'stage.js'), folder];
     if (spawnSync(process.execPath, stage, { stdio: 'inherit' }).status !== 0) {
       throw new Error('the package cannot be bundled: see above');
     }
+    await (await import('./tooling/bundle.ts')).joinModules(joined);
     process.env['QUORATE_PACKAGE'] = folder;
-    return fn();
+    const { status, failed } = runTests(files.map(placeOf), options, FILES_AT_ONCE);
+    return { status, failed: files.filter((file) => failed.includes(placeOf(file))) };
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    delete process.env['QUORATE_PACKAGE'];
+    for (const made of [folder, joined]) rmSync(made, { recursive: true, force: true });
   }
 }
 
@@ -157,7 +169,7 @@ function splitArguments(args: readonly string[]): { readonly filters: string[]; 
   return { filters, options };
 }
 
-function main(args: readonly string[]): number {
+async function main(args: readonly string[]): Promise<number> {
   if (args.includes('--help')) {
     console.log(HELP);
     return 0;
@@ -174,15 +186,12 @@ function main(args: readonly string[]): number {
   if (isAll) process.env['QUORATE_TESTS'] = 'all';
   console.log(`${files.length} test files on Node ${process.version}`);
   const mapped = ['--enable-source-maps', ...options];
-  const run = (): number => {
-    const { status, failed } = runTests(files, isWhole ? options : mapped, FILES_AT_ONCE);
-    if (status === 0 || failed.length === 0 || !args.includes('--again')) return status;
-    console.error(`\nFAILED the first time, and run once more: ${failed.join(' ')}`);
-    return runTests(failed, mapped, 1).status;
-  };
-  const status = isWhole ? withBundle(run) : run();
+  const first = isWhole ? await runBundled(files, options) : runTests(files, mapped, FILES_AT_ONCE);
+  const isAgain = first.status !== 0 && first.failed.length > 0 && args.includes('--again');
+  if (isAgain) console.error(`\nFAILED the first time, and run once more: ${first.failed.join(' ')}`);
+  const { status } = isAgain ? runTests(first.failed, mapped, 1) : first;
   if (process.env['QUORATE_TESTS'] !== 'all') console.log(LEFT_OUT);
   return status;
 }
 
-process.exitCode = main(process.argv.slice(2));
+process.exitCode = await main(process.argv.slice(2));

@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { existsSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { repositoryRoot } from '../tooling/repository.ts';
 import { appliesTo, type Placement } from './signals/placements.ts';
 import type { Scenario } from './signals/scenario.ts';
@@ -78,7 +79,7 @@ export async function runInProgram(
   placement: string,
   files: readonly { readonly path: string }[],
 ): Promise<string> {
-  const main = join(repositoryRoot, 'dist', 'test', 'conformance', 'main.js');
+  const main = fileURLToPath(new URL('./main.js', import.meta.url));
   const args = [main, kit, '--placement', placement, ...files.map(({ path }) => path)];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   let traces = '';

@@ -8,7 +8,7 @@
  * runtime/node/bundled.ts, which is filled in here.
  */
 import { build } from 'esbuild';
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { rollup, type LogHandler, type OutputOptions, type Plugin } from 'rollup';
@@ -185,6 +185,23 @@ export async function bundlePackage(target: string): Promise<void> {
   await writeRequired(fresh, typed);
   rmSync(target, { recursive: true, force: true });
   renameSync(fresh, target);
+}
+
+/**
+ * A copy of dist/ for tests, in which each module of the library only passes on its part of a bundle: a thread loads
+ * three files in place of five hundred, and a test can still import any module.
+ */
+export async function joinModules(target: string): Promise<void> {
+  cpSync(compiled, target, { recursive: true, filter: (path) => !/\.(?:map|d\.ts)$/.test(path) });
+  const plugin: Plugin = {
+    name: 'every module keeps its place',
+    moduleParsed({ id, isEntry }) {
+      if (!isEntry) this.emitFile({ type: 'chunk', id, fileName: placeOf(id), preserveSignature: 'strict' });
+    },
+    resolveImportMeta: (property, { moduleId }) =>
+      property === 'url' ? JSON.stringify(pathToFileURL(join(target, placeOf(moduleId)))) : null,
+  };
+  await write('.js', ['kv/index', 'runtime/index', 'supervisors/index'], plugin, { dir: target });
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) await bundlePackage(join(compiled, 'package'));

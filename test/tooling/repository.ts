@@ -6,6 +6,9 @@ import { fileURLToPath } from 'node:url';
 /** This file runs from dist/test/tooling/. */
 export const repositoryRoot: string = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 
+/** How the name of a copy of dist/ begins, which is there while all tests run. */
+export const JOINED = 'dist-';
+
 /** By their path: `runtime/dist` and `test/dist` are sources. */
 const SKIPPED_FOLDERS = new Set(['node_modules', 'dist', 'coverage', '.git']);
 const TEXT_NAME = /(?:\.(?:ts|mjs|js|json|md|txt|erl|ex|exs|sh)|^LICENSE|^run|^\.[a-z]+ignore)$/;
@@ -19,7 +22,8 @@ export interface RepositoryText {
 export function readRepositoryTexts(folder = ''): RepositoryText[] {
   return readdirSync(join(repositoryRoot, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = folder === '' ? entry.name : `${folder}/${entry.name}`;
-    if (entry.isDirectory()) return SKIPPED_FOLDERS.has(path) ? [] : readRepositoryTexts(path);
+    if (entry.isDirectory())
+      return SKIPPED_FOLDERS.has(path) || path.startsWith(JOINED) ? [] : readRepositoryTexts(path);
     if (!entry.isFile() || !TEXT_NAME.test(entry.name)) return [];
     return [{ path, text: readFileSync(join(repositoryRoot, path), 'utf8') }];
   });
