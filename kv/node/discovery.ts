@@ -54,18 +54,18 @@ export function finderOf(nodeName: string, given: Discovery, resolvers: Resolver
 /** Tells the cluster's process of this node whom to look for. `onFailed` hears of the first of several failures. */
 export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: (why: string) => void): Promise<void> {
   guard(self, 'who looks for nodes');
-  let told = '';
+  let names: readonly string[] = [];
   let hasFailed = false;
   while (!self.signal.aborted) {
     try {
-      const names = [...(await find())].sort();
+      names = [...(await find())].sort();
       hasFailed = false;
-      if (told !== names.join()) castTo(self, CLUSTER, { kind: 'discovered', names });
-      told = names.join();
     } catch (error) {
       if (!hasFailed) onFailed(String(error));
       hasFailed = true;
     }
+    // each time: that process may be a new one
+    castTo(self, CLUSTER, { kind: 'discovered', names });
     await pause(env, AGAIN_MS, self.signal);
   }
 }

@@ -1,6 +1,5 @@
 /** Answers the probes of an orchestrator and the scrapes of Prometheus over HTTP. */
 import type { Server, ServerResponse } from 'node:http';
-import type { Socket } from 'node:net';
 import { realEnv } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { createBoundedServer } from '../server/http.ts';
@@ -17,8 +16,6 @@ export interface Probed {
   metricsText(): Promise<string>;
 }
 
-/** Requests of one connection that are not answered yet: who sends more means no good. */
-const WAITING_MAX = 10;
 /** For so long a measurement is the answer to all who ask. */
 const FRESH_MS = 1000;
 
@@ -28,29 +25,15 @@ const CODES: Readonly<Record<string, string>> = {
   ENFILE: 'system_limit',
 };
 
-interface Connection {
-  waiting: number;
-  /** When all that was asked there has its answer. */
-  answered: Promise<void>;
-}
-
 /**
  * `GET /live`, `/started`, `/ready`: 200 or 503, with what is waited for; `GET /metrics`. Rejects with `port_in_use`,
  * `system_limit` or `badarg`.
  */
 export async function serveHealth({ port, host }: HealthListen, probed: Probed): Promise<Server> {
-  const connections = new WeakMap<Socket, Connection>();
   const measured = sharedBriefly(() => probed.metricsText());
-  const server = await createBoundedServer(({ socket, url = '' }, response) => {
-    const connection = connections.get(socket) ?? { waiting: 0, answered: Promise.resolve() };
-    connections.set(socket, connection);
-    connection.waiting += 1;
-    if (connection.waiting > WAITING_MAX) return void socket.destroy();
-    connection.answered = connection.answered.then(async () => {
-      if (!socket.destroyed) await answer(response, url.split('?')[0] ?? '', probed, measured);
-      connection.waiting -= 1;
-    });
-  });
+  const server = await createBoundedServer(
+    ({ url = '' }, response) => void answer(response, url.split('?')[0] ?? '', probed, measured),
+  );
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
       const text = `health: ${host ?? ''}:${port} cannot be listened on (${error.message})`;
@@ -61,17 +44,14 @@ export async function serveHealth({ port, host }: HealthListen, probed: Probed):
   return server;
 }
 
-/** Until it was written: a client that does not read is not answered further. */
 async function answer(
   response: ServerResponse,
   path: string,
   probed: Probed,
   measured: () => Promise<string>,
 ): Promise<void> {
-  const write = (status: number, type: string, body: string): Promise<void> =>
-    new Promise(
-      (onClosed) => void response.once('close', onClosed).writeHead(status, { 'content-type': type }).end(body),
-    );
+  const write = (status: number, type: string, body: string): void =>
+    void response.writeHead(status, { 'content-type': type }).end(body);
   if (path === '/metrics') {
     return measured().then(
       (text) => write(200, 'text/plain; version=0.0.4; charset=utf-8', text),

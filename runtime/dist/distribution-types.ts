@@ -8,6 +8,7 @@ import type { QuorateError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
 import type { Transport } from '../transport/transport.ts';
+import type { Admission } from './admission.ts';
 import type { NodeDirectory } from './node-directory.ts';
 
 export interface PeerInfo {
@@ -31,6 +32,8 @@ export interface DistributionOptions {
   /** `name@host`, ASCII. */
   readonly name: Atom;
   readonly cookie: string;
+  /** To begin with; it is changed. */
+  readonly admission?: Admission;
   /** Default: what the directory gives, else a random one. */
   readonly creation?: number;
   /** Default true. */

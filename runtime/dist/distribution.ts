@@ -29,7 +29,7 @@ import type { NodeSet, NodeSetEffect, NodeSetEvent } from './node-set.ts';
 import { assertNodeName } from './node-name.ts';
 import { Rounds } from './rounds.ts';
 import { NO_EVENTS } from '../transport/transport.ts';
-import { ReservedNames } from './reserved-names.ts';
+import { createAdmission, isReserved, noteCookie, noteProved, type Admission } from './admission.ts';
 import { Route } from './route.ts';
 import { Unanswered } from './unanswered.ts';
 import type { Env } from '../env.ts';
@@ -77,9 +77,7 @@ class DistributionShell implements Distribution, SocketOwner {
   readonly #transport: Transport;
   readonly #listener: Listener;
   readonly #registration: Registration;
-  /** Of nodes that have one of their own. */
-  readonly #cookies = new Map<string, string>();
-  readonly #reserved = new ReservedNames();
+  readonly #admission: Admission;
   readonly #nodeSet: NodeSet;
   /** All sockets that the set of nodes may speak of. */
   readonly #sockets = new Map<number, NodeSocket>();
@@ -99,6 +97,7 @@ class DistributionShell implements Distribution, SocketOwner {
     const { env, name } = options;
     this.env = env;
     this.#options = options;
+    this.#admission = options.admission ?? createAdmission();
     this.#transport = transport;
     this.handshakeLengthBytes = transport.handshakeLengthBytes ?? 2;
     this.#listener = listener;
@@ -119,8 +118,8 @@ class DistributionShell implements Distribution, SocketOwner {
       creation: this.creation,
       flags: ourFlags({ hidden: options.hidden ?? true }),
       hello: helloOf(silenceMs),
-      cookieOf: (peer) => this.#cookies.get(peer) ?? options.cookie,
-      isReserved: (peer, side) => this.#reserved.isReserved(peer, side),
+      cookieOf: (peer) => this.#admission.cookies.get(peer) ?? options.cookie,
+      isReserved: (peer, side) => isReserved(this.#admission, peer, side),
       missingFlags: (flags) => missingMandatory(flags),
     };
     this.#rounds = new Rounds(env, this.#look);
@@ -179,12 +178,11 @@ class DistributionShell implements Distribution, SocketOwner {
   }
 
   setCookie(node: Atom, cookie: string | null): void {
-    if (cookie === null) this.#cookies.delete(node.name);
-    else this.#cookies.set(node.name, cookie);
+    noteCookie(this.#admission, node.name, cookie);
   }
 
   reserve(names: readonly Atom[]): void {
-    this.#reserved.declare(names);
+    this.#admission.declared = new Set(names.map(({ name }) => name));
     for (const { node, hello } of this.peers())
       if (names.includes(node) && !isOurKind({ hello }))
         this.#step({ kind: 'disconnect', node: node.name, reason: 'reserved_name' });
@@ -244,7 +242,7 @@ class DistributionShell implements Distribution, SocketOwner {
 
   onProved(socket: NodeSocket, peer: HandshakePeer): void {
     this.#handshakes.delete(socket);
-    this.#reserved.onProved(peer);
+    noteProved(this.#admission, peer.name, isOurKind(peer));
     const info: PeerInfo = {
       node: nameAtom(peer.name),
       creation: peer.creation,

@@ -78,7 +78,7 @@ function serve(
     onOpen: () => undefined,
     onDrain: () => undefined,
     onBytes: (bytes) => {
-      if (isDone) return;
+      if (isDone) return connection.destroy();
       received = joinBytes(received, bytes.subarray(0, EPMD_REQUEST_BYTES_MAX + 2));
       const fields = new ByteFields(received);
       const size = fields.u16();

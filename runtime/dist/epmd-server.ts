@@ -15,6 +15,8 @@ import type { Address, Connection, Transport } from '../transport/transport.ts';
 import type { Env } from '../env.ts';
 
 const NAMES_MAX = 1_000;
+/** So many count for no user: to find one out takes as long as anybody likes who opens sockets. */
+const NAMES_UNCOUNTED = 100;
 
 export interface EpmdServer {
   readonly port: number;
@@ -30,6 +32,8 @@ interface Held {
 
 interface ServerState {
   readonly names: Map<string, Held>;
+  /** The answer that lists them, while they stay the same. */
+  list: Uint8Array | null;
   creation: number;
   port: number;
 }
@@ -37,7 +41,7 @@ interface ServerState {
 /** @throws `port_in_use` and the other codes of `Transport.listen` */
 export async function startEpmdServer(transport: Transport, env: Env, address: Address): Promise<EpmdServer> {
   const creation = new ByteFields(env.randomBytes(4)).u32();
-  const state: ServerState = { names: new Map(), creation, port: address.port };
+  const state: ServerState = { names: new Map(), list: null, creation, port: address.port };
   const listener = await listenForRequests(transport, env, address, (request, connection) =>
     answer(state, request, connection),
   );
@@ -58,7 +62,7 @@ function answer(state: ServerState, request: EpmdRequest, connection: Connection
     case 'port':
       return { bytes: encodePortAnswer(state.names.get(request.name)?.registration ?? null) };
     case 'names':
-      return { bytes: encodeNamesAnswer(state.port, listNames(state)) };
+      return { bytes: (state.list ??= encodeNamesAnswer(state.port, listNames(state))) };
   }
 }
 
@@ -71,13 +75,17 @@ async function register(
   const { name, versionHighest } = registration;
   const refused = { bytes: encodeRegisterAnswer(versionHighest, null) };
   if (connection.isLocal !== true || !isEpmdName(name)) return refused;
-  const user = (await connection.user?.()) ?? null;
+  const user = names.size < NAMES_UNCOUNTED ? null : ((await connection.user?.()) ?? null);
   const own = [...names.values()].filter((held) => held.user === user).length;
   if (names.has(name) || own >= NAMES_MAX - names.size) return refused;
   names.set(name, { registration, user });
+  state.list = null;
   return {
     bytes: encodeRegisterAnswer(versionHighest, nextCreation(state)),
-    onEnd: () => names.delete(name),
+    onEnd() {
+      names.delete(name);
+      state.list = null;
+    },
   };
 }
 

@@ -207,9 +207,7 @@ function onTimer(set: NodeSet, node: KnownNode, token: number): readonly NodeSet
   node.timer = 0;
   if (node.dialled !== null) return release(node);
   if (!node.wanted || node.up !== null) return [];
-  if (!node.yielded) return [dial(set, node)];
-  node.yielded = false;
-  return node.inbound.size > 0 ? pursue(set, node) : giveUp(node, 'setup_timeout');
+  return node.yielded ? giveUp(node, 'setup_timeout') : [dial(set, node)];
 }
 
 function onDisconnect(node: KnownNode, reason: string): readonly NodeSetEffect[] {

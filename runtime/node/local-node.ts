@@ -24,6 +24,7 @@ import type {
 import { nameAtom, NONODE, type Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { makePid, type Pid } from '../term/pid.ts';
+import { noteProved } from '../dist/admission.ts';
 import type { NodeControl, ThreadStats } from '../thread/control.ts';
 import { NodeThread } from '../thread/node-thread.ts';
 import type { OpenWorkers } from '../thread/pool.ts';
@@ -64,7 +65,8 @@ export class LocalNode {
   readonly #formerPeers = new Set<string>();
   readonly #lastWorks: (() => Promise<unknown>)[] = [];
   readonly #control: NodeControl = {
-    nodeUp: (node, hidden) => {
+    nodeUp: (node, hidden, isOurKind) => {
+      noteProved(this.#network.admission, node, isOurKind);
       this.#thread.mesh.catchUp(this.systemThread, () => this.nodes().includes(node));
       this.#peers.add(node);
       this.#emit('nodeup', node, hidden);
@@ -74,6 +76,7 @@ export class LocalNode {
       this.#peers.delete(node);
       this.#emit('nodedown', node, reason);
     },
+    reserved: (names) => void (this.#network.admission.declared = new Set(names)),
     unreachable: (node, reason) => this.#emit('unreachable', node, reason),
     refused: (error) => this.#emit('refused', fromPlainError(error)),
     report: publishReport,

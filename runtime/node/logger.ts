@@ -39,7 +39,8 @@ export function createTextLogger(write: (text: string) => void, now: () => numbe
 
 /** Logs what concerns processes and connections of that node until the returned function is called. */
 export function logReports(node: Atom, creation: number, logger: Logger, now: () => number): () => void {
-  const limit = new LogLimit(now);
+  // a flood of one code hides no other
+  const [lines, codes] = [new LogLimit(now), new LogLimit(now)];
   const crashes = new KnownCrashes();
   const log = (level: LogLevel, report: object, text: string): void =>
     writeLog(logger, level, plainLines(text, LINE_CHARACTERS_MAX), { report });
@@ -61,9 +62,10 @@ export function logReports(node: Atom, creation: number, logger: Logger, now: ()
   };
   const onDist = (report: DistReport): void => {
     const { code, peer } = report;
+    if (report.node !== node.name) return;
     // The port of who dials is another one each time.
-    const isNew = report.node === node.name && limit.admits(`${code} ${peer.replace(/:\d+$/, '')}`);
-    if (isNew) log('warn', report, `${code}: ${report.message}`);
+    const isNew = lines.admits(`${code} ${peer.replace(/:\d+$/, '')}`);
+    if (codes.admits(code) || isNew) log('warn', report, `${code}: ${report.message}`);
   };
   const stops = [
     subscribe(crashChannel, onCrash),

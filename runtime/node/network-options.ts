@@ -9,7 +9,7 @@ const ONE_THREAD_SILENCE_MS = 15_000;
 const DEFAULT_TICKTIME_MS = 60_000;
 
 export function networkOptions(
-  node: { readonly nodeName: string; readonly creation: number },
+  node: Pick<NetworkOptions, 'nodeName' | 'creation' | 'admission'>,
   options: NodeOptions,
 ): NetworkOptions {
   const { cookie = '', hidden = true, listen = {}, netTicktimeMs = DEFAULT_TICKTIME_MS, threads } = options;

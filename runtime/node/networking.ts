@@ -2,6 +2,7 @@
 import { MessageChannel } from 'node:worker_threads';
 import { sleep } from '../env.ts';
 import { distChannel } from '../channels.ts';
+import { createAdmission, noteCookie, type Admission } from '../dist/admission.ts';
 import { createResolveDirectory } from '../dist/node-directory.ts';
 import { fromPlainError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
@@ -17,6 +18,8 @@ import type { Threads } from './threads.ts';
 
 /** How soon a network that could not be started again is tried once more. */
 const AGAIN_MS = 1000;
+/** What waits for the new thread waits so long for its connections: anybody may sit at a former peer's address. */
+const DIALS_MS = 5000;
 
 interface NodeParts {
   readonly options: NodeOptions;
@@ -28,8 +31,10 @@ interface NodeParts {
 
 export class Networking {
   port = 0;
+  readonly admission: Admission = createAdmission();
   readonly #node: NodeParts;
-  readonly #cookies = new Map<Atom, string | null>();
+  /** Names that were ever given a cookie. */
+  readonly #withCookies = new Set<Atom>();
   #own: StartedNetwork | null = null;
   #tls: TlsOptions | null = null;
   /** A later restart, and the stop, end the attempts of one before. */
@@ -42,11 +47,13 @@ export class Networking {
   async start(): Promise<void> {
     const { thread, threads } = this.#node;
     const { nodeName, creation } = thread.scheduler;
-    const given = networkOptions({ nodeName: nodeName.name, creation }, this.#node.options);
+    const given = networkOptions({ nodeName: nodeName.name, creation, admission: this.admission }, this.#node.options);
     if (given.tls !== null) this.#tls = await readPems(given.tls).catch((error: Error) => this.#formerTls(error));
     const options = { ...given, tls: this.#tls };
     this.port = await (threads === null ? this.#startHere(options) : this.#startThere(threads, options));
-    await Promise.all(Array.from(this.#cookies, ([node, cookie]) => thread.setCookie(node, cookie)));
+    // these may have changed while it started
+    const { cookies } = this.admission;
+    await Promise.all(Array.from(this.#withCookies, (node) => thread.setCookie(node, cookies.get(node.name) ?? null)));
   }
 
   /** Under the same name and creation, until it works; then it dials. False: it is not wanted any more. */
@@ -55,7 +62,7 @@ export class Networking {
     for (const turn = ++this.#turn; turn === this.#turn;) {
       try {
         await this.start();
-        await dial();
+        await Promise.race([dial(), sleep(env, DIALS_MS, true)]);
         // dials end with their thread, before its loss is told
         return turn === this.#turn && !spawner.isAway(this.#node.systemThread);
       } catch (error) {
@@ -67,7 +74,8 @@ export class Networking {
   }
 
   setCookie(node: Atom, cookie: string | null): Promise<void> {
-    this.#cookies.set(node, cookie);
+    this.#withCookies.add(node);
+    noteCookie(this.admission, node.name, cookie);
     return this.#node.thread.setCookie(node, cookie);
   }
 

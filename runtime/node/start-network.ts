@@ -26,7 +26,7 @@ import type { Transport } from '../transport/transport.ts';
 import { startNetKernel } from './net-kernel.ts';
 
 /** What the thread that started the node is told. */
-type NetworkEvents = Pick<NodeControl, 'nodeUp' | 'nodeDown' | 'unreachable' | 'refused'>;
+type NetworkEvents = Omit<NodeControl, 'report'>;
 
 interface Surroundings {
   /** Closed with the network, and when that cannot be started. */
@@ -65,7 +65,7 @@ export async function startNetwork(
       if (reserved.has(peer.node)) reserved.set(peer.node, null);
       thread.onConnected(peer.node);
       thread.mesh.flush(); // who hears the event finds it in `nodes()`
-      events.nodeUp(peer.node.name, peer.hidden);
+      events.nodeUp(peer.node.name, peer.hidden, isOurKind(peer));
     },
     onDown(peer, reason) {
       decodes.delete(peer.connectionId);
@@ -88,7 +88,7 @@ export async function startNetwork(
     await directory.close();
     throw error;
   });
-  thread.network = createNetwork(dist, reserved);
+  thread.network = createNetwork(dist, reserved, events);
   startNetKernel(scheduler);
   return {
     port: dist.port,
@@ -106,7 +106,7 @@ export async function startNetwork(
  */
 type Reserved = Map<Atom, string | null>;
 
-function createNetwork(dist: Distribution, reserved: Reserved): Network {
+function createNetwork(dist: Distribution, reserved: Reserved, events: NetworkEvents): Network {
   return {
     send: (node, signal) => dist.send(node, signal),
     sendEncoded: (node, control, payload) => dist.sendEncoded(node, control, payload),
@@ -122,6 +122,8 @@ function createNetwork(dist: Distribution, reserved: Reserved): Network {
     queuedBytes: () => dist.queuedBytes(),
     reserveNames(names) {
       dist.reserve(names);
+      const isSame = names.length === reserved.size && names.every((node) => reserved.has(node));
+      if (!isSame) events.reserved(names.map(({ name }) => name));
       for (const node of reserved.keys()) if (!names.includes(node)) reserved.delete(node);
       for (const node of names) if (!reserved.has(node)) reserved.set(node, null);
       return [...reserved].flatMap(([node, reason]) => (reason === null ? [] : [[node.name, reason] as const]));

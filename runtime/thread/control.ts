@@ -7,6 +7,7 @@ import type { ExitKind } from '../process/crash.ts';
 import * as Comlink from 'comlink';
 import adapter from 'comlink/dist/umd/node-adapter.js';
 import type { MessagePort } from 'node:worker_threads';
+import type { Admission } from '../dist/admission.ts';
 import type { PlainError } from '../errors.ts';
 import type { TlsOptions } from '../transport/tls.ts';
 import type { Placement } from '../process/self.ts';
@@ -67,7 +68,8 @@ export interface ThreadControl {
 
 /** What the thread that started the node offers to the others. */
 export interface NodeControl {
-  nodeUp(node: string, hidden: boolean): void;
+  nodeUp(node: string, hidden: boolean, isOurKind: boolean): void;
+  reserved(names: readonly string[]): void;
   nodeDown(node: string, reason: string): void;
   unreachable(node: string, reason: string): void;
   refused(error: PlainError): void;
@@ -103,6 +105,7 @@ export interface NetworkOptions {
   readonly nodeName: string;
   readonly creation: number;
   readonly cookie: string;
+  readonly admission: Admission;
   readonly hidden: boolean;
   readonly listen: { readonly host: string; readonly port: number };
   readonly epmd: EpmdOptions | false | null;

@@ -4,10 +4,13 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { EpmdDoor } from '../../runtime/dist/epmd-door.ts';
+import { encodeEpmdRequest, ourRegistration } from '../../runtime/dist/epmd-messages.ts';
+import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { userOfSocket } from '../../runtime/transport/socket-user.ts';
-import { tcpTransport } from '../../runtime/transport/tcp.ts';
+import { SocketConnection, tcpTransport } from '../../runtime/transport/tcp.ts';
 import { freePort } from '../kit/ports.ts';
+import { until } from '../kit/wait.ts';
 
 const host = '127.0.0.1';
 
@@ -39,3 +42,15 @@ test(
     assert.ok(many < 5 * one + 400, `one takes ${one} ms, many ${many} ms`);
   },
 );
+
+test('while there is room nobody waits for the table of sockets; who goes on sending loses his name', async (t) => {
+  const user = t.mock.method(SocketConnection.prototype, 'user');
+  const server = await startEpmdServer(tcpTransport, realEnv, { host, port: 0 });
+  t.after(() => server.close());
+  const socket = connect(server.port, host).on('error', () => undefined);
+  socket.write(encodeEpmdRequest({ kind: 'register', registration: ourRegistration('talker', 1, true) }));
+  await once(socket, 'data');
+  assert.deepEqual([server.names.length, user.mock.callCount()], [1, 0]);
+  socket.write('more');
+  await until(() => server.names.length === 0);
+});

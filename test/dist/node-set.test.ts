@@ -149,6 +149,15 @@ test('after nok and nothing more the node is unreachable', () => {
   assert.equal(set.nodes.size, 0);
 });
 
+test('claims without a proof do not lengthen the wait after nok', () => {
+  const set = createNodeSet(SELF);
+  const [, timer] = stepNodeSet(set, { kind: 'yielded', node: GREATER, socket: dialling(set, GREATER) });
+  const { socket } = claim(set, GREATER);
+  const { token } = timer as { token: number };
+  assert.deepEqual(kinds(stepNodeSet(set, { kind: 'timer', node: GREATER, token })), ['unreachable']);
+  assert.deepEqual(kinds(stepNodeSet(set, { kind: 'proved', node: GREATER, socket })), ['up']);
+});
+
 test('who claims a connected name is told alive, and the old socket stays until the proof', () => {
   const set = createNodeSet(SELF);
   const old = up(set, GREATER);

@@ -1,5 +1,6 @@
 /** What orchestrators and Prometheus are told by a node. */
 import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
@@ -108,46 +109,36 @@ test('who connects and says nothing takes few file handles, and for seconds only
     await until(() => silent.every((socket) => socket.closed));
   }));
 
-/** Writes so many requests at once on one connection; resolves to what came until it was closed, or `isEnough`. */
-function pipeline(port: number, paths: readonly string[], isEnough: (text: string) => boolean): Promise<string> {
+/** Resolves to what came until the connection was closed. */
+function exchange(port: number, request: string): Promise<string> {
   return new Promise((resolve) => {
     let text = '';
     const socket = connect(port, '127.0.0.1').on('error', () => undefined);
-    socket
-      .on('close', () => resolve(text))
-      .on('data', (data) => {
-        text += data.toString();
-        if (isEnough(text)) socket.destroy();
-      });
-    socket.write(paths.map((path) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`).join(''));
+    socket.on('close', () => resolve(text)).on('data', (data) => (text += data.toString()));
+    socket.write(request);
   });
 }
 
-test('who asks for a lot at once is answered in turn, from one measurement, and not without end', async () => {
+test('a connection gets one answer, many get it from one measurement, and a flood is not even parsed', async (t) => {
   const port = await freePort();
-  let [probes, measurements] = [0, 0];
-  let onMeasured: (text: string) => void = () => undefined;
-  const probed = {
-    health: () => ((probes += 1), STARTING),
-    metricsText: () => ((measurements += 1), new Promise<string>((resolve) => (onMeasured = resolve))),
+  let [parsed, measurements] = [0, 0];
+  const count = (): number => (parsed += 1);
+  subscribe('http.server.request.start', count);
+  t.after(() => unsubscribe('http.server.request.start', count));
+  const measure = async (): Promise<string> => {
+    measurements += 1;
+    await until(() => parsed === 6);
+    return 'measured';
   };
-  const server = await serveHealth({ port, host: '127.0.0.1' }, probed);
-  try {
-    const paths = ['/metrics', '/metrics', '/live', '/metrics'];
-    const answered = Promise.all(paths.map(() => pipeline(port, paths, (text) => text.split('measured').length === 4)));
-    await until(() => measurements > 0);
-    // others are answered meanwhile, and it is not yet the turn of what stands behind the first one
-    assert.equal((await fetch(`http://127.0.0.1:${port}/live`)).status, 200);
-    assert.equal(probes, 1);
-    onMeasured('measured');
-    for (const text of await answered) assert.match(text, /measured[^]*measured[^]*"live":true[^]*measured/);
-    assert.equal(measurements, 1);
-    probes = 0;
-    await pipeline(port, Array(5000).fill('/live') as string[], () => false);
-    assert.ok(probes <= 10, `${probes} of 5000 were answered`);
-  } finally {
-    server.close();
-  }
+  const server = await serveHealth({ port, host: '127.0.0.1' }, { health: () => STARTING, metricsText: measure });
+  t.after(() => server.close());
+  const twice = 'GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(2);
+  for (const text of await Promise.all([1, 2, 3].map(() => exchange(port, twice))))
+    assert.deepEqual(text.match(/measured/g), ['measured']);
+  assert.equal(measurements, 1);
+  await exchange(port, 'GET / HTTP/1.1\r\n\r\n'.repeat(3000));
+  await exchange(port, `POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(3000)}`);
+  assert.equal(parsed, 6);
 });
 
 test('probes and scrapes are answered over HTTP', () =>

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { startQuorate, Cluster, Paxtor, type Quorate, type QuorateOptions, type StoreError } from '../../kv/index.ts';
 import { realEnv } from '../../runtime/env.ts';
-import { LocalNode } from '../../runtime/index.ts';
+import { atom, LocalNode } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
-import { runWithFewHandles } from '../kit/programs.ts';
+import { hasErlang, runWithFewHandles, startErlang } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 
 const PLACED = new URL('../fixtures/placed.js', import.meta.url).href;
@@ -242,4 +242,36 @@ const ONE_HANDLE = `
 
 test('who runs out of file handles while it takes a folder does not keep itself out', async (t) => {
   assert.equal(await runWithFewHandles(t, ONE_HANDLE), 'EMFILE []\n');
+});
+
+test('who is no node of ours gets no proof from the new thread under a name that was reserved, or ours', async (t) => {
+  if (!hasErlang(t)) return;
+  const node = await LocalNode.start({ ...NODE, name: ALONE.name });
+  t.after(() => node.stop());
+  const names = ['reserved@127.0.0.1', 'former@127.0.0.1', 'free@127.0.0.1'] as const;
+  await node.scheduler.outside.reserveNames([atom(names[0])]);
+  const former = await LocalNode.start({ ...NODE, name: names[1], threads: 0 });
+  assert.ok(await node.connect(former.name));
+  await former.stop();
+  const erlang = { cookie: NODE.cookie, epmdPort: NODE.epmd.port, run: 'io:format("up~n").' };
+  await Promise.all(names.map((name) => startErlang(t, { ...erlang, name }).printed(/up/)));
+  const replaced = new Promise((resolve) => node.on('thread', (_, what) => what !== 'lost' && resolve(null)));
+  node.killThread(node.systemThread);
+  await replaced;
+  const refused = new Set<string>();
+  node.on('unreachable', (name, reason) => reason === 'reserved_name' && refused.add(name));
+  await until(async () => {
+    const connected = await Promise.all(names.map((name) => node.connect(name)));
+    assert.deepEqual(connected.slice(0, 2), [false, false]);
+    return connected[2] === true && refused.size === 2;
+  });
+});
+
+test('nodes that were looked up are dialled by the new thread too', async (t) => {
+  const name = 'found@127.0.0.1';
+  const a = await start(t, { join: () => [name] });
+  await loseThread(a);
+  const found = await LocalNode.start({ ...NODE, name, threads: 0 });
+  t.after(() => found.stop());
+  await until(() => found.nodes().includes(ALONE.name), 'its dial', 60_000);
 });

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LogLimit } from '../../runtime/node/log-limit.ts';
+import { logReports } from '../../runtime/node/logger.ts';
+import { distChannel } from '../../runtime/channels.ts';
+import { atom } from '../../runtime/term/atom.ts';
 import { plainLines, plainText } from '../../runtime/plain-text.ts';
 
 test('characters that a terminal obeys are shown by their number, others as they are', () => {
@@ -22,4 +25,13 @@ test('the same line comes once a minute, and only so many different ones', () =>
   assert.equal(flood.length, 48);
   now = 60_000;
   assert.equal(limit.admits('a'), true);
+});
+
+test('a flood of wrong proofs does not hide that a node has lost its name', (t) => {
+  const lines: string[] = [];
+  const log = (_level: string, text: string): number => lines.push(text);
+  t.after(logReports(atom('a@h'), 1, log, () => 0));
+  for (let i = 0; i < 100; i++) distChannel.publish({ node: 'a@h', peer: `n${i}@h`, code: 'bad_cookie', message: '' });
+  distChannel.publish({ node: 'a@h', peer: 'a@h', code: 'out_of_reach', message: 'taken' });
+  assert.deepEqual(lines.slice(50), ['out_of_reach: taken']);
 });
