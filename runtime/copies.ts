@@ -41,7 +41,7 @@ export function describeCopies(): string {
   const remedy =
     new Set(places).size > 1
       ? 'install one for all (npm ls quorate)'
-      : 'have it loaded by Node, not bundled or reset (in Next.js: serverExternalPackages)';
+      : 'have it loaded by Node, not bundled or reset (in Next.js: serverExternalPackages), and install only one (npm ls quorate)';
   return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${listed()}; ${remedy}`;
 }
 

@@ -76,7 +76,7 @@ export const OPTIONS: readonly OptionRow[] = [
     value: 'TEXT',
     help: 'shared secret of the cluster (default: made at the first start)',
     commands: ['node', ...ASK],
-    check: filled,
+    check: (value) => (value === '' ? 'needs a text' : undefined),
   },
   {
     name: 'cookie-file',

@@ -32,7 +32,7 @@ import { refusalOf, type BucketUp, type ClusterCall } from './calls.ts';
 import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
 import { Subscribers } from './subscribers.ts';
-import { explainOutOfHandles, explainStorages, explainStuck } from './words/explain.ts';
+import { explainOutOfHandles, explainPartitions, explainStorages, explainStuck } from './words/explain.ts';
 import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
 import { knowPeer, lastingNames } from './peers.ts';
@@ -352,7 +352,12 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #tellStatus(status: ClusterStatus): void {
     if (equalTerms(status, this.#told)) return;
     this.#told = status;
-    const sight = sightAfter(this.#sight, status, explainStuck(this.#state));
+    const isAtOdds = [...this.#state.running.keys()].some((bucket) => explainPartitions(this.#state, bucket) !== null);
+    const sight = sightAfter(
+      this.#sight,
+      isAtOdds ? { ...status, hasQuorum: false } : status,
+      explainStuck(this.#state),
+    );
     // a node that stops no longer sees what its buckets waited for
     const line = this.#state.isStopping ? null : statusLine(this.#sight, sight);
     if (line !== null) {

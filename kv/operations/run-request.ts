@@ -4,6 +4,7 @@
  * without a quorum, and waiting for a proposer that is being restarted. A bucket that does not run on this node rejects
  * with `no_bucket`.
  */
+import { describeCopies } from '../../runtime/copies.ts';
 import type { Env } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { scheduler } from '../../runtime/node/default.ts';
@@ -151,7 +152,11 @@ export function presentScheduler(): Scheduler {
     return scheduler();
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    throw new StoreError('no_node', 'not-applied', 'no node runs in this thread: start one with startQuorate first');
+    throw new StoreError(
+      'no_node',
+      'not-applied',
+      `no node runs in this thread: start one with startQuorate first${describeCopies()}`,
+    );
   }
 }
 

@@ -2,6 +2,7 @@
  * The node's log: what the diagnostics channels say about processes of this node, as lines for people. With the report
  * as a field; by default to stderr.
  */
+import { inspect } from 'node:util';
 import {
   crashChannel,
   distChannel,
@@ -22,6 +23,7 @@ import type { Atom } from '../term/atom.ts';
 import { describeValue } from '../term/describe-value.ts';
 import { explainReason, isThrown, nameOf } from '../term/explain.ts';
 import { pidThread, type Pid } from '../term/pid.ts';
+import { showAs } from '../term/show.ts';
 import { isTagged } from '../term/tuple.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { LogLimit } from './log-limit.ts';
@@ -37,13 +39,20 @@ export function createTextLogger(write: (text: string) => void, now: () => numbe
   return (level, text) => write(`${new Date(now()).toISOString()} ${level} ${text}\n`);
 }
 
+/** `console` prints these too, and of an atom or an error whatever a peer has put into it. */
+function fieldsOf(report: object): object {
+  const fields = { report };
+  showAs(fields, () => plainLines(inspect({ report })));
+  return fields;
+}
+
 /** Logs what concerns processes and connections of that node until the returned function is called. */
 export function logReports(node: Atom, creation: number, logger: Logger, now: () => number): () => void {
   // a flood of one code hides no other
   const [lines, codes] = [new LogLimit(now), new LogLimit(now)];
   const crashes = new KnownCrashes();
   const log = (level: LogLevel, report: object, text: string): void =>
-    writeLog(logger, level, plainLines(text, LINE_CHARACTERS_MAX), { report });
+    writeLog(logger, level, plainLines(text, LINE_CHARACTERS_MAX), fieldsOf(report));
   const isOurs = (pid: Pid): boolean => pid.nodeAtom === node && pid.creation === creation;
   const onCrash = (report: CrashReport): void => {
     if (!isOurs(report.pid)) return;

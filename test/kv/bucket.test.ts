@@ -142,7 +142,8 @@ test('the cluster process is restarted: the buckets go on, keep their boots, and
     const [a, b, c] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
     await killAndWait(a, '$cluster.Acceptor');
-    assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 });
+    // the new one has not heard of the others yet
+    assertAnswer(await PaxosKV.get('kept', { noQuorum: 'retry' }), { ok: true, value: 1 });
     await settled(a, b, c);
     await b.stop();
     await c.stop();

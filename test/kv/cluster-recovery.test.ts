@@ -162,3 +162,12 @@ test('a member that runs with a new state folder is not asked to be started', ()
     await eventually(() => /n2@\S+ and n3@\S+ came back .* give them the folders that they had last/.test(waits()));
     assert.doesNotMatch(waits(), /start n/);
   }));
+
+test('founders that run a bucket with different partitions say so, and that there is no quorum', () =>
+  withInside(async (cluster) => {
+    const start = (partitions: number): Promise<Quorate> =>
+      cluster.start(partitions, { buckets: [{ bucket: 'PaxosKV', partitions }] });
+    const [a] = await Promise.all([start(1), start(2)]);
+    await eventually(() => /partitions is 1 here, 2 on n2/.test(a.health().waits.join()));
+    await eventually(() => cluster.log.findLast((line) => line.includes('[quorum:'))?.includes('quorum:no') === true);
+  }));

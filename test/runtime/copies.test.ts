@@ -81,3 +81,10 @@ test('side by side, each with a node of its own, they work, and the warning can 
   assert.equal(await program.ended(), 0, program.output());
   assert.equal(program.output(), 'mine\nmine\ndone\n');
 });
+
+test('the store of a copy that has no node says so too', async (t) => {
+  const body = `const { PaxosKV } = await import('${new URL('../../kv/index.js', import.meta.url).href}');
+    await PaxosKV.get('key').then(console.log, console.log);`;
+  const [program] = run(t, body);
+  await program.printed(/no node runs.*It may be of another copy/);
+});

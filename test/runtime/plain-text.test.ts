@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { format } from 'node:util';
+import { LocalNode } from '../../runtime/index.ts';
+import { GenServer } from '../../supervisors/index.ts';
 import { LogLimit } from '../../runtime/node/log-limit.ts';
 import { logReports } from '../../runtime/node/logger.ts';
 import { distChannel } from '../../runtime/channels.ts';
@@ -34,4 +37,15 @@ test('a flood of wrong proofs does not hide that a node has lost its name', (t) 
   for (let i = 0; i < 100; i++) distChannel.publish({ node: 'a@h', peer: `n${i}@h`, code: 'bad_cookie', message: '' });
   distChannel.publish({ node: 'a@h', peer: 'a@h', code: 'out_of_reach', message: 'taken' });
   assert.deepEqual(lines.slice(50), ['out_of_reach: taken']);
+});
+
+test('what console prints of the fields of a line has no control characters either', async (t) => {
+  let printed = '';
+  const print = (...args: unknown[]): string => (printed += format(...args));
+  const node = await LocalNode.start({ threads: 0, logger: { info: print, warn: print, error: print } });
+  t.after(() => node.stop());
+  class Idle extends GenServer<undefined> {}
+  await GenServer.stop(await Idle.start(), atom('\u001b[2J\r'));
+  assert.match(printed, /reason: .*\[2J/);
+  assert.doesNotMatch(printed.replaceAll('\n', ''), /\p{Cc}/u);
 });

@@ -213,6 +213,8 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
   (state, bucket) => {
     const own = newestOf(state.record.system);
     if (own === null) return explainCluster(state);
+    const odds = explainPartitions(state, bucket);
+    if (odds !== null) return odds;
     const newest = newestOf(chainOf(state.record, bucket));
     if (newest === null) {
       const needed = quorumSize(own.seats);
@@ -220,9 +222,6 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
         ? `bucket ${bucket} is about to be founded`
         : `bucket ${bucket} is not founded: ${needed} nodes of the cluster have to run it (a new one: see docs/deploy.md)`;
     }
-    const here = state.running.get(bucket);
-    const refusal = here === undefined ? null : partitionsRefusal(newest, here.partitions);
-    if (refusal !== null) return refusal;
     if (resetsOf(newest) < resetsOf(own)) return `bucket ${bucket} is about to go on with what the survivors hold`;
     return (
       explainQuorum(state, own, bucket, newest) ??
@@ -231,6 +230,22 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
     );
   },
 );
+
+/** Why a bucket cannot work with as many partitions as it has here; null: that is not what it waits for. */
+export function explainPartitions(state: ClusterState, bucket: string): string | null {
+  const [own, here] = [newestOf(state.record.system), state.running.get(bucket)];
+  if (own === null || here === undefined) return null;
+  const newest = newestOf(chainOf(state.record, bucket));
+  if (newest !== null) return partitionsRefusal(newest, here.partitions);
+  const others = own.members.flatMap((member) => {
+    const there = bucketThere(state, bucket, member);
+    return there?.running === true && there.partitions !== here.partitions
+      ? `${there.partitions} on ${member.name}`
+      : [];
+  });
+  if (others.length === 0 || bucketRunners(state, own, bucket).length >= quorumSize(own.seats)) return null;
+  return `bucket ${bucket} is not founded: partitions is ${here.partitions} here, ${list(others)}; give all nodes the same`;
+}
 
 /** Are enough members here to tell what was decided to those that forgot it? */
 function hasWhatWasDecided(state: ClusterState, own: Config, bucket: string, newest: Config): boolean {

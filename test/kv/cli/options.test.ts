@@ -81,7 +81,7 @@ const wrong: readonly (readonly [args: string, words: RegExp])[] = [
   ['node 1 --join a@b,,c@d', /--join must be a node name/],
   ['node 1 --repl --no-repl', /exclude each other/],
   ['node 1 --repl --eval 1', /exclude each other/],
-  ['node 1 --cookie=', /--cookie must be 1 to 255/],
+  ['node 1 --cookie=', /--cookie needs a text/],
   ['node 1 --cookie c --cookie-file f', /--cookie and --cookie-file exclude each other/],
   ['node 1 --state-dir=', /--state-dir needs a path/],
   ['reset --cookie x', /--cookie does not go with reset/],
