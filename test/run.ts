@@ -97,8 +97,8 @@ interface Outcome {
   readonly failed: readonly string[];
 }
 
-/** These read the compiler's output, change it, or import the package by its name. */
-const AS_COMPILED = /^dist.test.(?:sim|tooling|docs|types|http-api)\b/;
+/** These read the compiler's output, change it, look for its names in stacks, or import the package by its name. */
+const AS_COMPILED = /^dist.test.(?:sim|tooling|docs|types|http-api|kv.trust-helpers)\b/;
 
 /** Runs the files while the library, and the programs that they start, come from bundles. */
 async function runBundled(files: readonly string[], options: readonly string[]): Promise<Outcome> {

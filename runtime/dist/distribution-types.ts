@@ -8,7 +8,7 @@ import type { QuorateError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
 import type { Transport } from '../transport/transport.ts';
-import type { Admission } from './admission.ts';
+import type { Admission } from '../admission.ts';
 import type { NodeDirectory } from './node-directory.ts';
 
 export interface PeerInfo {

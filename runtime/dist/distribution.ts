@@ -29,7 +29,7 @@ import type { NodeSet, NodeSetEffect, NodeSetEvent } from './node-set.ts';
 import { assertNodeName } from './node-name.ts';
 import { Rounds } from './rounds.ts';
 import { NO_EVENTS } from '../transport/transport.ts';
-import { createAdmission, isReserved, noteCookie, noteProved, type Admission } from './admission.ts';
+import { createAdmission, isReserved, noteCookie, noteProved, type Admission } from '../admission.ts';
 import { Route } from './route.ts';
 import { Unanswered } from './unanswered.ts';
 import type { Env } from '../env.ts';

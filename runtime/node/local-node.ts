@@ -24,7 +24,7 @@ import type {
 import { nameAtom, NONODE, type Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { makePid, type Pid } from '../term/pid.ts';
-import { noteProved } from '../dist/admission.ts';
+import { noteProved } from '../admission.ts';
 import type { NodeControl, ThreadStats } from '../thread/control.ts';
 import { NodeThread } from '../thread/node-thread.ts';
 import type { OpenWorkers } from '../thread/pool.ts';

@@ -2,7 +2,7 @@
 import { MessageChannel } from 'node:worker_threads';
 import { sleep } from '../env.ts';
 import { distChannel } from '../channels.ts';
-import { createAdmission, noteCookie, type Admission } from '../dist/admission.ts';
+import { createAdmission, noteCookie, type Admission } from '../admission.ts';
 import { createResolveDirectory } from '../dist/node-directory.ts';
 import { fromPlainError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';

@@ -7,7 +7,7 @@ import type { ExitKind } from '../process/crash.ts';
 import * as Comlink from 'comlink';
 import adapter from 'comlink/dist/umd/node-adapter.js';
 import type { MessagePort } from 'node:worker_threads';
-import type { Admission } from '../dist/admission.ts';
+import type { Admission } from '../admission.ts';
 import type { PlainError } from '../errors.ts';
 import type { TlsOptions } from '../transport/tls.ts';
 import type { Placement } from '../process/self.ts';

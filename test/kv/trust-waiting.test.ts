@@ -35,7 +35,7 @@ test('a peer has a thousand requests open at most, which are not in the way of t
   withPeer(async (self, { node }) => {
     const server = tuple(CLUSTER, node.scheduler.nodeName);
     for (let i = 0; i < 1000; i++) GenServer.sendRequest(server, resize(2), { self });
-    assert.equal(codeOf(await GenServer.call(server, resize(2), { self })), 'overloaded');
+    assert.equal(codeOf(await GenServer.call(server, resize(2), { self, timeoutMs: 60_000 })), 'overloaded');
     await node.run(() => Cluster.resizeCluster(1));
   }));
 

@@ -4,7 +4,7 @@
  *
  * Only nodes of our kind may use the names that the store above declares as its cluster's, and, for dialling, those of
  * nodes that were connected before. A name that is dialled while nobody holds it is open to whoever registers it first,
- * and an Erlang node's proof, given to the wrong one, opens other nodes (handshake.ts).
+ * and an Erlang node's proof, given to the wrong one, opens other nodes (dist/handshake.ts).
  */
 
 /** Of nodes that were connected; the oldest is forgotten for one more. */
