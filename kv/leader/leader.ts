@@ -7,7 +7,7 @@ import { currentSelf } from '../../runtime/process/context.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey, encodeValue } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
-import type { Hold } from '../locks/hold.ts';
+import type { Hold, TicketHold } from '../locks/hold.ts';
 import { assertLockOptions, type LockOptions } from '../locks/lock-options.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { obtain } from '../locks/obtain.ts';
@@ -55,7 +55,7 @@ async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): 
   const isFenced = options.takeover === 'fenced';
   const wanted = { key: lockKeyOf(name), owner: null, permits: 1, manner: 'wait', isFenced, onLost } as const;
   const wait = { ...options, signal: AbortSignal.any(ends) };
-  const hold = (await obtain(of, presentScheduler(), wait, { ...wanted, role: 'leader' })) as Hold;
+  const hold = (await obtain(of, presentScheduler(), wait, { ...wanted, role: 'leader' })) as TicketHold;
   const leadership = new Leading<T>(name, hold, ofCaller);
   try {
     await leadership.proclaim(value);
@@ -77,11 +77,11 @@ class Leading<T> implements Leadership<T> {
   #saying: Promise<unknown> = Promise.resolve();
   readonly #forgetCaller: () => void;
 
-  constructor(name: unknown, hold: Hold, ofCaller: AbortSignal | undefined) {
+  constructor(name: unknown, hold: TicketHold, ofCaller: AbortSignal | undefined) {
     this.#name = name;
     this.hold = hold;
-    this.#forgetCaller = onAbort(ofCaller, () => void hold.release());
-    if (ofCaller?.aborted === true) void hold.release();
+    this.#forgetCaller = onAbort(ofCaller, () => void hold.releaseForEnded());
+    if (ofCaller?.aborted === true) void hold.releaseForEnded();
   }
 
   proclaim(value: T): Promise<void> {

@@ -148,6 +148,12 @@ export class TicketHold implements Hold {
     return this.release();
   }
 
+  /** Gives it back for a process that has ended: timers and requests that this has begun are told first. */
+  releaseForEnded(): Promise<void> {
+    if (this.#state !== 'released') this.#end(this.#lossOf('ended'));
+    return this.release();
+  }
+
   onEvent(event: HoldEvent): void {
     if (this.#state === 'lost' || this.#state === 'released') return;
     if (event.kind === 'sure') this.#state = 'held';
@@ -159,11 +165,14 @@ export class TicketHold implements Hold {
       this.#untilMs = this.#tidings.env.now() + event.leftMs;
     } else if (event.kind === 'lost') {
       this.#state = 'lost';
-      const text = `the lock of ${describeValue(this.key)} was lost: ${LOSS[event.reason]}`;
-      const error = new StoreError('lock_lost', 'unknown', text);
+      const error = this.#lossOf(event.reason);
       this.#end(error);
       this.#onLost(error);
     }
+  }
+
+  #lossOf(reason: LossReason): StoreError {
+    return new StoreError('lock_lost', 'unknown', `the lock of ${describeValue(this.key)} was lost: ${LOSS[reason]}`);
   }
 
   #end(why: StoreError): void {

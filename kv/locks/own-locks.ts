@@ -1,4 +1,5 @@
 /** A process has a lock once, however often it asks for it: each call gets a hold of its own on the one ticket. */
+import { onAbort } from '../../runtime/on-abort.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { KeyMap } from '../key-map.ts';
@@ -35,7 +36,12 @@ export async function lockOnce(of: string, self: Self, options: WaitForLock, wan
     if (own.count++ === 0) own.asked.hold.catch(forget);
     return { hold: own.asked.hold, cancel: () => void (leave() && own.asked.cancel()) };
   })) as TicketHold;
-  return new OwnHold(hold, () => (leave() ? hold.release() : Promise.resolve()));
+  const unlisten = onAbort(self.signal, () => void hold.releaseForEnded());
+  if (self.signal.aborted) void hold.releaseForEnded();
+  return new OwnHold(hold, () => {
+    unlisten();
+    return leave() ? hold.release() : Promise.resolve();
+  });
 }
 
 class OwnHold implements Hold {

@@ -18,7 +18,7 @@ import { PaxosKV } from '../keys/paxos-kv.ts';
 import { pause } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
 import { guard, shielded } from '../server/gate.ts';
-import { runJob, takeForDead, type Job } from './job.ts';
+import { describeEnd, runJob, takeForDead, type Job } from './job.ts';
 import {
   agreeOn,
   decide,
@@ -108,7 +108,10 @@ export class Instance {
       this.#begun.delete(ref.key);
       // one that ended in peace has said itself what became of it
       const lost = begun === undefined ? this.#runOfLost(ref) : reason === Exit.normal ? undefined : begun.run;
-      if (lost !== undefined) self.spawn(shielded((own) => this.#bury(own, lost)));
+      // while the node stops, so may what the job is linked to
+      const hasFailed = begun !== undefined && this.#at.whereis(STOPPING) === undefined;
+      if (lost !== undefined)
+        self.spawn(shielded((own) => this.#bury(own, lost, hasFailed ? describeEnd(reason) : null)));
       this.#lookWhetherOver();
     }
   }
@@ -203,8 +206,8 @@ export class Instance {
   }
 
   /** A record that has it afterwards has come back from its copy: then it is watched again. */
-  async #bury(own: Self, run: Run): Promise<void> {
-    await takeForDead(own, this.#wanted.name, run);
+  async #bury(own: Self, run: Run, failure: string | null): Promise<void> {
+    await takeForDead(own, this.#wanted.name, run, failure);
     this.#watched.delete(keyOf(run));
   }
 

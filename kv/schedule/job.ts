@@ -4,6 +4,7 @@ import { onAbort } from '../../runtime/on-abort.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { showSafely } from '../../runtime/term/describe.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
+import { explainReason } from '../../runtime/term/explain.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import { runWithLocks, type LockedFunction } from '../locks/with-locks.ts';
@@ -149,12 +150,17 @@ function overdue(told: AbortSignal): Promise<never> {
   );
 }
 
-/** Whoever ran it is not heard any more. Once the lock is free it does not run either. */
-export async function takeForDead(self: Self, name: string, run: Run): Promise<void> {
+/** Of a job whose process was ended, as by the link to a task of its own. */
+export function describeEnd(reason: unknown): string {
+  return showSafely(() => explainReason(reason).text, ERROR_CHARACTERS_MAX);
+}
+
+/** Whoever ran it is not heard any more, or has ended by `failure`. Once the lock is free it does not run either. */
+export async function takeForDead(self: Self, name: string, run: Run, failure: string | null): Promise<void> {
   const { env } = presentScheduler();
   try {
     await underLock(lockKeyOf(name, run.lock), () =>
-      changeRecord(self, name, (record) => record && bury(record, run, env.systemTime())),
+      changeRecord(self, name, (record) => record && bury(record, run, env.systemTime(), failure)),
     );
   } catch (error) {
     // this node stops: the others do it

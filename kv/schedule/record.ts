@@ -184,9 +184,10 @@ export function begin(record: ScheduleRecord, who: Claim): ScheduleRecord {
   return { ...record, running: record.running.map((run) => (run === taken ? { ...run, isPending: false } : run)) };
 }
 
-/** Its runner is lost. */
-export function bury(record: ScheduleRecord, who: Claim, nowMs: number): ScheduleRecord {
-  return runOf(record, who)?.isPending === true ? giveBack(record, who, nowMs) : end(record, who, 'died', null, nowMs);
+/** Its runner is lost; or, with an `error`, only the process of the job has failed. */
+export function bury(record: ScheduleRecord, who: Claim, nowMs: number, error: string | null): ScheduleRecord {
+  if (runOf(record, who)?.isPending === true) return giveBack(record, who, nowMs);
+  return end(record, who, error === null ? 'died' : 'failed', error, nowMs);
 }
 
 export function runOf({ running }: ScheduleRecord, { runner, claim }: Claim): Run | undefined {

@@ -120,14 +120,17 @@ export class Runner {
     const self = this.#self;
     self.trapExit(true);
     holds.set(self.pid.key, hold);
-    self.signal.addEventListener('abort', () => holds.delete(self.pid.key));
+    self.signal.addEventListener('abort', () => {
+      holds.delete(self.pid.key);
+      void hold.releaseForEnded();
+    });
     castTo(self, NAMES_SERVER, { kind: 'runs', key: encodedLockKeyOf('Paxtor.name', this.#job.key), runner: self.pid });
     const { reason, left, answer = AGAIN } = await this.#live(hold);
     await keep(self, hold, this.#job.key, left);
     const isMoved = reason === NODE_STOPS || isTagged(reason, MOVED, 2);
     const next = isMoved && this.#parent === null ? await this.#aside((own) => startNext(own, this.#job)) : null;
     // the lock is free before anybody knows, so that the next use can start it again
-    await hold.release();
+    await hold.releaseForEnded();
     if (next !== null) await this.#aside((own) => askRunner(own, next, WHERE, START_MS));
     await answerAll(self, answer);
     return reason;
