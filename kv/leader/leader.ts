@@ -80,8 +80,12 @@ class Leading<T> implements Leadership<T> {
   constructor(name: unknown, hold: TicketHold, ofCaller: AbortSignal | undefined) {
     this.#name = name;
     this.hold = hold;
-    this.#forgetCaller = onAbort(ofCaller, () => void hold.releaseForEnded());
-    if (ofCaller?.aborted === true) void hold.releaseForEnded();
+    const onEnd = (): void => {
+      hold.onHolderEnd();
+      void hold.release();
+    };
+    this.#forgetCaller = onAbort(ofCaller, onEnd);
+    if (ofCaller?.aborted === true) onEnd();
   }
 
   proclaim(value: T): Promise<void> {

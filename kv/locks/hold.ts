@@ -82,7 +82,7 @@ export class TicketHold implements Hold {
   readonly #onLost: (error: StoreError) => void;
   /** Made when somebody looks at it: most locks are given back before. */
   #abort: AbortController | null = null;
-  #why: StoreError | null = null;
+  #why: (() => StoreError) | null = null;
   #state: HoldState = 'held';
   #untilMs = 0;
   #released: Promise<void> | null = null;
@@ -111,7 +111,7 @@ export class TicketHold implements Hold {
   get signal(): AbortSignal {
     if (this.#abort === null) {
       this.#abort = new AbortController();
-      if (this.#why !== null) this.#abort.abort(this.#why);
+      if (this.#why !== null) this.#abort.abort(this.#why());
     }
     return this.#abort.signal;
   }
@@ -148,10 +148,11 @@ export class TicketHold implements Hold {
     return this.release();
   }
 
-  /** Gives it back for a process that has ended: timers and requests that this has begun are told first. */
-  releaseForEnded(): Promise<void> {
-    if (this.#state !== 'released') this.#end(this.#lossOf('ended'));
-    return this.release();
+  /** Its process has ended: timers and requests that this has begun are told. It gives nothing back. */
+  onHolderEnd(): void {
+    if (this.#state === 'lost' || this.#state === 'released') return;
+    this.#state = 'released';
+    this.#end(() => this.#lossOf('ended'));
   }
 
   onEvent(event: HoldEvent): void {
@@ -159,14 +160,14 @@ export class TicketHold implements Hold {
     if (event.kind === 'sure') this.#state = 'held';
     else if (event.kind === 'ending') {
       const text = `this node stops, and the lock of ${describeValue(this.key)} is given back soon`;
-      this.#end(new StoreError('stopped', 'unknown', text));
+      this.#end(() => new StoreError('stopped', 'unknown', text));
     } else if (event.kind === 'doubtful') {
       this.#state = 'doubtful';
       this.#untilMs = this.#tidings.env.now() + event.leftMs;
     } else if (event.kind === 'lost') {
       this.#state = 'lost';
       const error = this.#lossOf(event.reason);
-      this.#end(error);
+      this.#end(() => error);
       this.#onLost(error);
     }
   }
@@ -175,8 +176,9 @@ export class TicketHold implements Hold {
     return new StoreError('lock_lost', 'unknown', `the lock of ${describeValue(this.key)} was lost: ${LOSS[reason]}`);
   }
 
-  #end(why: StoreError): void {
+  /** The error is made for who looks: a process may end with a hundred thousand locks. */
+  #end(why: () => StoreError): void {
     this.#why ??= why;
-    this.#abort?.abort(this.#why);
+    this.#abort?.abort(this.#why());
   }
 }

@@ -36,8 +36,8 @@ export async function lockOnce(of: string, self: Self, options: WaitForLock, wan
     if (own.count++ === 0) own.asked.hold.catch(forget);
     return { hold: own.asked.hold, cancel: () => void (leave() && own.asked.cancel()) };
   })) as TicketHold;
-  const unlisten = onAbort(self.signal, () => void hold.releaseForEnded());
-  if (self.signal.aborted) void hold.releaseForEnded();
+  const unlisten = onAbort(self.signal, () => hold.onHolderEnd());
+  if (self.signal.aborted) hold.onHolderEnd();
   return new OwnHold(hold, () => {
     unlisten();
     return leave() ? hold.release() : Promise.resolve();

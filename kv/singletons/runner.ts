@@ -122,15 +122,16 @@ export class Runner {
     holds.set(self.pid.key, hold);
     self.signal.addEventListener('abort', () => {
       holds.delete(self.pid.key);
-      void hold.releaseForEnded();
+      hold.onHolderEnd();
     });
     castTo(self, NAMES_SERVER, { kind: 'runs', key: encodedLockKeyOf('Paxtor.name', this.#job.key), runner: self.pid });
     const { reason, left, answer = AGAIN } = await this.#live(hold);
     await keep(self, hold, this.#job.key, left);
     const isMoved = reason === NODE_STOPS || isTagged(reason, MOVED, 2);
     const next = isMoved && this.#parent === null ? await this.#aside((own) => startNext(own, this.#job)) : null;
+    hold.onHolderEnd();
     // the lock is free before anybody knows, so that the next use can start it again
-    await hold.releaseForEnded();
+    await hold.release();
     if (next !== null) await this.#aside((own) => askRunner(own, next, WHERE, START_MS));
     await answerAll(self, answer);
     return reason;
