@@ -7,6 +7,7 @@ import { writeOrLose } from '../../runtime/log.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
+import { isCleanExit } from '../../runtime/process/crash.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -69,7 +70,11 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
     while (status !== null) {
       const message = await self.receive();
       if (isTagged(message, GEN_CAST, 2)) emitNews(events, message[1] as ClusterNews, onStatus);
-      else if (isTagged(message, DOWN, 5)) break;
+      else if (isTagged(message, DOWN, 5)) {
+        // as with its thread: this node is in no quorum until the next one says so
+        if (!isCleanExit(message[4])) onStatus({ ...(last ?? status), hasQuorum: false, connected: 1 });
+        break;
+      }
     }
     self.demonitor(ref, { flush: true });
   }

@@ -188,9 +188,9 @@ export function makeCell(draft: Draft, before: Cell | null, b: Ballot, systemMs 
 
 /**
  * The oldest change whose proposer has a newer one here, if there is any: the newest of each is what its retry looks
- * for.
+ * for. But not the one before the newest, by which a watch tells whether it has missed any.
  */
 function dropOldest(history: Ballot[]): Ballot {
   const at = history.findLastIndex(({ proposer }, i) => history.findIndex((h) => h.proposer === proposer) < i);
-  return history.splice(at, 1)[0] ?? ZERO;
+  return history.splice(at > 1 ? at : -1, 1)[0] ?? ZERO;
 }

@@ -70,6 +70,11 @@ export class Tracks {
     for (const track of this.#tracks.values()) track.isOpen = true;
   }
 
+  /** All were looked at since, also those that had nothing new: what is missed from now on is another gap. */
+  close(): void {
+    for (const track of this.#tracks.values()) track.isOpen = false;
+  }
+
   /** Does a look at this cell (its newest change, and whether it is live) tell anything new? */
   isNews(key: Key, newest: Ballot, isLive: boolean): boolean {
     const track = this.#tracks.get(key);

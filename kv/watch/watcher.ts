@@ -169,6 +169,7 @@ export class Watcher {
     await this.#queue.push({ kind: 'gap', reason, ...key });
     this.#tracks.open();
     await this.#look(false);
+    this.#tracks.close();
   }
 
   async #tell(key: Key, told: readonly Told[]): Promise<void> {

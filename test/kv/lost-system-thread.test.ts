@@ -275,3 +275,10 @@ test('nodes that were looked up are dialled by the new thread too', async (t) =>
   t.after(() => found.stop());
   await until(() => found.nodes().includes(ALONE.name), 'its dial', 60_000);
 });
+
+test('while it is away there is no quorum', async (t) => {
+  const a = await start(t);
+  await loseThread(a);
+  assert.equal(a.status?.hasQuorum, false);
+  assert.ok((await a.waitForQuorum()).hasQuorum);
+});

@@ -53,6 +53,19 @@ describe('a watcher', () => {
     assert.deepEqual(watched(a, b, a, b, c, b, gone, c, again, gone), ['a', 'b', 'c', 'erased', 'again']);
   });
 
+  it('tells the true gaps, and no others, however many have written the key before', () => {
+    let before: Cell | null = null;
+    for (let proposer = 1; proposer < 40; proposer++) {
+      const write = (n: number, over: Cell | null): Cell =>
+        makeCell(live(n), over, { ...ballot(3 * proposer + n), proposer });
+      const first = write(1, before);
+      const second = write(2, first);
+      assert.deepEqual(watched(first, second), [1, 2]);
+      assert.deepEqual(watched(before, second).slice(-2), ['gap missed', 2]);
+      before = second;
+    }
+  });
+
   it('tells nothing of a key that is not there', () => {
     assert.deepEqual(watched(null), []);
     assert.deepEqual(watched(gone), []);
@@ -109,6 +122,18 @@ describe('a learner', () => {
     learned.forgotten('k');
     await turn();
     assert.deepEqual(lists, [['k', cells[0], 'k', cells[1], 'k', cells[3], 'k', null]]);
+  });
+
+  it('finds all that was offered also when the history is full of former writers', async () => {
+    const all: Cell[] = [];
+    for (let round = 1; round <= 24; round++)
+      all.push(makeCell(live(round), all.at(-1) ?? null, { ...ballot(round), proposer: Math.min(round, 20) }));
+    const learned = new Learned(realEnv);
+    const lists = fed(learned);
+    for (const [i, cell] of all.slice(20).entries()) learned.offered(accept(cell, 21 + i));
+    learned.learned('k', all[23] as Cell);
+    await turn();
+    assert.deepEqual(lists, [all.slice(20).flatMap((cell) => ['k', cell])]);
   });
 
   it('has no work with those who watch other keys', async (t) => {

@@ -224,6 +224,24 @@ test('what was changed while hints were lost is found by looking, and the change
   });
 });
 
+test('a gap of a prefix does not stand for a later one of a key that had not changed', async () => {
+  await withInside(async (cluster) => {
+    const [a, b] = await startThree(cluster);
+    await Register.set('key', 1);
+    const watching = PaxosKV.watch({ prefix: 'k' });
+    assert.deepEqual(await told(watching), ['key', 1]);
+    await killed(a, 'PaxosKV.Learner');
+    assert.equal(await told(watching), 'gap: restarted');
+    await Register.set('kin', 1);
+    assert.deepEqual(await told(watching), ['kin', 1]);
+    Object.assign(localBucket(a.node.scheduler, 'PaxosKV') ?? assert.fail(), { learner: null });
+    for (const value of [2, 3]) await b.node.run(() => Register.set('key', value));
+    // a look between the two finds 2
+    assert.notDeepEqual(await told(watching), ['key', 3]);
+    await watching.return?.();
+  });
+});
+
 test('a reader that does not keep up costs a bounded number of events, finds a gap, and then the present value', async () => {
   await withInside(async (cluster) => {
     await startThree(cluster);

@@ -174,10 +174,14 @@ export class Learned {
     const newest = newestChange(cell);
     if (!isLower(offered.last, newest)) return [];
     const line = [cell];
-    for (const ballot of historyOf(cell).slice(1)) {
-      if (!isLower(offered.last, ballot)) break;
-      const before = offered.cells.find((one) => sameBallot(newestChange(one), ballot));
-      if (before !== undefined) line.unshift(before);
+    // a history may have holes behind its second ballot: each cell that is found leads on
+    let older = historyOf(cell).slice(1);
+    for (let ballot = older.shift(); ballot !== undefined && isLower(offered.last, ballot); ballot = older.shift()) {
+      const at = offered.cells.findIndex((one) => sameBallot(newestChange(one), ballot));
+      if (at < 0) continue;
+      const [before] = offered.cells.splice(at, 1) as [Cell];
+      line.unshift(before);
+      older = historyOf(before).slice(1);
     }
     offered.last = newest;
     offered.cells = [];

@@ -186,6 +186,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     replacements: [
       { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 3' },
       { module: 'change', from: 'history.findLastIndex(({ proposer }, i)', to: 'history.findIndex(({ proposer }, i)' },
+      { module: 'change', from: 'at > 1 ? at : -1', to: 'at' },
     ],
   },
   {
