@@ -84,7 +84,7 @@ export function readVariable(name: string, environment: NodeJS.ProcessEnv): stri
       throw new Error(`others than its owner can write ${file}: chmod go-w it`);
     const content = readFileSync(file, 'utf8').trim();
     // a secret that was not mounted must not leave the node without TLS, or with another cookie
-    if (content === '') throw new Error(`${file} is empty`);
+    if (!/[^\0]/.test(content)) throw new Error(`${file} is empty`);
     return content;
   } catch (error) {
     throw new BadArgumentError(`${name}_FILE: ${(error as Error).message}`);

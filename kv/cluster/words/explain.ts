@@ -146,7 +146,10 @@ function explainFounding(state: ClusterState): string {
 function foundersText(state: ClusterState): string {
   const { founders } = state.settings;
   if (founders.includes(state.record.name))
-    return "; it founds none, as it has bootstrap: 'join' or has lost a record in memory with its thread: if the cluster is gone, start the founders again as at first";
+    return (
+      "; it founds none, as it has bootstrap: 'join' or has lost a record in memory with its thread: " +
+      'if the cluster is gone, start the founders again as at first'
+    );
   const gone = 'only if those and their cluster are gone for good, give all nodes one list of founders that run';
   return `; that is for its founders, ${list(founders)}: ${gone}`;
 }

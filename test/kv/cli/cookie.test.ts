@@ -90,4 +90,5 @@ test('the command takes any cookie that the library takes, as the two lines of o
   assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: file }), cookie);
   writeFileSync(file, Buffer.alloc(32));
   refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /holds no cookie/);
+  assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file }), /is empty/);
 });
