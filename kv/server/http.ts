@@ -4,44 +4,53 @@ import type { Socket } from 'node:net';
 
 const CONNECTIONS_MAX = 100;
 const HEADERS_MS = 5000;
-/** Of a connection. Each request has a line, and so has each chunk of a body. */
-const LINES_MAX = 128;
-const BYTES_MAX = 128 * 1024;
+/** Of what a connection has sent and got no answer to. Each request has a line, and so has each chunk of a body. */
+const UNANSWERED_MAX: Readonly<Input> = { requests: 10, lines: 128, bytes: 128 * 1024 };
+
+interface Input {
+  requests: number;
+  lines: number;
+  bytes: number;
+}
 
 /**
- * It answers one request on each connection, and does not keep a program alive that is done. When it is full, who has
- * been silent for longest makes room.
+ * It does not keep a program alive that is done. When it is full, who has been silent for longest makes room.
+ * Connections are kept: so a node without a free file handle can still be looked at.
  */
 export async function createBoundedServer(onRequest: RequestListener): Promise<Server> {
   // loaded only where it is wanted
   const { createServer } = await import('node:http');
-  const open = new Set<Socket>();
-  const asked = new WeakSet<Socket>();
+  const open = new Map<Socket, Input>();
   const times = { headersTimeout: HEADERS_MS, requestTimeout: 2 * HEADERS_MS, connectionsCheckingInterval: 1000 };
   const server = createServer(times, (request, response) => {
     const { socket } = request;
-    if (asked.has(socket) || !open.delete(socket)) return;
-    asked.add(socket);
-    open.add(socket);
-    onRequest(request, response.setHeader('connection', 'close'));
+    const input = open.get(socket);
+    if (input === undefined || ++input.requests > UNANSWERED_MAX.requests) return void socket.destroy();
+    open.delete(socket);
+    open.set(socket, input);
+    response.once('finish', () => {
+      if (--input.requests === 0) input.lines = input.bytes = 0;
+    });
+    onRequest(request, response);
   });
   server.on('connection', (socket: Socket) => {
-    limitInput(socket);
-    open.add(socket.unref());
+    open.set(socket.unref(), limitInput(socket));
     socket.once('close', () => open.delete(socket));
-    const [longestSilent = socket] = open;
+    const [longestSilent = socket] = open.keys();
     if (open.size > CONNECTIONS_MAX) open.delete(longestSilent.destroy());
   });
   return server.unref();
 }
 
 /** Before Node's parser: that makes thousands of requests of one read, also when the first has closed the socket. */
-function limitInput(socket: Socket): void {
+function limitInput(socket: Socket): Input {
+  const input = { requests: 0, lines: 0, bytes: 0 };
   const parsers = socket.listeners('data');
-  let lines = 0;
   socket.removeAllListeners('data').on('data', (bytes: Buffer) => {
-    for (let at = 0; lines <= LINES_MAX && (at = bytes.indexOf('\n', at) + 1) > 0;) lines += 1;
-    if (lines > LINES_MAX || socket.bytesRead > BYTES_MAX) socket.destroy();
+    input.bytes += bytes.length;
+    input.lines += bytes.toString('latin1').split('\n', UNANSWERED_MAX.lines + 2).length - 1;
+    if (input.lines > UNANSWERED_MAX.lines || input.bytes > UNANSWERED_MAX.bytes) socket.destroy();
     if (!socket.destroyed) for (const parse of parsers) parse.call(socket, bytes);
   });
+  return input;
 }

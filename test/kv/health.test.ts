@@ -119,7 +119,7 @@ function exchange(port: number, request: string): Promise<string> {
   });
 }
 
-test('a connection gets one answer, many get it from one measurement, and a flood is not even parsed', async (t) => {
+test('many are answered from one measurement, a connection as often as it likes, and a flood is not even parsed', async (t) => {
   const port = await freePort();
   let [parsed, measurements] = [0, 0];
   const count = (): number => (parsed += 1);
@@ -127,18 +127,21 @@ test('a connection gets one answer, many get it from one measurement, and a floo
   t.after(() => unsubscribe('http.server.request.start', count));
   const measure = async (): Promise<string> => {
     measurements += 1;
-    await until(() => parsed === 6);
+    await until(() => parsed >= 6);
     return 'measured';
   };
   const server = await serveHealth({ port, host: '127.0.0.1' }, { health: () => STARTING, metricsText: measure });
   t.after(() => server.close());
-  const twice = 'GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(2);
+  const head = 'GET /metrics HTTP/1.1\r\nHost: x\r\n';
+  const twice = `${head}\r\n${head}Connection: close\r\n\r\n`;
   for (const text of await Promise.all([1, 2, 3].map(() => exchange(port, twice))))
-    assert.deepEqual(text.match(/measured/g), ['measured']);
+    assert.deepEqual(text.match(/measured/g), ['measured', 'measured']);
   assert.equal(measurements, 1);
   await exchange(port, 'GET / HTTP/1.1\r\n\r\n'.repeat(3000));
   await exchange(port, `POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(3000)}`);
   assert.equal(parsed, 6);
+  assert.equal(await exchange(port, `${head}\r\n`.repeat(11)), '');
+  for (let i = 0; i < 100; i++) await (await fetch(`http://127.0.0.1:${port}/live`)).text();
 });
 
 test('probes and scrapes are answered over HTTP', () =>
