@@ -101,26 +101,21 @@ interface Outcome {
 const AS_COMPILED = /^dist.test.(?:sim|tooling|docs|types|http-api|kv.trust-helpers)\b/;
 
 /** Runs the files while the library, and the programs that they start, come from bundles. */
-async function runBundled(files: readonly string[], options: readonly string[]): Promise<Outcome> {
+async function runBundled(files: readonly string[], run: (placed: readonly string[]) => number): Promise<number> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-bundled-'));
   // beside dist/, from where tests find the repository
   const joined = mkdtempSync(join(root, JOINED));
   const placeOf = (file: string): string => (AS_COMPILED.test(file) ? file : file.replace('dist', basename(joined)));
-  // the runner gets it too, and then the folders go
-  process.once('SIGINT', () => undefined);
-  try {
-    const stage = [join(testFolder, 'tooling', 'stage.js'), folder];
-    if (spawnSync(process.execPath, stage, { stdio: 'inherit' }).status !== 0) {
-      throw new Error('the package cannot be bundled: see above');
-    }
-    await (await import('./tooling/bundle.ts')).joinModules(joined);
-    process.env['QUORATE_PACKAGE'] = folder;
-    const { status, failed } = runTests(files.map(placeOf), options, FILES_AT_ONCE);
-    return { status, failed: files.filter((file) => failed.includes(placeOf(file))) };
-  } finally {
-    delete process.env['QUORATE_PACKAGE'];
-    for (const made of [folder, joined]) rmSync(made, { recursive: true, force: true });
+  process.once('exit', () => [folder, joined].forEach((made) => rmSync(made, { recursive: true, force: true })));
+  // the runner gets it too
+  process.once('SIGINT', () => process.exit(130));
+  const stage = [join(testFolder, 'tooling', 'stage.js'), folder];
+  if (spawnSync(process.execPath, stage, { stdio: 'inherit' }).status !== 0) {
+    throw new Error('the package cannot be bundled: see above');
   }
+  await (await import('./tooling/bundle.ts')).joinModules(joined);
+  process.env['QUORATE_PACKAGE'] = folder;
+  return run(files.map(placeOf));
 }
 
 function runTests(files: readonly string[], options: readonly string[], filesAtOnce: number): Outcome {
@@ -185,11 +180,14 @@ async function main(args: readonly string[]): Promise<number> {
   }
   if (isAll) process.env['QUORATE_TESTS'] = 'all';
   console.log(`${files.length} test files on Node ${process.version}`);
-  const mapped = ['--enable-source-maps', ...options];
-  const first = isWhole ? await runBundled(files, options) : runTests(files, mapped, FILES_AT_ONCE);
-  const isAgain = first.status !== 0 && first.failed.length > 0 && args.includes('--again');
-  if (isAgain) console.error(`\nFAILED the first time, and run once more: ${first.failed.join(' ')}`);
-  const { status } = isAgain ? runTests(first.failed, mapped, 1) : first;
+  if (!isWhole) options.unshift('--enable-source-maps');
+  const run = (placed: readonly string[]): number => {
+    const { status, failed } = runTests(placed, options, FILES_AT_ONCE);
+    if (status === 0 || failed.length === 0 || !args.includes('--again')) return status;
+    console.error(`\nFAILED the first time, and run once more: ${failed.join(' ')}`);
+    return runTests(failed, options, 1).status;
+  };
+  const status = isWhole ? await runBundled(files, run) : run(files);
   if (process.env['QUORATE_TESTS'] !== 'all') console.log(LEFT_OUT);
   return status;
 }

@@ -353,11 +353,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     if (equalTerms(status, this.#told)) return;
     this.#told = status;
     const isAtOdds = [...this.#state.running.keys()].some((bucket) => explainPartitions(this.#state, bucket) !== null);
-    const sight = sightAfter(
-      this.#sight,
-      isAtOdds ? { ...status, hasQuorum: false } : status,
-      explainStuck(this.#state),
-    );
+    const sight = sightAfter(this.#sight, { status, stuck: explainStuck(this.#state), isAtOdds });
     // a node that stops no longer sees what its buckets waited for
     const line = this.#state.isStopping ? null : statusLine(this.#sight, sight);
     if (line !== null) {

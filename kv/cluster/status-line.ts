@@ -9,12 +9,14 @@ export interface Sight {
   readonly status: ClusterStatus;
   /** What a bucket of this node waits for, with a quorum of nodes, that may never come. */
   readonly stuck: string | null;
+  /** Members cut a bucket into different partitions: they are connected, and make no quorum. */
+  readonly isAtOdds?: boolean;
 }
 
 /** A store that was stuck is so until it answers: the reason may have gone out of sight, with a node that stops. */
-export function sightAfter(before: Sight | null, status: ClusterStatus, stuck: string | null): Sight {
+export function sightAfter(before: Sight | null, now: Sight): Sight {
   const wasStuck = before !== null && before.status.hasQuorum && !isWorking(before);
-  return { status, stuck: stuck ?? (wasStuck && !isAnswered(status) ? 'too few members vote' : null) };
+  return { ...now, stuck: now.stuck ?? (wasStuck && !isAnswered(now.status) ? 'too few members vote' : null) };
 }
 
 /**
@@ -28,8 +30,7 @@ export function statusLine(before: Sight | null, now: Sight): string | null {
   const left = were.filter((name) => !are.includes(name));
   const [worked, works] = [before !== null && isWorking(before), isWorking(now)];
   const isReached = works && before !== null && !worked;
-  const isSame =
-    before !== null && hasQuorum(before.status) === hasQuorum(now.status) && before.status.connected === connected;
+  const isSame = before !== null && hasQuorum(before) === hasQuorum(now) && before.status.connected === connected;
   if (isSame && !isReached && came.length + left.length === 0) return null;
   const who = [came.length > 0 ? ` ${list(came)} came` : '', left.length > 0 ? ` ${list(left)} left` : ''];
   return (
@@ -38,12 +39,12 @@ export function statusLine(before: Sight | null, now: Sight): string | null {
   );
 }
 
-function isWorking({ status, stuck }: Sight): boolean {
-  return hasQuorum(status) && stuck === null;
+function isWorking(sight: Sight): boolean {
+  return hasQuorum(sight) && sight.stuck === null;
 }
 
-function hasQuorum(status: ClusterStatus): boolean {
-  return status.hasQuorum && !status.buckets.some(lacksDisks);
+function hasQuorum({ status, isAtOdds = false }: Sight): boolean {
+  return status.hasQuorum && !isAtOdds && !status.buckets.some(lacksDisks);
 }
 
 /** Members that cannot write are as good as down. */

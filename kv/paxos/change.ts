@@ -5,7 +5,7 @@
  * attempt, and either keeps the cell or gives a draft of the next one. It may be called several times for one
  * operation, must not throw, and must not keep or change the cell.
  */
-import { maxBallot, sameBallot, ZERO } from './ballot.ts';
+import { isLower, maxBallot, sameBallot, ZERO } from './ballot.ts';
 import { indexOfLife } from './lives.ts';
 import type { Ballot, Bind, Cell, Guard, Holding, Lifetime } from './messages.ts';
 
@@ -193,4 +193,16 @@ export function makeCell(draft: Draft, before: Cell | null, b: Ballot, systemMs 
 function dropOldest(history: Ballot[]): Ballot {
   const at = history.findLastIndex(({ proposer }, i) => history.findIndex((h) => h.proposer === proposer) < i);
   return history.splice(at > 1 ? at : -1, 1)[0] ?? ZERO;
+}
+
+/**
+ * May the cell have had a change at `b`, or a later one of its proposer, that the history no longer names (3.13)? By
+ * `dropOldest` the changes of one proposer go in their order, and its last one only as the oldest of a crowd, which
+ * never thins out again.
+ */
+export function mayHaveDropped({ history, historyCut }: Cell, b: Ballot): boolean {
+  const own = history.findLast(({ proposer }) => proposer === b.proposer);
+  const isCrowded = new Set(history.map(({ proposer }) => proposer)).size >= HISTORY_MAX - 1;
+  if (isLower(historyCut, b) || (own === undefined && !isCrowded)) return false;
+  return !isLower(own ?? history.at(-1) ?? b, b);
 }

@@ -3,7 +3,7 @@
  * The order of the rules matters; each line's reason is a schedule that breaks without it.
  */
 import { isLower, sameBallot } from './ballot.ts';
-import { EMPTY, hasLife, historyOf, isForgettable, makeCell } from './change.ts';
+import { EMPTY, hasLife, historyOf, isForgettable, makeCell, mayHaveDropped } from './change.ts';
 import { indexOfLife } from './lives.ts';
 import { choice, knownChosen, quorumSize } from './quorum.ts';
 import { ticketsOf, withoutTickets } from './tickets.ts';
@@ -64,7 +64,7 @@ export function decide(operation: Deciding, replies: readonly Report[], config: 
   const oldest = offers[0];
   if (oldest !== undefined) {
     // It may be in, and overwritten so often since that the history has dropped it.
-    if (cell !== null && isDropped(cell, oldest.ballot)) return { kind: 'done', outcome: UNKNOWN };
+    if (cell !== null && mayHaveDropped(cell, oldest.ballot)) return { kind: 'done', outcome: UNKNOWN };
     // A member forgot the key after the first offer: it may have been applied, erased and forgotten.
     if (replies.some((reply) => isLower(oldest.ballot, reply.floorBefore))) return { kind: 'done', outcome: UNKNOWN };
   }
@@ -98,11 +98,6 @@ export function countObservations(life: Ballot | null, replies: readonly Report[
 function isClear(offers: readonly Offer[], chosen: Choice | null): boolean {
   const newest = offers[offers.length - 1];
   return newest === undefined || (chosen !== null && !chosen.fast && isLower(newest.ballot, chosen.acceptedAt));
-}
-
-/** May the cell have had a change at `b` that its history no longer names? Of one proposer the older ones go first. */
-function isDropped({ history, historyCut }: Cell, b: Ballot): boolean {
-  return !isLower(historyCut, b) && !history.some((h) => h.proposer === b.proposer && isLower(h, b));
 }
 
 function isMine(h: Ballot, operation: Deciding): boolean {

@@ -1,4 +1,4 @@
-/** HTTP servers that strangers can reach: they take neither the node's file handles, nor its memory, nor its thread. */
+/** HTTP servers that strangers can reach: they take neither the node's file handles nor its memory. */
 import type { RequestListener, Server } from 'node:http';
 import type { Socket } from 'node:net';
 

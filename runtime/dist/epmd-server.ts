@@ -15,7 +15,7 @@ import type { Address, Connection, Transport } from '../transport/transport.ts';
 import type { Env } from '../env.ts';
 
 const NAMES_MAX = 1_000;
-/** So many count for no user: to find one out takes as long as anybody likes who opens sockets. */
+/** The first so many names skip the look-up of their user, which anybody can make slow by opening sockets. */
 const NAMES_UNCOUNTED = 100;
 
 export interface EpmdServer {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Leader, Paxtor, Schedule, type Hold } from '../../kv/index.ts';
-import { Exit, isDown } from '../../runtime/index.ts';
+import { currentSelf, Exit, isDown } from '../../runtime/index.ts';
 import { Agent, Task } from '../../supervisors/index.ts';
 import { ThreeNodes } from './kit/three-nodes.ts';
 
@@ -45,11 +45,18 @@ test('the signal of a singleton has aborted when the next one runs', () =>
     }
   }));
 
-test('a job that its task has ended has failed, and is not run again as that of a lost node', () =>
-  on(1, async () => {
-    let runs = 0;
-    Schedule.start('job', 1e9, () => ++runs === 1 && awaitFailingTask(), { onDeath: 'again' });
-    const { outcome, error } = await Schedule.run('job');
-    assert.deepEqual([outcome, runs], ['failed', 1]);
-    assert.match(error ?? '', /of the task/);
-  }));
+const ENDS = [
+  ['its task has ended', awaitFailingTask, /of the task/],
+  ['is killed', (own = currentSelf()) => own?.exit(own.pid, Exit.kill), /killed/],
+] as const;
+
+for (const [how, end, words] of ENDS) {
+  test(`a job that ${how} has failed, and is not run again as that of a lost node`, () =>
+    on(1, async () => {
+      let runs = 0;
+      Schedule.start(how, 1e9, () => ++runs === 1 && end(), { onDeath: 'again' });
+      const { outcome, error } = await Schedule.run(how);
+      assert.deepEqual([outcome, runs], ['failed', 1]);
+      assert.match(error ?? '', words);
+    }));
+}

@@ -69,7 +69,7 @@ test('a store that was stuck is so until enough members vote, also when the reas
   const after = (state: MemberStatus['state']): string | null => {
     const bucket = { bucket: 'jobs', epoch: 1, seats: 1, quorum: 1, members: [{ name: 'n2', state }], merging: [] };
     const before = { status, stuck: 'a full disk' };
-    return statusLine(before, sightAfter(before, { ...status, buckets: [bucket] }, null));
+    return statusLine(before, sightAfter(before, { status: { ...status, buckets: [bucket] }, stuck: null }));
   };
   assert.equal(after('merging'), null);
   assert.match(after('active') ?? '', /^Quorum reached/);

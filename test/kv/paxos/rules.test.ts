@@ -306,8 +306,13 @@ describe('the decision of a proposer', () => {
     const earlier = cellOf('x', ballot(4));
     const applied = retry(makeCell({ live: true, value: 'mine', bind: null }, earlier, ballot(5)));
     assert.ok(applied.kind === 'done' && applied.outcome.kind === 'applied');
-    const not = retry(earlier);
-    assert.ok(not.kind === 'done' && not.outcome.kind === 'ok' && not.outcome.result !== 'mine');
+    // or it has never changed the key: a new one, or one that many have changed long ago
+    let old = cellOf('x', ballot(1, 10));
+    for (let p = 11; p < 40; p++) old = makeCell({ live: true, value: p, bind: null }, old, ballot(1, p));
+    for (const before of [earlier, cellOf('x', ballot(6, 2)), old]) {
+      const not = retry(before);
+      assert.ok(not.kind === 'done' && not.outcome.kind === 'ok' && not.outcome.result !== 'mine');
+    }
   });
 
   it('a retry answers without writing only when nothing of its own can still win', () => {

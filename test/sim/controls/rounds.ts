@@ -176,7 +176,16 @@ export const ROUND_CONTROLS: readonly Control[] = [
     seeds: { scenario: 'losing/c6p2k2', most: 1000 },
     replacements: [
       { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 1' },
-      { module: 'decide', from: 'if (cell !== null && isDropped(cell, oldest.ballot))', to: 'if (false)' },
+      { module: 'decide', from: 'if (cell !== null && mayHaveDropped(cell, oldest.ballot))', to: 'if (false)' },
+    ],
+  },
+  {
+    name: 'crowd-ignored',
+    rule: 'among many proposers the history may have dropped all changes of one',
+    seeds: { scenario: 'losing/c6p2k2', most: 1000 },
+    replacements: [
+      { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 2' },
+      { module: 'change', from: '.size >= HISTORY_MAX - 1', to: '.size >= HISTORY_MAX' },
     ],
   },
   {

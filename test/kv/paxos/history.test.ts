@@ -1,0 +1,35 @@
+/** What the bounded history of a cell says (2.4, 3.13), beside all changes that the key has really had. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { HISTORY_MAX, historyOf, makeCell, mayHaveDropped } from '../../../kv/paxos/change.ts';
+import type { Ballot, Cell } from '../../../kv/paxos/messages.ts';
+import { seeded } from '../kit/cluster-world.ts';
+
+/** Each cell of a key with the changes so far, by proposers that take turns, or go on for a while. */
+function* changesBy(proposers: number, seed: number): Generator<readonly [Cell, readonly Ballot[]]> {
+  const random = seeded(seed);
+  const made: Ballot[] = [];
+  for (let cell: Cell | null = null, proposer = 1; made.length < 100;) {
+    if (random() < 0.7) proposer = 1 + Math.floor(random() * proposers);
+    const b = { epoch: 1, round: made.length + 1, proposer };
+    made.push(b);
+    cell = makeCell({ live: random() < 0.8, value: null, bind: null }, cell, b);
+    yield [cell, made];
+  }
+}
+
+for (const proposers of [1, 3, HISTORY_MAX - 2, HISTORY_MAX - 1, HISTORY_MAX, HISTORY_MAX + 1, 3 * HISTORY_MAX]) {
+  test(`of ${proposers} proposers: a history has the last two changes, and denies none that was made`, () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      for (const [cell, made] of changesBy(proposers, seed)) {
+        const history = historyOf(cell);
+        assert.deepEqual(history.slice(0, 2), made.slice(-2).reverse());
+        for (const b of made.filter((one) => !history.includes(one))) {
+          // a retry asks with the first of its offers
+          assert.ok(mayHaveDropped(cell, b) && mayHaveDropped(cell, { ...b, round: b.round - 3 }), `seed ${seed}`);
+        }
+        if (proposers < HISTORY_MAX - 1) assert.ok(!mayHaveDropped(cell, { epoch: 1, round: 1, proposer: 99 }));
+      }
+    }
+  });
+}
