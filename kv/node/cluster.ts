@@ -130,9 +130,11 @@ async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
   try {
     return await runShielded(scheduler(), ask);
   } catch (error) {
-    if (error instanceof CallError && error.why === Exit.shutdown)
-      throw new StoreError('stopped', 'unknown', 'this node was stopped meanwhile; steps that were taken stay');
-    if (!(error instanceof CallError) || error.code !== 'noproc') throw error;
+    if (!(error instanceof CallError) || error.code === 'timeout') throw error;
+    if (error.code !== 'noproc') {
+      const what = error.why === Exit.shutdown ? 'this node was stopped' : 'the cluster service of this node ended';
+      throw new StoreError('stopped', 'unknown', `${what} meanwhile; steps that were taken stay`, { cause: error });
+    }
     throw new QuorateError(
       'no_cluster',
       'no cluster service runs on this node: start it with startQuorate, or Cluster.childSpec in a supervisor',
@@ -163,8 +165,8 @@ export const Cluster: {
    * node, then resize; a vacant seat goes first, then a member that is not connected. Of two members the one that is
    * asked stays, and both must run. Resolves when cluster and buckets
    * have that size, and every connected member votes. Rejects with `badarg`, `no_cluster`, `resize_conflict` when
-   * another resize went the other way, `timeout` (after 60 s, or `timeoutMs`) saying what is awaited: steps that were
-   * taken stay.
+   * another resize went the other way, `timeout` (after 60 s, or `timeoutMs`) saying what is awaited, `stopped` when
+   * the node or its cluster service ends meanwhile: steps that were taken stay.
    *
    * ```ts
    * await Cluster.resizeCluster(5);

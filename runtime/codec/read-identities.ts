@@ -1,7 +1,7 @@
 /** Pids, references, ports and funs, in all forms that peers of any age use. */
 import { ExportFun, Fun, Port } from '../term/opaque.ts';
 import type { Atom } from '../term/atom.ts';
-import { Pid } from '../term/pid.ts';
+import { isPid, Pid } from '../term/pid.ts';
 import { Ref } from '../term/ref.ts';
 import { readName } from './read-atoms.ts';
 import { copyBytes } from './read-text.ts';
@@ -105,7 +105,7 @@ function lookThrough(reader: ByteReader, end: number, left: number): void {
   readName(reader, true);
   readInteger(reader, 'index');
   readInteger(reader, 'identity');
-  if (!(reader.value(0) instanceof Pid)) reader.fail('the process of a fun is not a pid');
+  if (!isPid(reader.value(0))) reader.fail('the process of a fun is not a pid');
   for (let i = 0; i < variables && reader.position < end; i++) reader.value(left);
   if (reader.position !== end) reader.fail('a fun is not as long as it says');
 }

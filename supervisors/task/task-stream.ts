@@ -279,7 +279,8 @@ class Stream<Item, Result> {
 
   #deliver(): void {
     const consumer = this.#consumer;
-    if (consumer === null) return;
+    // as in a receive, nothing wakes a process that was ended
+    if (consumer === null || (this.#owner !== undefined && innerOf(this.#owner).isCutShort)) return;
     const entry = this.#due.first;
     if (entry !== undefined && entry.outcome !== null) {
       this.#due.shift();

@@ -141,6 +141,8 @@ test('many are answered from one measurement, a connection as often as it likes,
   await exchange(port, `POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(3000)}`);
   assert.equal(parsed, 6);
   assert.equal(await exchange(port, `${head}\r\n`.repeat(11)), '');
+  // blanks do not count for Node's own bound on headers
+  assert.equal(await exchange(port, `GET /live HTTP/1.0\r\nA:${' '.repeat(200_000)}b\r\n\r\n`), '');
   for (let i = 0; i < 100; i++) await (await fetch(`http://127.0.0.1:${port}/live`)).text();
 });
 

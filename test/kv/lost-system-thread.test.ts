@@ -282,3 +282,10 @@ test('while it is away there is no quorum', async (t) => {
   assert.equal(a.status?.hasQuorum, false);
   assert.ok((await a.waitForQuorum()).hasQuorum);
 });
+
+test('a resize that was under way says that it was stopped', async (t) => {
+  const a = await start(t);
+  const resizing = a.node.run(() => Cluster.resizeCluster(3));
+  await until(() => a.status?.waits.some((text) => text.includes('resizing')) === true);
+  await Promise.all([assert.rejects(resizing, { code: 'stopped', message: /cluster service/ }), loseThread(a)]);
+});

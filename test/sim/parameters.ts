@@ -134,7 +134,7 @@ export function drawOneConfiguration(random: Random): Parameters {
     durable: random.pick([0, 0, 0.5, 1]),
     forgets: Number(random.chance(0.6)),
     sharedClock: Number(random.chance(0.5)),
-    history: random.pick([16, 16, 16, 16, 2, 1]),
+    history: random.pick([16, 16, 16, 4, 2, 1]),
   };
 }
 

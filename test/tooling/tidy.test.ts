@@ -23,6 +23,7 @@ const planted: readonly (readonly [rule: string, path: string, text: string])[] 
   ['machine-path', 'README.md', `see /${'home'}/me/notes\n`],
   ['registry', 'package-lock.json', `"resolved": "https://npm-${'registry'}.example.com/a.tgz"\n`],
   ['clock', 'runtime/a.ts', `${header}const now = new ${'Date'}();\n`],
+  ['heirs', 'kv/a.ts', `${header}const is = a instanceof Pid;\n`],
   ['export-star', 'runtime/index.ts', `${header}export * from './a.ts';\n`],
   ['arrow', 'kv/cluster/a.ts', `${header}import type {\n  A,\n} from '../bucket/a.ts';\n`],
   ['arrow', 'kv/bucket/a.ts', `${header}import { a } from '../operations/run-request.ts';\n`],

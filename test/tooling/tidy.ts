@@ -79,6 +79,12 @@ const RULES: readonly Rule[] = [
   forbid('machine-path', /(?<![\w.~-])\/(?:home|Users|root|work)\/[\w.]/, () => true, 'the path of one machine'),
   forbid('registry', /https?:\/\/(?!registry\.npmjs\.org\/)[^/\s"']*registry[^/\s"']*/, () => true, 'a private host'),
   forbid('clock', /\bnew Date\(\)/, (path) => isLayer(path) && path !== 'runtime/env.ts', 'use env.systemTime()'),
+  forbid(
+    'heirs',
+    /\binstanceof (?:Pid|Ref|Atom)\b/,
+    (path) => isLayer(path) && !/^runtime\/term\/(?:pid|ref|atom)\.ts$/.test(path),
+    'what only inherits from one passes too: use isPid, isRef or isAtom',
+  ),
   forbid('export-star', /^export \* from/, (path) => path.endsWith('index.ts'), 'list the names, each is a decision'),
   { name: 'arrow', applies: (path) => folderOf(path) in MAY_IMPORT, check: checkImport },
   {

@@ -84,10 +84,10 @@ export class Operators {
         close('done');
       })
       .catch((error: unknown) => {
-        const { code = '', name } = error as { readonly code?: string; readonly name: string };
+        const { code = '' } = error as { readonly code?: string };
         close(life.isOver ? 'ended' : code);
-        // a CallError: the process that was asked was killed
-        if (life.isOver || at.isStopping || REFUSALS.includes(code) || name === 'CallError') return;
+        // stopped: the process that was asked was killed
+        if (life.isOver || at.isStopping || REFUSALS.includes(code) || code === 'stopped') return;
         this.#world.fail(new Violation(`${what}, asked of ${at.name}, failed: ${String(error)}`));
       });
   }
