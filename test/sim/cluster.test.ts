@@ -6,10 +6,10 @@ import { createClusterScenario, CLUSTER_SCENARIOS } from './cluster/scenarios.ts
 import { loadSystem } from './cluster/system.ts';
 import { firstViolation, SCENARIOS } from './whole-nodes.ts';
 import type { Scenario } from './scenario.ts';
-import { isThorough, unlessThorough } from '../kit/thorough.ts';
+import { unlessThorough } from '../kit/thorough.ts';
 
-/** More on demand: `npm run sim -- cluster --seeds 1000`. */
-const SEEDS = isThorough ? 24 : 2;
+/** `npm run check` runs these and more by the command. More still: `npm run sim -- cluster --seeds 1000`. */
+const SEEDS = 2;
 
 describe('a cluster of whole nodes', () => {
   for (const scenario of SCENARIOS) {

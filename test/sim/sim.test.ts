@@ -12,6 +12,7 @@ import { readKnownSeeds } from './cli/known.ts';
 import { scriptFor } from './directed/index.ts';
 import { findScenarios } from './scenarios.ts';
 import { SETTLING_SCENARIOS } from './settling.ts';
+import { firstViolation } from './whole-nodes.ts';
 import type { Scenario } from './scenario.ts';
 import type { Replacement } from './cores.ts';
 import type { HistoryOperation, Value } from './linearizable.ts';
@@ -36,14 +37,6 @@ function scenarioNamed(name: string): Scenario {
 function isThere(test: string): boolean {
   const [file = '', ...name] = test.split(': ');
   return readFileSync(join(repositoryRoot, 'test', file), 'utf8').includes(`'${name.join(': ')}`);
-}
-
-async function firstViolation(scenario: Scenario, seeds: number, off?: string): Promise<string | null> {
-  for (let seed = 1; seed <= seeds; seed++) {
-    const report = await scenario.run(seed, { print: null, ...(off === undefined ? {} : { off }) });
-    if (report.violation !== null) return `seed ${seed}: ${report.violation}`;
-  }
-  return null;
 }
 
 describe('the simulation of the cores', () => {
