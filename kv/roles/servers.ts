@@ -42,7 +42,8 @@ interface Answer {
 }
 
 /**
- * Serves as many acceptors that vote together, each on a port of its own.
+ * Serves as many acceptors that vote together, each on a port of its own. For learning and for tests: the ports are on
+ * loopback and ask for no cookie, so every user of the machine can vote there, and store as much as he likes.
  *
  * ```ts
  * const servers = await PaxosRoles.serveAcceptors(3);
@@ -67,6 +68,7 @@ function serve(acceptor: Acceptor, port: number): Promise<ServedAcceptor> {
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket)).on('error', () => undefined);
     const answer = (frame: Uint8Array): void => {
+      if (socket.writableLength > FRAMING.frameBytesMax) throw new RangeError('the answers are not read');
       const { what, key, ballot, value } = decodeTerm(frame) as Ask;
       const reply = what === 'prepare' ? prepare(acceptor, key, ballot) : accept(acceptor, key, ballot, value);
       socket.write(framed({ seats: seatsOf([acceptor]), reply }));

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { describe, it } from 'node:test';
 import { PaxosKV, PaxosRoles, type ServedAcceptor, type InstanceStatus } from '../../kv/index.ts';
+import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
@@ -166,4 +167,17 @@ it('the status of an instance is asked of every member: nothing, accepted, commi
     const bad = await PaxosKV.instanceStatus(Symbol('no'));
     assert.equal(!bad.ok && bad.error, 'invalid_value');
   });
+});
+
+it('a served acceptor does not keep answers for who reads none', async (t) => {
+  const [server] = await PaxosRoles.serveAcceptors(1);
+  assert.ok(server !== undefined);
+  t.after(() => server.close());
+  const ballot = PaxosRoles.ballotOf(1, 1);
+  await PaxosRoles.runPaxosOn([server], 'key', ballot, new Uint8Array(1e6));
+  const ask = encodeTerm({ what: 'prepare', key: 'key', ballot, value: null });
+  const socket = connect(server.port, server.host).on('error', () => undefined);
+  socket.end(Buffer.concat(Array.from({ length: 100 }, () => Uint8Array.of(0, 0, 0, ask.length, ...ask))));
+  await new Promise((resolve) => socket.resume().on('close', resolve));
+  assert.ok(socket.bytesRead > 0 && socket.bytesRead < 50e6, `${socket.bytesRead} bytes`);
 });
