@@ -12,6 +12,9 @@ import { warnOrLose } from './log.ts';
 
 const COPIES: unique symbol = Symbol.for('quorate.copies');
 const INSTALLED_IN = /[\\/]dist[\\/](?:package[\\/])?runtime[\\/]copies\.js$/;
+/** What `require` gets where it cannot load a module. */
+const REQUIRED = /[\\/]dist[\\/]package[\\/]required\.cjs$/;
+const ONE_WAY = 'use only one of import and require, or Node 20.19, 22.12 or newer';
 /** What the threads of a bundled program run (node/bundled.ts). */
 const THREADS = 'quorate:threads';
 const WARNING = 'QUORATE_COPIES';
@@ -28,11 +31,22 @@ function register(place: string): void {
   const about =
     `quorate is loaded from ${listed()}. Their nodes, pids and tuples are not each other's: ` +
     'self() finds no process and isDown() matches nothing of the other copy.';
-  const remedy = places.includes(THREADS)
-    ? 'For code of a bundled program on other threads give `threadEntry: import.meta.url`, and in the same file ' +
+  warnOrLose(WARNING, `${about} ${remedyOfWarning()} If both are meant: --disable-warning=${WARNING}`);
+}
+
+function remedyOfWarning(): string {
+  if (places.includes(THREADS))
+    return (
+      'For code of a bundled program on other threads give `threadEntry: import.meta.url`, and in the same file ' +
       '`export default createThreadEntry()`.'
+    );
+  return isLoadedBothWays()
+    ? `It is both imported and required: ${ONE_WAY}.`
     : 'Install one for all: `npm ls quorate` shows who brings which; a library has it in its peerDependencies.';
-  warnOrLose(WARNING, `${about} ${remedy} If both are meant: --disable-warning=${WARNING}`);
+}
+
+function isLoadedBothWays(): boolean {
+  return places.some((place) => REQUIRED.test(place) && places.includes(place.replace(REQUIRED, '')));
 }
 
 /** For the end of a message about something that another copy may have made; empty when there is none. */
@@ -42,7 +56,7 @@ export function describeCopies(): string {
     new Set(places).size > 1
       ? 'install one for all (npm ls quorate)'
       : 'have it loaded by Node, not bundled or reset (in Next.js: serverExternalPackages), and install only one (npm ls quorate)';
-  return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${listed()}; ${remedy}`;
+  return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${listed()}; ${isLoadedBothWays() ? ONE_WAY : remedy}`;
 }
 
 function listed(): string {

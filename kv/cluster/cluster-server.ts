@@ -183,7 +183,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   async #tick(): Promise<void> {
     await this.#reserveNames();
-    if (this.#state.unsaved !== null && this.#keeper.isDue()) await this.#saveAgain();
+    if (this.#keeper.isDue()) await this.#saveAgain();
     this.#timer = null;
     await this.#step({ kind: 'tick' });
     this.#armTick();
@@ -224,9 +224,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   }
 
   async #saveAgain(): Promise<void> {
-    if ((await this.#keeper.save(this.#state.record)) !== null) return;
-    this.#log('info', 'the boot record can be saved again: this node votes on');
-    await this.#step({ kind: 'unsaved', why: null });
+    const why = await this.#keeper.save(this.#state.record);
+    if ((why === null) === (this.#state.unsaved === null)) return;
+    this.#log(why === null ? 'info' : 'error', why ?? 'the boot record can be saved again: this node votes on');
+    await this.#step({ kind: 'unsaved', why });
     const waiting = [...this.#unnumbered.values()];
     this.#unnumbered.clear();
     for (const { request, from } of waiting) await this.#bucketUp(request, from);

@@ -19,7 +19,7 @@ import { lockKeyOf, BYTES_MAX, KEPT_MAX, proclaimedKeyOf, readProclaimed, type P
 
 /** Of one who was elected, until it resigns, or loses the lock. */
 export interface Leadership<T = unknown> {
-  /** Its `signal` aborts when somebody else may lead; its `token` is higher than that of all earlier leaders. */
+  /** Its `signal` aborts when it is lost, not by `resign`; its `token` is higher than that of all earlier leaders. */
   readonly hold: Hold;
   /**
    * Says something else to all who observe. Rejects with `lock_lost` or `fenced` when it does not lead any more, and

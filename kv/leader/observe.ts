@@ -32,7 +32,8 @@ export function observe<T = unknown>(
 ): AsyncIterableIterator<Proclaimed<T>, undefined> {
   const options = signal === undefined ? {} : { signal };
   const events: Events = PaxosKV.watch({ key: proclaimedKeyOf(name) }, { bucket: LOCK_BUCKET, ...options });
-  const all = read<T>(name, events, options);
+  const over = new AbortController();
+  const all = read<T>(name, events, { signal: AbortSignal.any([over.signal, signal ?? over.signal]) });
   return {
     [Symbol.asyncIterator]() {
       return this;
@@ -40,6 +41,7 @@ export function observe<T = unknown>(
     next: () => all.next(),
     async return() {
       // what is waited for is over
+      over.abort();
       await events.return?.();
       return all.return(undefined);
     },
@@ -76,7 +78,7 @@ async function placeBefore(name: unknown, options: Pick<WatchOptions, 'signal'>)
   const all = await Register.get(key, { bucket: LOCK_BUCKET, noQuorum: 'retry', ...options });
   const last = readProclaimed(all).at(-1);
   if (last === undefined) return { token: '', number: 0 };
-  const queue = await queueOf(accepted('Leader.observe', encodeKey(lockKeyOf(name))), Infinity);
+  const queue = await queueOf(accepted('Leader.observe', encodeKey(lockKeyOf(name))), Infinity, options);
   const isPresent = queue.some(({ token }) => token !== null && tokenOf(token) === last.token);
   return isPresent ? { ...last, number: last.number - 1 } : last;
 }

@@ -8,13 +8,15 @@ import type { RemoteName, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
-import { beatTerm, type Beaten } from '../bucket/beats.ts';
+import { beatTerm, movedTerm, type Beaten, type Moved } from '../bucket/beats.ts';
 import type { Needs } from '../bucket/partition.ts';
+import { hasMember, stepRefusal } from '../cluster/config.ts';
 import { acceptorName, type BucketView } from '../cluster/messages/view.ts';
 import { createTicket, sealOf, type Addressee } from '../bucket/wire.ts';
 import type { Ballot, Config, Incarnation } from '../paxos/messages.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { sameIncarnation } from '../paxos/quorum.ts';
+import { castTo, CLUSTER } from '../server/cast.ts';
 import { ALL, holdTerm, LOCK_SERVER } from './messages.ts';
 import { Pulse, type Beating } from './pulse.ts';
 import { doubtAfterMs, isLittleLeft, type LockTimes } from './times.ts';
@@ -123,14 +125,41 @@ export class Heartbeat {
     this.#view = view;
     const config = view.configs.at(-1);
     if (config === undefined) return;
-    if (config.epoch !== this.#pulse.config?.epoch) {
+    const known = this.#pulse.config;
+    if (config.cluster === known?.cluster ? config.epoch > known.epoch : config.epoch !== known?.epoch) {
       this.#noteAnew(view.configs);
-      this.#pulse.setConfig(config, this.#doubted, this.now());
-      this.#address(config);
+      this.#move(config);
     }
-    for (const member of this.#members) {
-      if (member !== null) member.isPresent = view.present.some((one) => sameIncarnation(one, member.incarnation));
-    }
+    for (const member of this.#members) if (member !== null) member.isPresent = this.#isPresent(member.incarnation);
+  }
+
+  onMoved({ proof, config }: Moved): void {
+    if (this.#members.some((member) => member?.ticket === proof)) this.#learn(config);
+  }
+
+  /** The view has it only when the boot record is saved, and holders cannot wait for a disk (10.8). */
+  #learn(config: Config): void {
+    const known = this.#pulse.config;
+    if (known === null || config.epoch !== known.epoch + 1 || stepRefusal(known, config) !== null) return;
+    this.#noteAnew([config]);
+    this.#move(config);
+    castTo(this.#self, CLUSTER, { kind: 'learned', bucket: this.#shared.bucket, config });
+  }
+
+  /** Nor for the disks of the members that stay: they are told, and asked at once. */
+  #move(config: Config): void {
+    const staying = this.#pulse.config?.members.filter((one) => hasMember(config, one) && this.#isPresent(one)) ?? [];
+    this.#pulse.setConfig(config, this.#doubted, this.now());
+    this.#members = config.members.map((one) => (one.name === this.#self.node ? null : this.#memberOf(config, one)));
+    if (this.#beat === null) return;
+    for (const { to, seal } of staying.map((one) => this.#memberOf(config, one)))
+      this.#self.send(to, movedTerm({ proof: seal, config }));
+    this.#beat.cancel();
+    this.#beat = this.#shared.env.setTimer(0, this.#onTime, true);
+  }
+
+  #isPresent(member: Incarnation): boolean {
+    return this.#view?.present.some((one) => sameIncarnation(one, member)) === true;
   }
 
   /** One that began anew may be among those that this node has missed. */
@@ -249,6 +278,7 @@ export class Heartbeat {
     this.#beat = this.#shared.env.setTimer(this.#times.beatMs, this.#onTime, true);
     const own = this.#view?.me ?? null;
     const acceptor = this.#shared.acceptor?.core ?? null;
+    if (acceptor !== null && acceptor.config !== null) this.#learn(acceptor.config);
     const config = this.#pulse.config;
     const isVoting = acceptor !== null && acceptor.active && acceptor.epoch === config?.epoch;
     this.#pulse.setOwnPlace(isVoting && own !== null ? acceptor.place : -1, this.now());
@@ -283,14 +313,11 @@ export class Heartbeat {
     }
   }
 
-  #address(config: Config): void {
+  #memberOf({ cluster }: Config, incarnation: Incarnation): Member {
     const { bucket, partition, env } = this.#shared;
-    const own = this.#self.node;
-    this.#members = config.members.map((incarnation) => {
-      if (incarnation.name === own) return null;
-      const to = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(incarnation.name));
-      const seal = sealOf(config.cluster, this.#shared, incarnation);
-      return { to, incarnation, seal, ticket: createTicket(env), isPresent: false, known: 0, last: null, toldAt: 0 };
-    });
+    const to = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(incarnation.name));
+    const seal = sealOf(cluster, this.#shared, incarnation);
+    const isPresent = this.#isPresent(incarnation);
+    return { to, incarnation, seal, ticket: createTicket(env), isPresent, known: 0, last: null, toldAt: 0 };
   }
 }

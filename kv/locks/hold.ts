@@ -155,6 +155,14 @@ export class TicketHold implements Hold {
     this.#end(() => this.#lossOf('ended'));
   }
 
+  /** Another lock of the same work is lost. Nobody waits for this one to be given back: there may be no quorum. */
+  loseWith(error: StoreError): void {
+    if (this.#state === 'lost' || this.#state === 'released') return;
+    this.#state = 'lost';
+    this.#end(() => error);
+    void this.#giveBack();
+  }
+
   onEvent(event: HoldEvent): void {
     if (this.#state === 'lost' || this.#state === 'released') return;
     if (event.kind === 'sure') this.#state = 'held';

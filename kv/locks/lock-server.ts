@@ -10,7 +10,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { CallError, callServer, Next, replyTo } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, ChildSpec, From, InitResult } from '../../supervisors/index.ts';
 import { Attachment } from '../bucket/attach.ts';
-import { isBeatenTerm, readBeaten } from '../bucket/beats.ts';
+import { isBeatenTerm, isMovedTerm, readBeaten, readMoved } from '../bucket/beats.ts';
 import { takeOrDrop } from '../server/cast.ts';
 import { takePart, type Partition } from '../bucket/partition.ts';
 import { isViewCast } from '../cluster/messages/call-shapes.ts';
@@ -40,7 +40,9 @@ const isAnyDown = isDown();
 export class LockServer extends StoreServer<null, Call<DrainRequest, null>, LockCast | ViewCast, LockServerArgs> {
   protected override readonly asks: Shape = union({ drain: { isFinal: isFlag } });
   protected override readonly tells: Shape = (message) => isLockCast(message) || isViewCast(message);
-  protected override readonly taken: Taken = { messages: (message) => isBeatenTerm(message) || isNoticeTerm(message) };
+  protected override readonly taken: Taken = {
+    messages: (message) => isBeatenTerm(message) || isMovedTerm(message) || isNoticeTerm(message),
+  };
   /** Processes with tickets and their clients, by pid; and what watches them. */
   readonly #watched: Map<string, Ref> = new Map();
   #holds!: Holds;
@@ -97,6 +99,7 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
   #take(message: unknown): void {
     const beaten = readBeaten(message);
     if (beaten !== null) return this.#holds.heartbeat.onBeaten(beaten);
+    if (isMovedTerm(message)) return this.#holds.heartbeat.onMoved(readMoved(message));
     if (isNoticeTerm(message)) return this.#holds.onNotice(readNotice(message));
     if (!isAnyDown(message)) return;
     const pid = message.object as Pid;

@@ -1,4 +1,5 @@
 /** A process has a lock once, however often it asks for it: each call gets a hold of its own on the one ticket. */
+import { BadArgumentError } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -15,6 +16,7 @@ import { obtain } from './obtain.ts';
 
 interface Own {
   readonly asked: Asked;
+  readonly isFenced: boolean;
   /** Calls of the process that wait for it, or have it. */
   count: number;
 }
@@ -26,12 +28,14 @@ export async function lockOnce(of: string, self: Self, options: WaitForLock, wan
   const at = innerOf(self).scheduler;
   const locks = locksOf.get(self) ?? new KeyMap<Own>();
   locksOf.set(self, locks);
+  if (locks.get(key)?.isFenced === true && !wanted.isFenced)
+    throw new BadArgumentError(`${of}: this process has asked for that lock with takeover: 'fenced': give it here too`);
   let own: Own;
   const forget = (): boolean => locks.get(key) === own && locks.delete(key);
   /** True: this was the last. */
   const leave = (): boolean => --own.count === 0 && forget();
   const hold = (await obtain(of, at, options, wanted, () => {
-    own = locks.get(key) ?? { asked: askForLock(of, at, wanted), count: 0 };
+    own = locks.get(key) ?? { asked: askForLock(of, at, wanted), isFenced: wanted.isFenced, count: 0 };
     locks.set(key, own);
     if (own.count++ === 0) own.asked.hold.catch(forget);
     return { hold: own.asked.hold, cancel: () => void (leave() && own.asked.cancel()) };

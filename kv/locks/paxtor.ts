@@ -35,6 +35,7 @@ const LOCK_LOST = nameAtom('lock_lost');
  *
  * Rejects with `no_process` outside of a process: use `withLock` there, and in handlers of a web server, which all
  * count as the process that started it. With `timeout` and `aborted` nothing is held. Without a quorum it waits.
+ * With `badarg` when the process has asked for it with `takeover: 'fenced'`, and now does without.
  */
 async function lock(key: unknown, options: LockOptions = {}): Promise<Hold> {
   const of = 'Paxtor.lock';
@@ -95,7 +96,7 @@ async function withLock<T>(
  * ```
  *
  * `timeoutMs` is for all of them together; with `ifAvailable` `fn` gets null unless all are free. A call inside of `fn`
- * for further locks can wait for somebody who waits for these. Rejects as `withLock` does.
+ * for further locks can wait for somebody who waits for these. Rejects as `withLock` does: with one, all are lost.
  */
 function withLocks<T>(keys: readonly unknown[], fn: LockedFunction<T, readonly Hold[]>): Promise<T>;
 function withLocks<T>(

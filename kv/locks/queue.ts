@@ -6,6 +6,12 @@ import { runRequest } from '../operations/run-request.ts';
 import { LOCK_BUCKET } from './messages.ts';
 
 /** Waits for a quorum; rejects with `timeout` when the time is over. */
-export async function queueOf(key: Key, timeoutMs: number): Promise<readonly Ticket[]> {
-  return ticketsOf(await runRequest(LOCK_BUCKET, { kind: 'get', key, timeoutMs }, { noQuorum: 'retry' }, liveCell));
+export async function queueOf(
+  key: Key,
+  timeoutMs: number,
+  options: { readonly signal?: AbortSignal } = {},
+): Promise<readonly Ticket[]> {
+  return ticketsOf(
+    await runRequest(LOCK_BUCKET, { kind: 'get', key, timeoutMs }, { noQuorum: 'retry', ...options }, liveCell),
+  );
 }

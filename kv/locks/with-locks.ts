@@ -38,6 +38,7 @@ export async function runWithLocks<T>(
   const signal = anyOf(options.signal, waiting?.signal);
   const onLost = (error: StoreError): void => {
     reject(error);
+    for (const hold of held.values()) hold.loseWith(error);
     waiting?.abort(error);
   };
   const caller = currentSelf()?.pid;

@@ -26,8 +26,20 @@ interface Track {
 
 const ERASED: Told = { kind: 'erased' };
 
+/** Tracks of keys that nobody has any more, while a reader never catches up with what is fed. */
+const LEFT_OVER_MAX = 100_000;
+
+/** The tombstone of a key of which nothing was told. */
+interface Untold {
+  readonly newest: Ballot;
+  /** It is from before the watch, or from before a gap. */
+  readonly isExcused: boolean;
+}
+
 export class Tracks {
   readonly #tracks: Map<Key, Track> = new KeyMap();
+  /** Those of the last listing. */
+  #untold: Map<Key, Untold> = new KeyMap();
 
   /** A first look at a key: what is there is told, and nothing is missing. */
   first(key: Key, cell: Cell | null): Told[] {
@@ -46,6 +58,10 @@ export class Tracks {
       track.isOpen = false;
       return [];
     }
+    if (isOfEndedLife(track, cell)) {
+      track.last = newest;
+      return [];
+    }
     const told: Told[] = [];
     if (!track.isOpen && isMissing(track, cell)) told.push({ kind: 'gap', reason: 'missed' });
     if (cell.live) told.push({ kind: 'value', cell });
@@ -59,7 +75,8 @@ export class Tracks {
   /** As `take`, of a read, which is never late: when that is older than what was told, the bucket has begun anew. */
   read(key: Key, cell: Cell | null): Told[] {
     const track = this.#trackOf(key);
-    if (cell === null || !isLower(newestChange(cell), track.last)) return this.take(key, cell);
+    if (cell === null || !(isLower(newestChange(cell), track.last) || isOfEndedLife(track, cell)))
+      return this.take(key, cell);
     const told = this.#takeNothing(track);
     track.last = ZERO;
     return [...told, ...this.take(key, cell)];
@@ -75,25 +92,35 @@ export class Tracks {
     for (const track of this.#tracks.values()) track.isOpen = false;
   }
 
-  /** Does a look at this cell (its newest change, and whether it is live) tell anything new? */
-  isNews(key: Key, newest: Ballot, isLive: boolean): boolean {
-    const track = this.#tracks.get(key);
-    return track === undefined ? isLive : !sameBallot(track.last, newest) || track.isLive !== isLive;
-  }
-
-  /** The keys that were told to have a value. */
-  liveKeys(): Key[] {
-    return [...this.#tracks].flatMap(([key, { isLive }]) => (isLive ? [key] : []));
+  /**
+   * The keys at which a listing of all shows something new. `isCalm`: it follows neither on the start nor on a gap, and
+   * all that was fed has been taken. What came and went is news the second time: it may have been fed meanwhile.
+   */
+  news(cells: ReadonlyMap<Key, Cell>, isCalm: boolean): Key[] {
+    const keys: Key[] = [];
+    const before = this.#untold;
+    this.#untold = new KeyMap();
+    for (const [key, cell] of cells) {
+      const [track, newest, seen] = [this.#tracks.get(key), newestChange(cell), before.get(key)];
+      if (track === undefined && !cell.live) {
+        const isAgain = seen !== undefined && sameBallot(seen.newest, newest);
+        const isExcused = !isCalm || isZero(newest) || (isAgain && seen.isExcused);
+        this.#untold.set(key, { newest, isExcused });
+        if (isAgain && !isExcused) keys.push(key);
+      } else if (track?.isLive !== cell.live || !sameBallot(track.last, newest)) keys.push(key);
+    }
+    const isPruned = isCalm || this.#tracks.size > cells.size + LEFT_OVER_MAX;
+    for (const [key, { isLive }] of this.#tracks) {
+      if (cells.has(key)) continue;
+      if (isLive) keys.push(key);
+      else if (isPruned) this.drop(key);
+    }
+    return keys;
   }
 
   /** What is not there needs no track where any key may come and go. */
   drop(key: Key): void {
     if (this.#tracks.get(key)?.isLive === false) this.#tracks.delete(key);
-  }
-
-  /** Drops what nobody has any more. */
-  prune(isThere: (key: Key) => boolean): void {
-    for (const key of this.#tracks.keys()) if (!isThere(key)) this.drop(key);
   }
 
   #trackOf(key: Key): Track {
@@ -113,6 +140,11 @@ export class Tracks {
     track.isOpen = false;
     return told;
   }
+}
+
+/** A read has found the key forgotten while changes of it were on their way. */
+function isOfEndedLife(track: Track, cell: Cell): boolean {
+  return cell.live && !track.isLive && !isLower(track.last, cell.created);
 }
 
 /** Was anything made between what was told last and this cell? */

@@ -110,7 +110,7 @@ export class Watcher {
   async run(): Promise<void> {
     await this.#subscribe();
     try {
-      await this.#look(true);
+      await this.#look('first');
       for (;;) {
         await this.#follow();
         await this.#subscribe();
@@ -133,7 +133,7 @@ export class Watcher {
       if (isLearnedTerm(message)) await this.#take(message[1], message[2]);
       else if (message === TIME) {
         if (!(await this.#isFed())) return;
-        await this.#look(false);
+        await this.#look('calm');
         lookAtMs = this.#nextLookMs();
       } else if (this.#feeders.some(({ isEnd }) => isEnd(message))) return;
     }
@@ -152,14 +152,14 @@ export class Watcher {
     const all = readOrGap(bytes);
     for (const fed of all) {
       if (fed.kind === 'gap') gap = fed.reason;
-      else await this.#hear(fed.key, fed.cell, 'take');
+      else await this.#hear(fed.key, fed.cell);
     }
     this.#self.send(feeder.to, takenTerm(this.#self.pid, id, all.length));
     if (gap !== null) await this.#gap(gap);
   }
 
-  async #hear(key: Key, cell: Cell | null, by: 'take' | 'read'): Promise<void> {
-    await this.#tell(key, this.#tracks[by](key, cell));
+  async #hear(key: Key, cell: Cell | null): Promise<void> {
+    await this.#tell(key, this.#tracks.take(key, cell));
     if (cell === null && this.#plan.selector.kind === 'prefix') this.#tracks.drop(key);
   }
 
@@ -168,7 +168,7 @@ export class Watcher {
     const key = selector.kind === 'key' ? { key: decodeKey(selector.key) } : {};
     await this.#queue.push({ kind: 'gap', reason, ...key });
     this.#tracks.open();
-    await this.#look(false);
+    await this.#look('gap');
     this.#tracks.close();
   }
 
@@ -191,18 +191,17 @@ export class Watcher {
   }
 
   /** Tells what is there and was not told. */
-  async #look(isFirst: boolean): Promise<void> {
+  async #look(why: 'first' | 'gap' | 'calm'): Promise<void> {
     const { selector } = this.#plan;
     const { env } = this.#at;
     const startedMs = env.now();
-    const keys = selector.kind === 'key' ? [selector.key] : await this.#news();
+    const keys = selector.kind === 'key' ? [selector.key] : await this.#news(why === 'calm');
     for (let i = 0; i < keys.length; i += READS_AT_ONCE) {
       const some = keys.slice(i, i + READS_AT_ONCE);
       const cells = await Promise.all(some.map((key) => this.#read(key)));
       for (const [j, key] of some.entries()) {
         const cell = cells[j] ?? null;
-        if (isFirst) await this.#tell(key, this.#tracks.first(key, cell));
-        else await this.#hear(key, cell, 'read');
+        await this.#tell(key, this.#tracks[why === 'first' ? 'first' : 'read'](key, cell));
       }
     }
     const least = this.#isAlone ? LOOK_ALONE_MS : LOOK_MS;
@@ -219,17 +218,11 @@ export class Watcher {
   }
 
   /** The keys of the prefix at which something is to be seen. */
-  async #news(): Promise<Key[]> {
+  async #news(isCalm: boolean): Promise<Key[]> {
     const { bucket, selector } = this.#plan;
     for (;;) {
       const cells = await collectCells(this.#at, bucket, selector);
-      if (cells !== null) {
-        this.#tracks.prune((key) => cells.has(key));
-        const isNews = ([key, cell]: readonly [Key, Cell]): boolean =>
-          this.#tracks.isNews(key, newestChange(cell), cell.live);
-        const gone = this.#tracks.liveKeys().filter((key) => !cells.has(key));
-        return [...[...cells].filter(isNews).map(([key]) => key), ...gone];
-      }
+      if (cells !== null) return this.#tracks.news(cells, isCalm);
       if (!isBucketHere(this.#at, bucket)) throw noBucket(bucket);
       await pause(this.#at.env, 10 * AGAIN_MS, this.#self.signal);
     }

@@ -19,6 +19,7 @@ const mapAtom = nameAtom('map');
 const tupleAtom = nameAtom('tuple');
 const localAtom = nameAtom('local');
 const setAtom = nameAtom('set');
+const regexpAtom = nameAtom('regexp');
 const dateAtom = nameAtom('date');
 
 /** `left` is -1 where one level too many begins: only a form that is no container may stand there. */
@@ -70,11 +71,14 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
   const isSet = kind === setAtom && size === 3 && (next === Tag.LIST || next === Tag.NIL || next === Tag.STRING);
   // A date is no level, and an invalid one has the form of NaN in it.
   const hasPair = kind === dateAtom && next === Tag.SMALL_TUPLE && reader.bytes[reader.position + 1] === 2;
-  const inner = isSet ? left : hasPair && size === 3 ? Math.max(deeper, 0) : deeper;
+  // Nor is a regular expression, whose source may have the form of a text that is not well-formed.
+  const hasTriple = kind === regexpAtom && next === Tag.SMALL_TUPLE && reader.bytes[reader.position + 1] === 3;
+  const inner = isSet ? left : deeper;
+  const ofFirst = (hasPair && size === 3) || (hasTriple && size === 4) ? Math.max(deeper, 0) : inner;
   let lastTag = next;
   for (let i = 2; i < size; i++) {
     lastTag = reader.bytes[reader.position];
-    elements[i] = reader.value(inner);
+    elements[i] = reader.value(i === 2 ? ofFirst : inner);
   }
   if (kind === localAtom && size === 3) return reader.isOwnNode ? new NodeLocal(elements[2]) : elements[2];
   const value = isAtom(kind) ? buildJsValue(reader, kind.name, elements, lastTag) : NOT_A_FORM;

@@ -2,26 +2,40 @@
 import { kindOf } from './kind.ts';
 
 const PART_BYTES = 8;
+/** Copies share a text, but it is written for another thread, and hashed as a key. */
+const PART_CHARACTERS = 64;
+/** What a buffer costs when it is empty, and an integer among others that are hashed alike. */
+const DEAR_PARTS = 16;
 /** What each was found to exceed: the fields of an object cannot be had without all of them. */
 const known: WeakMap<object, number> = new WeakMap();
 
-/** A text is one part, as its copies share it; so is what is no term. What is there twice is gone through once. */
-export function isLarge(term: unknown, partsMax: number): boolean {
-  if (typeof term !== 'object' || term === null) return false;
-  if ((known.get(term) ?? 0) >= partsMax) return true;
+/** Infinity when they are more than `partsMax`. What is there twice is gone through once. */
+export function countParts(term: unknown, partsMax: number): number {
+  let count = weightOf(term);
+  if (typeof term !== 'object' || term === null) return count > partsMax ? Infinity : count;
+  if ((known.get(term) ?? 0) >= partsMax) return Infinity;
   const found = new Set([term]);
-  let left = partsMax;
   for (const next of found) {
-    if (ArrayBuffer.isView(next)) left -= next.byteLength / PART_BYTES;
     for (const part of partsOf(next)) {
-      if (--left < 0) break;
+      if ((count += weightOf(part)) > partsMax) break;
       if (typeof part === 'object' && part !== null) found.add(part);
     }
-    if (left >= 0) continue;
+    if (count <= partsMax) continue;
     known.set(term, partsMax);
-    return true;
+    return Infinity;
   }
-  return false;
+  return count;
+}
+
+export function isLarge(term: unknown, partsMax: number): boolean {
+  return countParts(term, partsMax) === Infinity;
+}
+
+function weightOf(part: unknown): number {
+  if (typeof part === 'string') return 1 + part.length / PART_CHARACTERS;
+  if (typeof part === 'bigint') return DEAR_PARTS + part.toString(16).length / PART_BYTES;
+  if (part instanceof RegExp) return DEAR_PARTS * part.source.length;
+  return ArrayBuffer.isView(part) ? DEAR_PARTS + part.byteLength / PART_BYTES : 1;
 }
 
 function partsOf(value: object): Iterable<unknown> {
@@ -31,10 +45,13 @@ function partsOf(value: object): Iterable<unknown> {
     case 'set':
     case 'map':
       return value as Iterable<unknown>;
-    case 'error':
-      return [(value as Error).cause, Object.values(value)];
+    case 'error': {
+      const { name, message, stack, cause } = value as Error;
+      return [name, message, stack, cause, Object.keys(value), Object.values(value)];
+    }
     case 'object':
     case 'struct':
+      return [Object.keys(value), Object.values(value)];
     case 'improperList':
     case 'bitString':
       return Object.values(value);

@@ -15,6 +15,7 @@
  * Source: Elixir 1.14, Agent.
  */
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { isThenable } from '../../runtime/process/context.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -67,12 +68,12 @@ class AgentServer extends GenServer<unknown, Call<unknown, unknown>, unknown, un
     }
     const result = applyTo(this.self, request[1], state);
     const finish = (value: unknown): CallResult<unknown, unknown> => replyOf(request[0], value, state);
-    return result instanceof Promise ? result.then(finish) : finish(result);
+    return isThenable(result) ? Promise.resolve(result).then(finish) : finish(result);
   }
 
   override handleCast(message: unknown, state: unknown): MaybePromise<CastResult<unknown>> {
     const result = applyTo(this.self, message, state);
-    return result instanceof Promise ? result.then((value) => Next.noreply(value)) : Next.noreply(result);
+    return isThenable(result) ? Promise.resolve(result).then((value) => Next.noreply(value)) : Next.noreply(result);
   }
 }
 

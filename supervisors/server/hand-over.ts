@@ -23,8 +23,11 @@ import type { Shutdown } from '../start/child-spec.ts';
 const HAND_OVER: Atom = nameAtom('$hand_over');
 const HANDED_OVER: Atom = nameAtom('$handed_over');
 
-/** They are kept beside what is handed over, which has a limit. */
+/** They are kept in one value with what is handed over, which has a limit. */
 const CASTS_BYTES = 256 * 1024;
+const TOGETHER_BYTES = 1000 * 1024;
+/** The call for which it was started is still on its way. */
+const FIRST_USE_MS = 1000;
 
 export interface HandedOver {
   /** Undefined: nothing. */
@@ -111,7 +114,7 @@ export class Rest {
     this.#self = self;
     this.#from = from;
     this.#asked = asked;
-    this.onUse();
+    this.#atMs = this.#nowMs() + Math.max(asked.idleMs, FIRST_USE_MS);
   }
 
   onUse(): void {
@@ -147,10 +150,9 @@ export function endHandedOver(self: Self, from: From, handed: unknown, reason: A
 /** Answers the request, and passes on what is in the mailbox. */
 export function giveHanded(self: Self, from: From, handed: unknown): void {
   const { messages } = self.processInfo();
-  let bytes = 0;
+  let room = messages.some(isCast) ? Math.min(CASTS_BYTES, TOGETHER_BYTES - encodeTerm(handed).length) : 0;
   // the others are sent again by who has not heard that they were taken
-  const isKept = (cast: Tuple): boolean =>
-    cast.length === 2 || (bytes <= CASTS_BYTES && (bytes += encodeTerm(cast).length) <= CASTS_BYTES);
+  const isKept = (cast: Tuple): boolean => (room >= 0 && (room -= encodeTerm(cast).length) >= 0) || cast.length === 2;
   const casts = messages
     .filter(isCast)
     .filter(isKept)

@@ -150,9 +150,9 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
   }
 
   /**
-   * The next response to any of the requests, which leaves the collection unless `keep`; undefined when the time is up.
-   * `giveUp`: then all are given up. It is a receive: a server awaits it in the callback, or gets `receive_pending`;
-   * and it hears nothing of a request that is also waited for by itself.
+   * The next response to any of the requests, which leaves the collection unless `keep`; undefined when the time is up
+   * (`giveUp`: then all are given up), and at once when it is empty. It is a receive: a server awaits it in the
+   * callback, or gets `receive_pending`; and it hears nothing of a request that is also waited for by itself.
    */
   async next(
     self: Self,
@@ -179,6 +179,7 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     timeoutMs: number,
   ): Promise<{ id: RequestId<Reply>; response: Response<Reply> } | undefined> {
     for (const id of this.#unsent) return { id, response: { kind: 'failed', reason: Exit.noproc, server: id.server } };
+    if (this.size === 0) return undefined;
     const idOf = (message: unknown): RequestId<Reply> | undefined => this.#byRef.get(answeredBy(message)?.key ?? '');
     const isAny = (message: unknown): message is Tuple => idOf(message) !== undefined;
     // not beside another receive, which would take what comes between two of these

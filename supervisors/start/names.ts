@@ -6,6 +6,7 @@
  * A registry frees a name when its holder ends; a server frees its own only when its init refuses to run.
  */
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { isThenable } from '../../runtime/process/context.ts';
 import { createDeadError } from '../../runtime/process/exit.ts';
 import { sendFollowed } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -109,7 +110,8 @@ function keyOf(ref: ViaName | GlobalName): unknown {
 
 /** Who has a kept name. @throws `no_global_registry` */
 export function whereisKept(ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
-  return registryOf(ref).whereis(keyOf(ref));
+  const found = registryOf(ref).whereis(keyOf(ref));
+  return isThenable(found) ? Promise.resolve(found) : found;
 }
 
 /** Whether its registry names another process when that which has the name ends. */

@@ -11,6 +11,7 @@ import { SteadyMap } from '../../runtime/steady-map.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { ProcessError } from '../../runtime/process/exit.ts';
+import { isThenable } from '../../runtime/process/context.ts';
 import { assertAlive } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -361,7 +362,7 @@ function settle(callback: () => unknown): MaybeLater<unknown> {
   };
   try {
     const result = callback();
-    return result instanceof Promise ? result.catch(caught) : result;
+    return isThenable(result) ? Promise.resolve(result).catch(caught) : result;
   } catch (thrown) {
     return caught(thrown);
   }

@@ -6,7 +6,7 @@
 import { availableParallelism } from 'node:os';
 import { Fifo } from '../../runtime/fifo.ts';
 import { scheduler } from '../../runtime/node/default.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
+import { currentSelf, isThenable } from '../../runtime/process/context.ts';
 import { createDeadError } from '../../runtime/process/exit.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -228,7 +228,7 @@ class Stream<Item, Result> {
   #pull(): void {
     if (this.#pulling) return;
     const next = this.#iterator.next();
-    if (!(next instanceof Promise)) return this.#pulled(next);
+    if (!isThenable(next)) return this.#pulled(next);
     this.#pulling = true;
     const arrived = (fn: () => void): void => {
       this.#pulling = false;

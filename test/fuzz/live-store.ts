@@ -3,7 +3,7 @@
  * changed a little. None may end a process; the store goes on working, which is looked at now and then.
  */
 import assert from 'node:assert/strict';
-import { beatTerm, beatenTerm } from '../../kv/bucket/beats.ts';
+import { beatTerm, beatenTerm, movedTerm } from '../../kv/bucket/beats.ts';
 import { localBucket } from '../../kv/bucket/local.ts';
 import { pushReply, pushRequest, replyTerm, requestTerm, sealOf } from '../../kv/bucket/wire.ts';
 import { fieldsOf } from '../../kv/bucket/fields.ts';
@@ -270,6 +270,7 @@ function samplesFor({ node }: Quorate): unknown[] {
     ...systemMessages(config, b).map((message) => systemTerm(peer, message)),
     tuple(PROTOCOL_VERSION, a('snapshotAsk'), peer, { config, page: 0 }),
     beatTerm({ from: peer, seal, ticket: 1, epoch: b.epoch, number: 1, known: 0 }),
+    movedTerm({ proof: seal, config }),
     beatenTerm({ ticket: 1, place: 0, epoch: b.epoch, number: 1, count: 1, lives: [b] }),
     noticeTerm('granted', key.value, {
       life: b,

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { Leader, Paxtor, Schedule, type Hold } from '../../kv/index.ts';
 import { currentSelf, Exit, isDown } from '../../runtime/index.ts';
 import { Agent, Task } from '../../supervisors/index.ts';
+import { eventually } from './kit/cluster-inside.ts';
 import { ThreeNodes } from './kit/three-nodes.ts';
 
 const { on } = new ThreeNodes();
@@ -60,3 +61,21 @@ for (const [how, end, words] of ENDS) {
       assert.match(error ?? '', words);
     }));
 }
+
+test('when one of several locks is lost, the signals of all abort', async () => {
+  const signals: AbortSignal[] = [];
+  const work = on(1, () =>
+    Paxtor.withLocks(['a', 'b', 'c'], (holds) => new Promise(() => signals.push(...holds.map(({ signal }) => signal)))),
+  );
+  const rejected = assert.rejects(work, { code: 'lock_lost' });
+  await eventually(() => signals.length === 3);
+  await on(2, () => Paxtor.withLock('a', { steal: true }, () => Paxtor.withLock('c', () => null)));
+  assert.ok(signals.every(({ aborted }) => aborted));
+  await rejected;
+});
+
+test('a process that has a lock which only tokens guard is not told that it has it alone', () =>
+  on(1, async () => {
+    await Paxtor.lock('fenced', { takeover: 'fenced' });
+    await assert.rejects(Paxtor.lock('fenced'), { code: 'badarg', message: /takeover/ });
+  }));

@@ -220,3 +220,27 @@ it('a read that is older than what was told is of a bucket that has begun anew; 
   assert.deepEqual(say(tracks.read('k', first)), ['gap forgotten', 'erased', 'a']);
   assert.deepEqual(say(tracks.read('k', first)), []);
 });
+
+describe('a listing of a prefix', () => {
+  const [one, two, ended] = line(1, 2, undefined) as [Cell, Cell, Cell];
+
+  it('shows a key that came and went untold, but none from before the watch', () => {
+    const tracks = new Tracks();
+    const cells = new Map([['old', ended]]);
+    assert.deepEqual(tracks.news(cells, false), []);
+    cells.set('k', ended);
+    assert.deepEqual([tracks.news(cells, true), tracks.news(cells, true)], [[], ['k']]);
+    assert.deepEqual(say(tracks.read('k', ended)), ['gap missed', 'erased']);
+    assert.deepEqual(tracks.news(cells, true), []);
+  });
+
+  it('is not taken back by what was fed before it', () => {
+    const tracks = new Tracks();
+    tracks.first('k', one);
+    assert.deepEqual(tracks.news(new Map(), false), ['k']);
+    assert.deepEqual(say(tracks.read('k', null)), ['gap forgotten', 'erased']);
+    assert.deepEqual(tracks.news(new Map(), false), []);
+    assert.deepEqual([tracks.take('k', two), tracks.take('k', ended)], [[], []]);
+    assert.deepEqual(say(tracks.take('k', makeCell(live(3), null, ballot(9)))), [3]);
+  });
+});

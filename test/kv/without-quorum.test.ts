@@ -1,7 +1,7 @@
 /** Nobody waits for ever for what a node that is cut off, or stopped, cannot give. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, once, PaxosKV, Paxtor, Register, startQuorate, type StoreError } from '../../kv/index.ts';
+import { Cluster, Leader, once, PaxosKV, Paxtor, Register, startQuorate, type StoreError } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { startProgram } from '../kit/programs.ts';
@@ -23,6 +23,17 @@ test('without a quorum a lock that is wanted at once is refused, and one that is
     const lock = (options: object): Promise<unknown> => n1.run(() => Paxtor.withLock('job', options, () => 1));
     await assert.rejects(lock({ ifAvailable: true }), { code: 'no_quorum' });
     await assert.rejects(lock({ timeoutMs: 100 }), { code: 'timeout', message: /there was no quorum/ });
+  }));
+
+test('who observes leaders can leave', () =>
+  simulate({}, async (cluster) => {
+    const [n1] = cluster.nodes;
+    cluster.cut(n1);
+    await n1.run(async () => {
+      const leaders = Leader.observe('job');
+      const [first] = await Promise.all([leaders.next(), leaders.return?.()]);
+      assert.equal(first.done, true);
+    });
   }));
 
 test('who waits until a node is ready is told that it was stopped', async () => {

@@ -162,6 +162,13 @@ describe('loaders', { skip: unlessThorough }, () => {
     assert.equal(await program.ended(), 0, program.output());
   });
 
+  test('imported and required where these are two copies', async (t) => {
+    const code = `${IMPORTS} (await import('node:module')).createRequire(import.meta.url)('quorate');`;
+    const flags = ['--no-experimental-require-module'].filter((flag) => process.allowedNodeEnvironmentFlags.has(flag));
+    const program = await start(t, application.folder, ...flags, application.write('both/app.mjs', code));
+    await program.printed(/QUORATE_COPIES.*both imported and required/);
+  });
+
   test('installed by pnpm', async (t) => {
     const pnpm = await installPackage([], [PNPM], application.tarball);
     t.after(pnpm.remove);

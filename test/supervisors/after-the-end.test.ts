@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { atom, Exit, isDown, Pid, tuple, type Self } from '../../runtime/index.ts';
-import { checkResponse, GenServer, Next, Supervisor, Task } from '../../supervisors/index.ts';
+import { checkResponse, GenServer, Next, RequestCollection, Supervisor, Task } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From, InitResult } from '../../supervisors/index.ts';
 import { createTestNode } from './kit.ts';
 
@@ -110,3 +110,6 @@ test('a reply to the pid instead of the alias leaves no monitor, and no Down', (
     assert.deepEqual(checkResponse(await self.receive(), id), { kind: 'reply', reply: 3 });
     assert.deepEqual(self.processInfo().messages, []);
   }));
+
+test('nobody waits for a response when no request is left', () =>
+  node.run(async (self) => assert.equal(await new RequestCollection().next(self, Infinity), undefined)));

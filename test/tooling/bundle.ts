@@ -62,7 +62,8 @@ const keepPlaces = (places: Set<string>): Plugin => ({
     // No `new URL('./...', import.meta.url)`, by which bundlers mean files to take along.
     const folder = '/^.*\\/dist\\/package\\//.exec(import.meta.url)?.[0]';
     // Of several copies each is known by its file, as far as it has one.
-    if (place === COPIES) return `(${folder}?.concat('${place}') ?? import.meta.url ?? '${SCHEME}')`;
+    if (place === COPIES)
+      return `(${folder}?.concat(import.meta.url.endsWith('.cjs') ? 'required.cjs' : '${place}') ?? import.meta.url ?? '${SCHEME}')`;
     return `((${folder} ?? '${SCHEME}/') + '${place}')`;
   },
   /** Files that only pass on what others export have nothing to debug. */

@@ -43,6 +43,7 @@ const TERMS: Readonly<Record<string, unknown>> = {
   'a fun that would be read otherwise from a thread': funOf(
     form('set', Buffer.concat([listBefore, form('local', bytesOf([]))])),
   ),
+  'half a character in a regexp, at the bottom of a key': new Map([[nested(KEY_DEPTH_MAX, new RegExp('\ud800')), 1]]),
   'an invalid date, at the bottom of a key': new Map([[nested(KEY_DEPTH_MAX, new Date(NaN)), 1]]),
   'as much of a pattern as may come at once': new RegExp('x'.repeat(4000)),
   'text like a very long line of a stack': `\n at ${' ('.repeat(300_000)}`,

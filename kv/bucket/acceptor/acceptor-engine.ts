@@ -15,7 +15,7 @@ import type { Bind, Cell, Config, Key, RegisterReply, RegisterRequest } from '..
 import { hasMember, stepRefusal } from '../../cluster/config.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Turns } from '../../server/turns.ts';
-import { beatenTerm, OBSERVATIONS_MAX, type Beat } from '../beats.ts';
+import { beatenTerm, movedTerm, OBSERVATIONS_MAX, type Beat, type Moved } from '../beats.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { troubleOf } from '../table.ts';
 import { Joining } from './joining.ts';
@@ -140,7 +140,8 @@ export class AcceptorEngine implements LocalAcceptor {
   onBeat({ from, seal, ticket, epoch, number, known }: Beat): void {
     if (seal !== this.#seal) return;
     const doubts = this.#tickets.heard(from);
-    const { place, active, epoch: own } = this.core;
+    const { place, active, epoch: own, config } = this.core;
+    if (config !== null && own === epoch + 1) this.#self.send(from, movedTerm({ proof: ticket, config }));
     if (!active || own !== epoch) return;
     const lives = doubts.slice(known, known + OBSERVATIONS_MAX);
     const term = beatenTerm({ ticket, place, epoch, number, count: doubts.length, lives });
@@ -179,13 +180,19 @@ export class AcceptorEngine implements LocalAcceptor {
 
   /** A joiner asks for this acceptor's state: adopting its configuration seals it. */
   onSnapshotRequest(ask: SnapshotAsk): void {
-    const { config } = ask;
-    const { config: known } = this.core;
-    if (known !== null && stepRefusal(known, config) === null) {
-      this.#adopt(config);
-      this.#cast({ kind: 'learned', bucket: this.#shared.bucket, config });
-    }
+    this.#learn(ask.config);
     this.#snapshots.onAsk(ask);
+  }
+
+  onMoved({ proof, config }: Moved): void {
+    if (proof === this.#seal) this.#learn(config);
+  }
+
+  #learn(config: Config): void {
+    const { config: known } = this.core;
+    if (known === null || stepRefusal(known, config) !== null) return;
+    this.#adopt(config);
+    this.#cast({ kind: 'learned', bucket: this.#shared.bucket, config });
   }
 
   onSnapshot(page: SnapshotPage): void {

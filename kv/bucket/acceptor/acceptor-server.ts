@@ -27,7 +27,7 @@ import { Attachment } from '../attach.ts';
 import { castTo, CLUSTER, takeOrDrop } from '../../server/cast.ts';
 import { LOOK_MS } from '../../cluster/record/hang.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
-import { isBeatTerm, readBeat } from '../beats.ts';
+import { isBeatTerm, isMovedTerm, readBeat, readMoved } from '../beats.ts';
 import { gatherPart, Lister, writePart, type KeysPart } from '../listing.ts';
 import { isSelector, type Selector } from '../selector.ts';
 import { announceTable } from './take-boot.ts';
@@ -80,7 +80,10 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
   protected override readonly taken: Taken = {
     calls: isCall,
     messages: (message, from) =>
-      isRequestTerm(message, from) || isBeatTerm(message, from) || isSnapshotTerm(message, from),
+      isRequestTerm(message, from) ||
+      isBeatTerm(message, from) ||
+      isMovedTerm(message) ||
+      isSnapshotTerm(message, from),
   };
   #engine!: AcceptorEngine;
   #bucket = '';
@@ -185,6 +188,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     if (batch !== null) return this.#engine.onRequests(batch);
     const beat = readBeat(message);
     if (beat !== null) return this.#engine.onBeat(beat);
+    if (isMovedTerm(message)) return this.#engine.onMoved(readMoved(message));
     const ask = readSnapshotAsk(message);
     if (ask !== null) return this.#engine.onSnapshotRequest(ask);
     const page = readSnapshot(message, this.#engine.core.clock, assertEntry);

@@ -6,6 +6,8 @@ import type { RecordStorage } from './record-storage.ts';
 
 const AGAIN_MS = 500;
 const AGAIN_MAX_MS = 8000;
+/** A settled cluster saves nothing, and would learn of full disks in the middle of the next deploy. */
+const PROBE_MS = 60_000;
 /** So many saves in a row that take so long are worth a line. */
 const SLOW_SAVES = 3;
 const SLOW_MS = 500;
@@ -18,7 +20,7 @@ export class RecordKeeper {
   readonly #say: (text: string) => void;
   #slowSaves = 0;
   #failures = 0;
-  #dueAt = 0;
+  #dueAt: number;
   #isSaving = false;
 
   constructor(storage: RecordStorage, saved: BootRecord, env: Env, say: (text: string) => void) {
@@ -26,9 +28,10 @@ export class RecordKeeper {
     this.#storage = storage;
     this.saved = saved;
     this.#env = env;
+    this.#dueAt = env.now() + PROBE_MS;
   }
 
-  /** After a failure: may it be tried again? */
+  /** Is it time to try whether it can be saved? */
   isDue(): boolean {
     return !this.#isSaving && this.#env.now() >= this.#dueAt;
   }
@@ -45,6 +48,7 @@ export class RecordKeeper {
       return `${(error as Error).message}; ${TRIED_AGAIN}, and until then this node keeps its values, but gives no votes on who is a member`;
     }
     this.saved = record;
+    this.#dueAt = this.#env.now() + PROBE_MS;
     this.#noteTime(this.#env.now() - beganMs);
     // an old record may fit where a new one does not: that is no reason to be quick again
     if (isNew) this.#failures = 0;

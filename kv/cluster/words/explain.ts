@@ -72,6 +72,8 @@ function explainNoQuorum(state: ClusterState, own: Config, connected: readonly N
     blank.length === 0
       ? ''
       : `; ${list(blank)} came back with a new state folder or an outdated one, and can vote again only when a quorum agrees`;
+  if (state.unsaved !== null)
+    return `${counts}${lost}${startText(state, missing)}, unless others have their seats now: this node learns that when it can save again`;
   const force = 'reset the cluster by force (quorate force-reset)';
   if (blank.length > 0 && own.members.length - blank.length < quorumSize(own.seats))
     return `${counts}${lost}: give them the folders that they had last, or, if those are lost for good, ${force}`;

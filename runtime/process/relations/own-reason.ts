@@ -3,18 +3,28 @@ import { hasCode } from '../../errors.ts';
 import { isAtom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
 import { describeTerm } from '../../term/describe.ts';
-import { isLarge } from '../../term/is-large.ts';
+import { describeValue } from '../../term/describe-value.ts';
+import { countParts, isLarge } from '../../term/is-large.ts';
 import type { Signal } from '../../term/signal.ts';
+import { isTuple, tuple2 } from '../../term/tuple.ts';
 import type { ProcessState } from '../process-state.ts';
 import type { Ways } from '../home.ts';
-const PARTS_MAX = 10_000;
+
+const PARTS_MAX = 1000;
+/** A large reason goes whole to so many elsewhere, and to more until they have got so many parts together. */
+const WHOLE_MIN = 4;
+const SENT_PARTS_MAX = 1_000_000;
+
+/** The large reasons that are being told, also by those that a link ends with them. */
+const telling: Map<unknown, { wholeLeft: number; short?: unknown }> = new Map();
 
 /**
  * Those behind a gate are the library's: they change nothing, and must not pay for what a peer gave as a reason. A
  * large one is shared, or one message would cost its size for each who watches.
  */
 export function reasonFor(receiver: ProcessState, reason: unknown): unknown {
-  if (receiver.gate !== null || isAtom(reason) || isLarge(reason, PARTS_MAX)) return reason;
+  if (receiver.gate !== null || typeof reason !== 'object' || isAtom(reason) || isLarge(reason, PARTS_MAX))
+    return reason;
   try {
     return copyTerm(reason);
   } catch (error) {
@@ -27,9 +37,26 @@ export function reasonFor(receiver: ProcessState, reason: unknown): unknown {
 /** To another thread or node. An end has to be told, be it with words for a reason that cannot be sent. */
 export function routeEnd(scheduler: Ways, signal: Extract<Signal, { kind: 'down' | 'linkExit' }>): void {
   try {
-    scheduler.route(signal.to, signal);
+    scheduler.route(signal.to, isAtom(signal.reason) ? signal : { ...signal, reason: reasonAway(signal.reason) });
   } catch (error) {
     if (!hasCode(error, 'not_sendable')) throw error;
     scheduler.route(signal.to, { ...signal, reason: describeTerm(signal.reason) });
   }
+}
+
+/** Each is sent a copy: the last of many get a description, under the tag that a supervisor looks at. */
+function reasonAway(reason: unknown): unknown {
+  let told = telling.get(reason);
+  if (told === undefined) {
+    const parts = countParts(reason, SENT_PARTS_MAX / WHOLE_MIN);
+    if (parts <= PARTS_MAX) return reason;
+    telling.set(reason, (told = { wholeLeft: Math.max(WHOLE_MIN, SENT_PARTS_MAX / parts) }));
+    void Promise.resolve().then(() => telling.delete(reason));
+  }
+  if (--told.wholeLeft >= 0) return reason;
+  told.short ??=
+    isTuple(reason) && reason.length === 2 && isAtom(reason[0])
+      ? tuple2(reason[0], describeValue(reason[1]))
+      : describeValue(reason);
+  return told.short;
 }
