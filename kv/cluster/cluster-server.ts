@@ -183,7 +183,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   async #tick(): Promise<void> {
     await this.#reserveNames();
-    if (this.#keeper.isDue()) await this.#saveAgain();
+    if (this.#state.unsaved === null) await this.#probe();
+    else if (this.#keeper.isDue()) await this.#saveAgain();
     this.#timer = null;
     await this.#step({ kind: 'tick' });
     this.#armTick();
@@ -223,11 +224,17 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     GenServer.reply(from, me, { self: this.self });
   }
 
-  async #saveAgain(): Promise<void> {
-    const why = await this.#keeper.save(this.#state.record);
-    if ((why === null) === (this.#state.unsaved === null)) return;
-    this.#log(why === null ? 'info' : 'error', why ?? 'the boot record can be saved again: this node votes on');
+  async #probe(): Promise<void> {
+    const why = this.#keeper.probe();
+    if (why === null) return;
+    this.#log('error', why);
     await this.#step({ kind: 'unsaved', why });
+  }
+
+  async #saveAgain(): Promise<void> {
+    if ((await this.#keeper.save(this.#state.record)) !== null) return;
+    this.#log('info', 'the boot record can be saved again: this node votes on');
+    await this.#step({ kind: 'unsaved', why: null });
     const waiting = [...this.#unnumbered.values()];
     this.#unnumbered.clear();
     for (const { request, from } of waiting) await this.#bucketUp(request, from);

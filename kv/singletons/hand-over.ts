@@ -15,6 +15,7 @@ import type { Start } from '../../supervisors/index.ts';
 import {
   argsAfter,
   askToHandOver,
+  fitsBeside,
   hurryHandOver,
   readHandedOver,
   type HandedOver,
@@ -71,19 +72,15 @@ export function tellIfKilled(self: Self, key: unknown, reason: unknown): void {
 /** Never rejects: what cannot be kept is lost, and the log says so. */
 export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOver | null): Promise<void> {
   if (left === null || (left.handed === undefined && left.casts.length === 0)) return;
-  const options = { bucket: LOCK_BUCKET, holding: hold, noQuorum: 'retry', timeoutMs: WRITE_MS } as const;
   const say = (text: string): void => castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
-  // the state goes before the casts
-  for (let count = left.casts.length; ; count = Math.floor(count / 2)) {
-    try {
-      await untilKnown(() => Register.set(keyOf(key), { ...left, casts: left.casts.slice(0, count) }, options));
-      const lost = left.casts.length - count;
-      if (lost > 0) say(`${lost} casts to ${describeValue(key)} are lost: they do not fit beside what it handed over`);
-      return;
-    } catch (error) {
-      if (count === 0 || !hasCode(error, 'invalid_value'))
-        return say(`what ${describeValue(key)} handed over is lost: ${(error as Error).message}`);
-    }
+  try {
+    const casts = left.casts.filter(fitsBeside(left.handed));
+    const lost = left.casts.length - casts.length;
+    if (lost > 0) say(`${lost} casts to ${describeValue(key)} are lost: they do not fit beside what it handed over`);
+    const options = { bucket: LOCK_BUCKET, holding: hold, noQuorum: 'retry', timeoutMs: WRITE_MS } as const;
+    await untilKnown(() => Register.set(keyOf(key), { ...left, casts }, options));
+  } catch (error) {
+    say(`what ${describeValue(key)} handed over is lost: ${(error as Error).message}`);
   }
 }
 

@@ -15,7 +15,6 @@ import type { Matcher, Predicate, Self } from './self.ts';
 export interface InnerSelf extends Self {
   readonly scheduler: Scheduler;
   readonly alive: boolean;
-  readonly isCutShort: boolean;
   readonly trapping: boolean;
   server: ServerFace | null;
   gate: Gate | null;

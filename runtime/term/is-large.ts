@@ -34,7 +34,7 @@ export function isLarge(term: unknown, partsMax: number): boolean {
 function weightOf(part: unknown): number {
   if (typeof part === 'string') return 1 + part.length / PART_CHARACTERS;
   if (typeof part === 'bigint') return DEAR_PARTS + part.toString(16).length / PART_BYTES;
-  if (part instanceof RegExp) return DEAR_PARTS * part.source.length;
+  if (part instanceof RegExp) return DEAR_PARTS + part.source.length;
   return ArrayBuffer.isView(part) ? DEAR_PARTS + part.byteLength / PART_BYTES : 1;
 }
 

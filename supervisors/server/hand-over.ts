@@ -25,7 +25,7 @@ const HANDED_OVER: Atom = nameAtom('$handed_over');
 
 /** They are kept in one value with what is handed over, which has a limit. */
 const CASTS_BYTES = 256 * 1024;
-const TOGETHER_BYTES = 1000 * 1024;
+const TOGETHER_BYTES = 1023 * 1024;
 /** The call for which it was started is still on its way. */
 const FIRST_USE_MS = 1000;
 
@@ -147,12 +147,29 @@ export function endHandedOver(self: Self, from: From, handed: unknown, reason: A
   innerOf(self).end(reason);
 }
 
+/** Asked for one cast after the other: is there still room for it beside what is handed over? */
+export function fitsBeside(handed: unknown): (cast: unknown) => boolean {
+  let room: number | undefined;
+  return (cast) => {
+    room ??= TOGETHER_BYTES - encodeTerm(handed).length;
+    const { length } = encodeTerm(cast);
+    if (length > room) return false;
+    room -= length;
+    return true;
+  };
+}
+
 /** Answers the request, and passes on what is in the mailbox. */
 export function giveHanded(self: Self, from: From, handed: unknown): void {
   const { messages } = self.processInfo();
-  let room = messages.some(isCast) ? Math.min(CASTS_BYTES, TOGETHER_BYTES - encodeTerm(handed).length) : 0;
+  const fits = fitsBeside(handed);
+  let [bytes, isFull] = [0, false];
   // the others are sent again by who has not heard that they were taken
-  const isKept = (cast: Tuple): boolean => (room >= 0 && (room -= encodeTerm(cast).length) >= 0) || cast.length === 2;
+  const isKept = (cast: Tuple): boolean => {
+    if (cast.length === 2) fits(cast[1]);
+    else isFull ||= (bytes += encodeTerm(cast).length) > CASTS_BYTES || !fits(cast[1]);
+    return cast.length === 2 || !isFull;
+  };
   const casts = messages
     .filter(isCast)
     .filter(isKept)

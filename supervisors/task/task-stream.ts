@@ -279,8 +279,8 @@ class Stream<Item, Result> {
 
   #deliver(): void {
     const consumer = this.#consumer;
-    // as in a receive, nothing wakes a process that was ended
-    if (consumer === null || (this.#owner !== undefined && innerOf(this.#owner).isCutShort)) return;
+    // also when the owner was ended: the consumer may be a handler of a web server that it has started
+    if (consumer === null) return;
     const entry = this.#due.first;
     if (entry !== undefined && entry.outcome !== null) {
       this.#due.shift();

@@ -56,7 +56,6 @@ const LINKED_WAITS: Readonly<Record<string, (self: Self) => Promise<unknown>>> =
       Task.async((own) => own.exit(Exit.shutdown), { self }),
       { self },
     ),
-  'a stream': (self) => Task.asyncStream([1], (_, own) => own.exit(Exit.shutdown), { self }).next(),
   'a process of a node that is lost': (self) => {
     const far = new Pid(atom('far@away'), 1, 0, 1);
     self.link(far);

@@ -22,6 +22,9 @@ export class RecordKeeper {
   #failures = 0;
   #dueAt: number;
   #isSaving = false;
+  #probing: Promise<void> | null = null;
+  /** Why a probe has failed, until somebody is told. */
+  #found: string | null = null;
 
   constructor(storage: RecordStorage, saved: BootRecord, env: Env, say: (text: string) => void) {
     this.#say = say;
@@ -36,8 +39,30 @@ export class RecordKeeper {
     return !this.#isSaving && this.#env.now() >= this.#dueAt;
   }
 
+  /** Saves the same again when that is due, and nobody waits for it. Why the last such save has failed, if it has. */
+  probe(): string | null {
+    if (this.#probing !== null || this.#found !== null || !this.isDue()) return this.#takeFound();
+    this.#probing = this.#save(this.saved).then((why) => {
+      this.#found = why;
+      this.#probing = null;
+    });
+    return null;
+  }
+
   /** Null when it is durable; else why not, in words. */
   async save(record: BootRecord): Promise<string | null> {
+    // never beside a probe, which would bring the former record back
+    if (this.#probing !== null) await this.#probing;
+    return this.#takeFound() ?? this.#save(record);
+  }
+
+  #takeFound(): string | null {
+    const found = this.#found;
+    this.#found = null;
+    return found;
+  }
+
+  async #save(record: BootRecord): Promise<string | null> {
     const isNew = record !== this.saved;
     const beganMs = this.#env.now();
     try {
