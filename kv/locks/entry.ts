@@ -19,8 +19,11 @@ export interface Entry extends Beating {
   ticket: Ticket | null;
   /** An operation for it is under way. */
   isBusy: boolean;
-  /** Somebody told that the queue was changed while its ticket was being queued. */
-  isChanged: boolean;
+  /**
+   * The newest life of its ticket that was granted or robbed while it was being queued. What became of a former one
+   * does not count: two who steal would rob each other for ever.
+   */
+  changed: Ballot;
   /** A member may have given up a life of its ticket that this node does not know of: it needs another one. */
   isStale: boolean;
   /** Its holder was told that it may be lost soon. */
@@ -37,7 +40,7 @@ export function createEntry(wish: AcquireCast, nowMs: number, queuedMs: number):
     phase: 'asking',
     ticket: null,
     isBusy: false,
-    isChanged: false,
+    changed: ZERO,
     isStale: false,
     isDoubtful: false,
     mayHaveStolen: false,

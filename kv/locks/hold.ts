@@ -160,7 +160,8 @@ export class TicketHold implements Hold {
     if (this.#state === 'lost' || this.#state === 'released') return;
     this.#state = 'lost';
     this.#end(() => error);
-    void this.#giveBack();
+    const { env, silence } = this.#tidings;
+    env.setTimer(silence?.stopMs ?? 0, () => void this.#giveBack(), true);
   }
 
   onEvent(event: HoldEvent): void {

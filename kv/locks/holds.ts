@@ -8,7 +8,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Settled } from '../bucket/requests.ts';
 import type { LockDesk, Needs } from '../bucket/partition.ts';
-import { describeBallot } from '../paxos/ballot.ts';
+import { describeBallot, isLower, maxBallot, ZERO } from '../paxos/ballot.ts';
 import { newestChange, type Change } from '../paxos/change.ts';
 import type { Ballot, Cell, Key, Ticket } from '../paxos/messages.ts';
 import {
@@ -149,7 +149,7 @@ export class Holds implements LockDesk, Beaters {
     }
     for (const entry of this.#entries.ofKey(key)) {
       if (!isTicketOf(ticket, entry.wish.pid, entry.wish.id)) continue;
-      if (entry.phase === 'asking') entry.isChanged = true;
+      if (entry.phase === 'asking') entry.changed = maxBallot(entry.changed, ticket.life);
       else if (!isSameTurn(entry, ticket))
         continue; // it was under way for long, and the ticket is another one now
       else if (kind === 'granted') this.#grant(entry, ticket);
@@ -307,8 +307,8 @@ export class Holds implements LockDesk, Beaters {
       }
       if (takeTicket(entry, ticket, startedMs)) this.heartbeat.forget(entry);
       // the answer is old: it may be its turn already, or taken away again
-      const isOld = kind === 'applied' || entry.isChanged || entry.isStale;
-      entry.isChanged = false;
+      const isOld = kind === 'applied' || !isLower(entry.changed, ticket.life) || entry.isStale;
+      entry.changed = ZERO;
       if (isOld) this.#go(entry);
       else if (ticket.token !== null) this.#grant(entry, ticket);
       else entry.phase = 'waiting';

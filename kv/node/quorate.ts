@@ -22,6 +22,7 @@ import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { followCluster, type ClusterEvents } from './cluster.ts';
 import { PARTITION_MODULE } from '../bucket/partition-tree.ts';
+import { inTurns } from '../cluster/record/record-storage.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import type { TreeOptions } from './cluster-tree.ts';
 import { checkClusterOptions } from '../cluster/options.ts';
@@ -227,8 +228,11 @@ class RunningQuorate implements Quorate {
     this.#foreign = foreign;
     this.#hasGlobalNames = globalNames;
     this.#env = env;
-    this.#store = new StoreKeeper(node, tree, { env, storage: recordStorage }, (level, text) =>
-      tellListeners(this.#events, 'log', level, text),
+    this.#store = new StoreKeeper(
+      node,
+      tree,
+      { env, storage: recordStorage && inTurns(recordStorage) },
+      (level, text) => tellListeners(this.#events, 'log', level, text),
     );
     this.#probes = probes;
     this.#finder = finder;

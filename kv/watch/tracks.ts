@@ -22,6 +22,8 @@ interface Track {
   isLive: boolean;
   /** A gap was told since: what is found next follows on it. */
   isOpen: boolean;
+  /** A read has found it forgotten since, while changes of it may have been on their way. */
+  isReadAhead?: boolean;
 }
 
 const ERASED: Told = { kind: 'erased' };
@@ -58,7 +60,7 @@ export class Tracks {
       track.isOpen = false;
       return [];
     }
-    if (isOfEndedLife(track, cell)) {
+    if (track.isReadAhead === true && isOfEndedLife(track, cell)) {
       track.last = newest;
       return [];
     }
@@ -68,13 +70,14 @@ export class Tracks {
     else if (track.isLive || told.length > 0) told.push(ERASED);
     track.last = newest;
     track.isLive = cell.live;
-    track.isOpen = false;
+    track.isOpen = track.isReadAhead = false;
     return told;
   }
 
   /** As `take`, of a read, which is never late: when that is older than what was told, the bucket has begun anew. */
   read(key: Key, cell: Cell | null): Told[] {
     const track = this.#trackOf(key);
+    track.isReadAhead = cell === null;
     if (cell === null || !(isLower(newestChange(cell), track.last) || isOfEndedLife(track, cell)))
       return this.take(key, cell);
     const told = this.#takeNothing(track);
@@ -142,7 +145,7 @@ export class Tracks {
   }
 }
 
-/** A read has found the key forgotten while changes of it were on their way. */
+/** Of a life whose end was told. */
 function isOfEndedLife(track: Track, cell: Cell): boolean {
   return cell.live && !track.isLive && !isLower(track.last, cell.created);
 }

@@ -54,6 +54,7 @@ function partsOf(value: object): Iterable<unknown> {
       return [Object.keys(value), Object.values(value)];
     case 'improperList':
     case 'bitString':
+    case 'fun':
       return Object.values(value);
     default:
       return [];

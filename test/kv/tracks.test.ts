@@ -234,6 +234,10 @@ describe('a listing of a prefix', () => {
     assert.deepEqual(tracks.news(cells, true), []);
   });
 
+  it('goes on with a life that it has read before the end of the former one was fed', () => {
+    assert.deepEqual(watched(one, null, two, ended).slice(-2), [2, 'erased']);
+  });
+
   it('is not taken back by what was fed before it', () => {
     const tracks = new Tracks();
     tracks.first('k', one);

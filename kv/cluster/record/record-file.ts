@@ -11,7 +11,7 @@ import { StateError } from '../../errors.ts';
 import { FolderInUse, isLockThere, lockFolder, type FolderLock } from './folder-lock.ts';
 import { endsInTime, HANGS, LOOKS_MAX } from './hang.ts';
 import type { BootRecord } from './record.ts';
-import type { RecordStorage } from './record-storage.ts';
+import { createTurns, inTurns, type RecordStorage } from './record-storage.ts';
 import { isOverQuota, makeFolder, syncFolder } from '../../../runtime/files.ts';
 
 const RECORD_FILE = 'record.json';
@@ -56,19 +56,13 @@ export async function openRecordFile(stateDir: string, lockName?: string): Promi
   const restore = async (): Promise<void> => {
     if (last !== null && (await readIfThere(join(stateDir, RECORD_FILE))) === null) await save(last);
   };
-  return {
-    place: stateDir,
-    folder: stateDir,
-    lockName: lock.name,
-    load: () => inTurn(async () => (last = (await loadDurable(stateDir)) ?? (await assertBlank(stateDir)))),
-    save: (record) => inTurn(() => save(record)),
-    release: () =>
-      inTurn(() =>
-        restore()
-          .catch(() => undefined)
-          .then(() => lock.release()),
-      ),
-  };
+  const load = async (): Promise<BootRecord | null> =>
+    (last = (await loadDurable(stateDir)) ?? (await assertBlank(stateDir)));
+  const release = (): Promise<void> =>
+    restore()
+      .catch(() => undefined)
+      .then(() => lock.release());
+  return inTurns({ place: stateDir, folder: stateDir, lockName: lock.name, load, save, release }, inTurn);
 }
 
 /** It is written to once beside this thread: the socket of the lock is made on it, and would hang it with the disk. */
@@ -77,19 +71,6 @@ async function prepareFolder(stateDir: string): Promise<void> {
   const prepared = makeFolder(stateDir).then(() => utimes(stateDir, now, now).catch(() => undefined));
   if (!(await endsInTime(prepared, realEnv))) throw new Error(HANGS);
   return prepared;
-}
-
-/**
- * One piece of work after the other. A process that is killed while it saves leaves the writing under way: its
- * successor must not read what is about to be replaced, nor write into the same file.
- */
-function createTurns(): <T>(work: () => Promise<T>) => Promise<T> {
-  let last: Promise<unknown> = Promise.resolve();
-  return (work) => {
-    const done = last.then(work);
-    last = done.catch(() => undefined);
-    return done;
-  };
 }
 
 async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Promise<FolderLock> {

@@ -47,3 +47,29 @@ export function assertOwner({ place }: RecordStorage, record: BootRecord, name: 
   const remedy = 'give every node a state folder of its own';
   throw new StateError('state_foreign', `the state in ${place} is of node ${record.name}, this is ${name}: ${remedy}`);
 }
+
+/**
+ * One piece of work after the other. A process that is killed while it saves leaves the writing under way: its
+ * successor must not read what is about to be replaced, nor write into the same file.
+ */
+export function createTurns(): <T>(work: () => Promise<T>) => Promise<T> {
+  let last: Promise<unknown> = Promise.resolve();
+  return (work) => {
+    const done = last.then(work);
+    last = done.catch(() => undefined);
+    return done;
+  };
+}
+
+/** The same storage, whose calls do not overlap. */
+export function inTurns(storage: RecordStorage, inTurn: ReturnType<typeof createTurns> = createTurns()): RecordStorage {
+  const { place, folder, lockName } = storage;
+  return {
+    place,
+    folder,
+    lockName,
+    load: () => inTurn(() => storage.load()),
+    save: (record) => inTurn(() => storage.save(record)),
+    release: () => inTurn(() => storage.release()),
+  };
+}
