@@ -26,3 +26,11 @@ function tellAll(this: AbortSignal): void {
   waiting.delete(this);
   for (const fn of all) fn();
 }
+
+/** Options whose signal aborts with any of these. */
+export function anyOf(...signals: readonly (AbortSignal | undefined)[]): { readonly signal?: AbortSignal } {
+  const given = signals.filter((one) => one !== undefined);
+  const [first] = given;
+  if (first === undefined) return {};
+  return { signal: given.length === 1 ? first : AbortSignal.any(given) };
+}

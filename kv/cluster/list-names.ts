@@ -1,8 +1,13 @@
-/** Names in a sentence. */
+/** Names and numbers in a sentence. */
 import type { NodeName } from '../paxos/messages.ts';
 
 export function list(names: readonly NodeName[]): string {
   if (names.length === 0) return 'nobody';
   if (names.length === 1) return names[0] as string;
   return `${names.slice(0, -1).join(', ')} and ${names.at(-1) ?? ''}`;
+}
+
+/** "1 is", "2 are" */
+export function counted(count: number, one: string, many: string): string {
+  return `${count} ${count === 1 ? one : many}`;
 }

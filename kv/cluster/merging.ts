@@ -70,6 +70,11 @@ function keepsVoting(state: ClusterState, bucket: string, newest: Config, name: 
   return bucketThere(state, bucket, member)?.unwritable !== true;
 }
 
+/** Nobody else holds anything. */
+function isOnly({ members, prev }: Config, name: NodeName): boolean {
+  return [...members, ...(prev?.members ?? [])].every((member) => member.name === name);
+}
+
 /** Who does not vote yet, how far it is, and what must not happen meanwhile. Null when all vote. */
 export function explainMerging(state: ClusterState, own: Config, bucket: string): string | null {
   const newest = newestOf(chainOf(state.record, bucket));
@@ -84,6 +89,8 @@ export function explainMerging(state: ClusterState, own: Config, bucket: string)
     .filter((m) => active.includes(m) || isAboutToVote(progressOf(state, bucket, m)))
     .map((m) => m.name);
   if (merging.length === 0) return `bucket ${bucket}: its members are about to hear of its new configuration`;
+  if (merging.every(({ name, unwritable }) => unwritable !== true && isOnly(newest, name)))
+    return `bucket ${bucket} is about to answer`;
   const awaited = awaitedSources(state, own, bucket, newest);
   const advice = awaited.length === 0 ? '' : `, and for that ${list(awaited)} may be needed: start what is down`;
   const what = `bucket ${bucket}: ${whyNotVoting(state, bucket, merging)}${advice}`;

@@ -1,5 +1,6 @@
 /** Seeing who leads. */
 import { hasCode } from '../../runtime/errors.ts';
+import { anyOf } from '../../runtime/on-abort.ts';
 import { encodeKey } from '../key.ts';
 import { accepted, type WatchOptions } from '../operations/kv-options.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
@@ -30,10 +31,9 @@ export function observe<T = unknown>(
   name: unknown,
   { signal }: Pick<WatchOptions, 'signal'> = {},
 ): AsyncIterableIterator<Proclaimed<T>, undefined> {
-  const options = signal === undefined ? {} : { signal };
-  const events: Events = PaxosKV.watch({ key: proclaimedKeyOf(name) }, { bucket: LOCK_BUCKET, ...options });
+  const events: Events = PaxosKV.watch({ key: proclaimedKeyOf(name) }, { bucket: LOCK_BUCKET, ...anyOf(signal) });
   const over = new AbortController();
-  const all = read<T>(name, events, { signal: AbortSignal.any([over.signal, signal ?? over.signal]) });
+  const all = read<T>(name, events, anyOf(over.signal, signal));
   return {
     [Symbol.asyncIterator]() {
       return this;

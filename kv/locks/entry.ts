@@ -19,6 +19,8 @@ export interface Entry extends Beating {
   ticket: Ticket | null;
   /** An operation for it is under way. */
   isBusy: boolean;
+  /** It is lost, and its holder may still be at work: nothing takes it out of the queue yet. */
+  isStopping: boolean;
   /**
    * The newest life of its ticket that was granted or robbed while it was being queued. What became of a former one
    * does not count: two who steal would rob each other for ever.
@@ -40,6 +42,7 @@ export function createEntry(wish: AcquireCast, nowMs: number, queuedMs: number):
     phase: 'asking',
     ticket: null,
     isBusy: false,
+    isStopping: false,
     changed: ZERO,
     isStale: false,
     isDoubtful: false,

@@ -76,6 +76,7 @@ export class Heartbeat {
   #firstEpoch = 0;
   /** How long the machine was asleep: timers and the monotonic clock stood still, the rest of the world did not. */
   #sleptMs = 0;
+  #wokeMs = -Infinity;
   #offsetMs: number;
 
   constructor(shared: Shared, self: Self, times: LockTimes, beaters: Beaters) {
@@ -101,10 +102,16 @@ export class Heartbeat {
     this.#offsetMs = offsetMs;
     if (sleptMs <= SLEPT_MS_MIN) return;
     this.#sleptMs += sleptMs;
+    this.#wokeMs = nowMs;
     // the timer stood still, too
     const leftMs = this.#fenceMs - this.now();
     this.#fenceMs = Infinity;
     this.#arm(leftMs);
+  }
+
+  /** What seemed a sleep may have been a clock that was set: so long holders count on what they were told before. */
+  promisedMs(): number {
+    return Math.max(0, this.#wokeMs + this.#times.fenceMs - this.#shared.env.now());
   }
 
   /** How long it may still be believed in. */

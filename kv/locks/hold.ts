@@ -8,7 +8,10 @@ import { fenceKey } from './fence.ts';
 import type { HoldEvent, LossReason, Silence } from './messages.ts';
 
 export interface Hold extends HeldLock {
-  /** For how many milliseconds at least nobody else can have it, whatever happens from now on. */
+  /**
+   * For how many milliseconds at least nobody else can have it, whatever the network does from now on: unless it is
+   * stolen, or its process or node ends.
+   */
   remainingMs(): number;
   /**
    * Shuts earlier holders out of a key of the store, and leaves its value: from now on it refuses what they write with
@@ -68,6 +71,8 @@ export interface Tidings {
   readonly silence: (Silence & { readonly toldMs: number }) | null;
   /** How old what it was told may be: 0 as long as the thread does not stand still. */
   ageMs(): number;
+  /** Resolves when all that has happened up to now was told. */
+  catchUp(): Promise<void>;
 }
 
 /** The hold of one ticket. What is done with it besides (`onOver`) is its maker's. */
@@ -130,6 +135,11 @@ export class TicketHold implements Hold {
     const untilMs = Math.max(this.#grantedUntilMs, silence.untilMs);
     const endMs = silence.toldMs + untilMs - silence.nowMs;
     return untilMs < silence.soonMs || endMs - this.#tidings.env.now() < this.#leastMs ? endMs : Infinity;
+  }
+
+  /** Work that has held up its thread has not heard of a loss yet. Null: there is nothing to hear. */
+  catchUp(): Promise<void> | null {
+    return this.state === 'doubtful' && this.remainingMs() === 0 ? this.#tidings.catchUp() : null;
   }
 
   fence(key: unknown, options: RegisterOptions = {}): Promise<void> {

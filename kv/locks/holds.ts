@@ -236,12 +236,17 @@ export class Holds implements LockDesk, Beaters {
     // whoever works under it may take so long to stop, and until then nobody else may have it
     else {
       entry.phase = 'ending';
+      entry.isStopping = true;
       this.#drain?.look();
     }
-    if (isHeld) stopHolder(innerOf(this.#self).scheduler, entry.wish, this.#times.stopMs, () => this.#onStopped(entry));
+    if (!isHeld) return;
+    const keepMs = reason === 'silence' ? this.heartbeat.promisedMs() : 0;
+    stopHolder(innerOf(this.#self).scheduler, entry.wish, this.#times.stopMs, () => this.#onStopped(entry, keepMs));
   }
 
-  #onStopped(entry: Entry): void {
+  #onStopped(entry: Entry, keepMs = 0): void {
+    if (keepMs > 0) return void this.#shared.env.setTimer(keepMs, () => this.#onStopped(entry), true);
+    entry.isStopping = false;
     if (this.#entries.get(entry.wish) !== undefined) this.#retries.soon(entry);
   }
 
@@ -268,7 +273,7 @@ export class Holds implements LockDesk, Beaters {
 
   /** Does what the entry needs next, unless that is under way. */
   #go(entry: Entry, isUrgent = true): void {
-    if (entry.isBusy) return;
+    if (entry.isBusy || entry.isStopping) return;
     const { key } = entry.wish;
     if (entry.phase === 'asking') this.#ask(entry);
     else if (entry.phase === 'held' && entry.doubters !== null) this.#renew(entry);

@@ -142,6 +142,8 @@ class LockClient implements Tidings {
   #heldCount = 0;
   /** System time: then all that was told was true. Also the time of a sleep shows there. */
   #toldMs = 0;
+  /** For each `check` that is under way, who waits for it. */
+  readonly #checks: (() => void)[] = [];
   #look: TimerHandle | null = null;
   #fence: TimerHandle | null = null;
 
@@ -186,9 +188,14 @@ class LockClient implements Tidings {
     return ageMs > LOOK_MS + LATE_MS_MAX ? ageMs : 0;
   }
 
+  catchUp(): Promise<void> {
+    this.#cast({ kind: 'check', client: this.#pid });
+    return new Promise((resolve) => this.#checks.push(resolve));
+  }
+
   readonly #onLook = (): void => {
     this.#look = null;
-    if (this.ageMs() > 0) this.#cast({ kind: 'check', client: this.#pid });
+    if (this.ageMs() > 0) void this.catchUp();
     else this.#toldMs = this.env.systemTime();
     this.#lookAgain();
   };
@@ -273,7 +280,10 @@ class LockClient implements Tidings {
   }
 
   #onEvent(id: number, event: HoldEvent): void {
-    if (event.kind === 'checked') this.#toldMs = event.atMs;
+    if (event.kind === 'checked') {
+      this.#toldMs = event.atMs;
+      this.#checks.shift()?.();
+    }
     if (event.kind === 'silence') this.#onSilence(event.silence);
     const known = this.#known.get(id);
     if (known === undefined) return;
@@ -330,5 +340,6 @@ class LockClient implements Tidings {
       onReleased?.();
     }
     this.#known.clear();
+    for (const resolve of this.#checks.splice(0)) resolve();
   }
 }

@@ -1,5 +1,6 @@
 /** Code that runs while locks are held, one or several: for code outside of processes too. */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { anyOf } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { StoreError } from '../errors.ts';
@@ -64,7 +65,9 @@ export async function runWithLocks<T>(
     const at = presentScheduler();
     if (await take(at)) {
       const holds = encoded.map((key) => held.get(key) as Hold);
-      return at.whereis(STOPPING) === undefined ? fn(holds) : lateWork.run(true, fn, holds);
+      const result = await (at.whereis(STOPPING) === undefined ? fn(holds) : lateWork.run(true, fn, holds));
+      for (const hold of held.values()) await hold.catchUp();
+      return result;
     }
     await giveBack();
     return fn(null);
@@ -74,11 +77,4 @@ export async function runWithLocks<T>(
   } finally {
     await giveBack();
   }
-}
-
-function anyOf(...signals: readonly (AbortSignal | undefined)[]): { readonly signal?: AbortSignal } {
-  const given = signals.filter((one) => one !== undefined);
-  const [first] = given;
-  if (first === undefined) return {};
-  return { signal: given.length === 1 ? first : AbortSignal.any(given) };
 }

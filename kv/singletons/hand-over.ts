@@ -76,7 +76,8 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
   try {
     const casts = left.casts.filter(fitsBeside(left.handed));
     const lost = left.casts.length - casts.length;
-    if (lost > 0) say(`${lost} casts to ${describeValue(key)} are lost: they do not fit beside what it handed over`);
+    if (lost > 0)
+      say(`casts to ${describeValue(key)} are lost, ${lost} in all: they do not fit beside what it handed over`);
     const options = { bucket: LOCK_BUCKET, holding: hold, noQuorum: 'retry', timeoutMs: WRITE_MS } as const;
     await untilKnown(() => Register.set(keyOf(key), { ...left, casts }, options));
   } catch (error) {

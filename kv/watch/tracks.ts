@@ -26,9 +26,13 @@ interface Track {
   isReadAhead?: boolean;
 }
 
+const UNTRACKED: Track = { last: ZERO, isLive: false, isOpen: false };
 const ERASED: Told = { kind: 'erased' };
 
-/** Tracks of keys that nobody has any more, while a reader never catches up with what is fed. */
+/**
+ * So many tracks of forgotten keys are kept for a reader that is behind. Beyond them an old value of such a key may
+ * follow its `erased`.
+ */
 const LEFT_OVER_MAX = 100_000;
 
 /** The tombstone of a key of which nothing was told. */
@@ -121,6 +125,12 @@ export class Tracks {
     return keys;
   }
 
+  /** Would changes go untold if this came next? */
+  skips(key: Key, cell: Cell | null): boolean {
+    const track = this.#tracks.get(key) ?? UNTRACKED;
+    return cell === null ? track.isLive : isLower(track.last, newestChange(cell)) && isMissing(track, cell);
+  }
+
   /** What is not there needs no track where any key may come and go. */
   drop(key: Key): void {
     if (this.#tracks.get(key)?.isLive === false) this.#tracks.delete(key);
@@ -129,7 +139,7 @@ export class Tracks {
   #trackOf(key: Key): Track {
     const known = this.#tracks.get(key);
     if (known !== undefined) return known;
-    const fresh: Track = { last: ZERO, isLive: false, isOpen: false };
+    const fresh = { ...UNTRACKED };
     this.#tracks.set(key, fresh);
     return fresh;
   }
@@ -155,5 +165,6 @@ function isMissing(track: Track, cell: Cell): boolean {
   const before = historyOf(cell)[1];
   if (before !== undefined) return !sameBallot(before, track.last);
   // The first change of a life, with no history: nothing was there, or it had been erased and forgotten.
-  return track.isLive || !isZero(cell.historyCut) || !cell.live;
+  // Only a fence begins with a tombstone.
+  return track.isLive || !isZero(cell.historyCut) || (!cell.live && cell.guard === undefined);
 }

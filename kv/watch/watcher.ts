@@ -27,6 +27,7 @@ import type { Selector } from '../bucket/selector.ts';
 import { learnerName, proposerName } from '../cluster/messages/view.ts';
 import { noBucket, StoreError } from '../errors.ts';
 import { guard } from '../server/gate.ts';
+import { KeyMap } from '../key-map.ts';
 import { decodeKey, decodeValue } from '../key.ts';
 import { tokenOf } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
@@ -44,6 +45,8 @@ const LOOK_ALONE_MS = 500;
 /** Looking at all keys with a prefix may take its time, but not the machine's. */
 const LOOK_PAUSES = 20;
 const LOOK_GROWS_MS = 10;
+/** How long the feed has to bring what a look has seen before it. */
+const OVERTAKEN_MS = 250;
 const TOGETHER_MS = 1000;
 const AGAIN_MS = 20;
 const CALL_MS = 1000;
@@ -74,6 +77,9 @@ interface Feeder {
   readonly isEnd: (message: unknown) => boolean;
 }
 
+/** Of a look: the watch begins, something was missed, or it is just time for one. */
+type Why = 'first' | 'gap' | 'calm';
+
 const asCell = plain((outcome) => (outcome.kind === 'ok' ? outcome.cell : null));
 
 const TIME: unique symbol = Symbol('time');
@@ -86,6 +92,8 @@ export class Watcher {
   readonly #tracks: Tracks = new Tracks();
   /** Other nodes, which were members then. */
   readonly #asked: Set<string> = new Set();
+  /** Keys at which a look has overtaken the feed, which has said nothing of them since. */
+  readonly #overtaken: Map<Key, true> = new KeyMap();
   #feeders: Feeder[] = [];
   #ids = 0;
   /** No member feeds it. */
@@ -125,16 +133,20 @@ export class Watcher {
   async #follow(): Promise<void> {
     const { env } = this.#at;
     let lookAtMs = this.#nextLookMs();
+    let againAtMs = 0;
     for (;;) {
+      const isOvertaken = this.#overtaken.size > 0;
       const message: unknown = await this.#self.receive({
-        timeoutMs: Math.max(0, lookAtMs - env.now()),
+        timeoutMs: Math.max(0, (isOvertaken ? againAtMs : lookAtMs) - env.now()),
         otherwise: TIME,
       });
       if (isLearnedTerm(message)) await this.#take(message[1], message[2]);
+      else if (message === TIME && isOvertaken) await this.#lookAt([...this.#overtaken.keys()], 'gap');
       else if (message === TIME) {
         if (!(await this.#isFed())) return;
         await this.#look('calm');
         lookAtMs = this.#nextLookMs();
+        againAtMs = env.now() + OVERTAKEN_MS;
       } else if (this.#feeders.some(({ isEnd }) => isEnd(message))) return;
     }
   }
@@ -159,6 +171,9 @@ export class Watcher {
   }
 
   async #hear(key: Key, cell: Cell | null): Promise<void> {
+    // what was forgotten may be a life before the one that a read has found
+    if (cell === null && this.#tracks.skips(key, null)) return this.#lookAt([key], 'gap');
+    this.#overtaken.delete(key);
     await this.#tell(key, this.#tracks.take(key, cell));
     if (cell === null && this.#plan.selector.kind === 'prefix') this.#tracks.drop(key);
   }
@@ -191,23 +206,28 @@ export class Watcher {
   }
 
   /** Tells what is there and was not told. */
-  async #look(why: 'first' | 'gap' | 'calm'): Promise<void> {
+  async #look(why: Why): Promise<void> {
     const { selector } = this.#plan;
     const { env } = this.#at;
     const startedMs = env.now();
-    const keys = selector.kind === 'key' ? [selector.key] : await this.#news(why === 'calm');
+    await this.#lookAt(selector.kind === 'key' ? [selector.key] : await this.#news(why === 'calm'), why);
+    const least = this.#isAlone ? LOOK_ALONE_MS : LOOK_MS;
+    // looks that were long all of a sudden have waited, for a quorum or for the reader
+    this.#tookMs = Math.min(env.now() - startedMs, 2 * this.#tookMs + LOOK_GROWS_MS);
+    this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), LOOK_PAUSES * this.#tookMs);
+  }
+
+  async #lookAt(keys: readonly Key[], why: Why): Promise<void> {
     for (let i = 0; i < keys.length; i += READS_AT_ONCE) {
       const some = keys.slice(i, i + READS_AT_ONCE);
       const cells = await Promise.all(some.map((key) => this.#read(key)));
       for (const [j, key] of some.entries()) {
         const cell = cells[j] ?? null;
-        await this.#tell(key, this.#tracks[why === 'first' ? 'first' : 'read'](key, cell));
+        this.#overtaken.delete(key);
+        if (why === 'calm' && !this.#isAlone && this.#tracks.skips(key, cell)) this.#overtaken.set(key, true);
+        else await this.#tell(key, this.#tracks[why === 'first' ? 'first' : 'read'](key, cell));
       }
     }
-    const least = this.#isAlone ? LOOK_ALONE_MS : LOOK_MS;
-    // looks that were long all of a sudden have waited, for a quorum or for the reader
-    this.#tookMs = Math.min(env.now() - startedMs, 2 * this.#tookMs + LOOK_GROWS_MS);
-    this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), LOOK_PAUSES * this.#tookMs);
   }
 
   async #read(key: Key): Promise<Cell | null> {

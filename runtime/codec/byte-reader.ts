@@ -62,7 +62,8 @@ export abstract class ByteReader {
   readonly skimsPatterns: boolean;
   /** @internal */
   isInFun = false;
-  #longKeys = 0;
+  /** How many there were of each length. */
+  #longKeys: Map<number, number> | null = null;
   /** @internal */
   readonly pid: ((pid: Pid) => Pid) | undefined;
 
@@ -87,7 +88,7 @@ export abstract class ByteReader {
    */
   trust(isOwnNode: boolean): void {
     this.isOwnNode = isOwnNode;
-    this.#longKeys = 0;
+    this.#longKeys = null;
     this.memoryLeft = isOwnNode ? Infinity : MEMORY_MAX;
     this.patternsLeft = isOwnNode ? Infinity : PATTERN_CHARACTERS_MAX;
   }
@@ -154,9 +155,12 @@ export abstract class ByteReader {
       this.fail('a term would take much more memory or time than it has bytes, and more than one may');
   }
 
-  /** @internal a text that the engine does not hash may be compared with all such that came before it */
+  /** @internal a text that the engine does not hash may be compared with all of its length that came before it */
   asKey<T>(key: T): T {
-    if (typeof key === 'string' && key.length > HASHED_CHARACTERS_MAX) this.spend(key.length * this.#longKeys++);
+    if (typeof key !== 'string' || key.length <= HASHED_CHARACTERS_MAX) return key;
+    const before = this.#longKeys?.get(key.length) ?? 0;
+    (this.#longKeys ??= new Map()).set(key.length, before + 1);
+    this.spend(key.length * before);
     return key;
   }
 

@@ -179,7 +179,9 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     timeoutMs: number,
   ): Promise<{ id: RequestId<Reply>; response: Response<Reply> } | undefined> {
     for (const id of this.#unsent) return { id, response: { kind: 'failed', reason: Exit.noproc, server: id.server } };
-    if (this.size === 0) return undefined;
+    // not in this turn: who polls it would hold up the thread, and with that whoever is to add the next request
+    if (this.size === 0)
+      return new Promise((resolve) => innerOf(self).scheduler.env.yieldTurn(() => resolve(undefined)));
     const idOf = (message: unknown): RequestId<Reply> | undefined => this.#byRef.get(answeredBy(message)?.key ?? '');
     const isAny = (message: unknown): message is Tuple => idOf(message) !== undefined;
     // not beside another receive, which would take what comes between two of these

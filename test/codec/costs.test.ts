@@ -327,3 +327,10 @@ test('keys whose names only join to the same text are two', () => {
   const keys = [new ExportFun(atom('a:b'), atom('c'), 0), new ExportFun(atom('a'), atom('b:c'), 0)];
   assert.equal((decodeTerm(encodeTerm(new Map(keys.map((key) => [key, 1])))) as Map<unknown, 1>).size, 2);
 });
+
+test('texts that the engine hashes by their length pay for those of that length only', () => {
+  const texts = (step: number): Uint8Array =>
+    encodeTerm(new Set(Array.from({ length: 300 }, (_, i) => String(i).padEnd(17_000 + step * i))));
+  assert.equal((decodeTerm(texts(1)) as Set<string>).size, 300);
+  assert.throws(() => decodeTerm(texts(0)), isBad);
+});

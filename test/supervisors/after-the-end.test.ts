@@ -112,3 +112,11 @@ test('a reply to the pid instead of the alias leaves no monitor, and no Down', (
 
 test('nobody waits for a response when no request is left', () =>
   node.run(async (self) => assert.equal(await new RequestCollection().next(self, Infinity), undefined)));
+
+test('who polls an empty collection lets others run', () =>
+  node.run(async (self) => {
+    let turns = 0;
+    setImmediate(() => (turns += 1));
+    for (let i = 0; i < 10; i++) await new RequestCollection().next(self, 50);
+    assert.equal(turns, 1);
+  }));

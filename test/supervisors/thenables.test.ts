@@ -36,5 +36,5 @@ test('of the items of a stream', () =>
   node.run(async (self) => {
     const numbers = [7].values();
     const items = { [Symbol.asyncIterator]: () => ({ next: () => later(numbers.next()) }) };
-    for await (const one of Task.asyncStream(items, (item) => item, { self })) assert.match(JSON.stringify(one), /7/);
+    assert.match(JSON.stringify(await Task.asyncStream(items, (item) => item, { self }).next()), /7/);
   }));

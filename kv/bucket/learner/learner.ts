@@ -184,7 +184,7 @@ export class Learned {
       older = historyOf(before).slice(1);
     }
     offered.last = newest;
-    offered.cells = [];
+    offered.cells = offered.cells.filter((one) => isLower(newest, newestChange(one)));
     return line;
   }
 

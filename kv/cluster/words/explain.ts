@@ -19,7 +19,7 @@ import {
   stateHolders,
   votingMembers,
 } from '../evidence.ts';
-import { list } from '../list-names.ts';
+import { counted, list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
 import { partitionsRefusal } from '../partitions.ts';
 import { keptSeats } from '../plan.ts';
@@ -56,10 +56,10 @@ export const explainCluster: (state: ClusterState) => string | null = remembered
   return [waits, ...refused].filter((text) => text !== null).join('; ') || null;
 });
 
-/** Other members whose disks may be why no seat is taken, or will be. */
+/** Other members, or founders, whose disks may be why no seat is taken, or will be. */
 export function explainUnsaved(state: ClusterState): string | null {
-  const members = newestOf(state.record.system)?.members ?? [];
-  const names = members.map(({ name }) => name).filter((name) => helloOf(state, name)?.unsaved === true);
+  const voters = newestOf(state.record.system)?.members.map(({ name }) => name) ?? state.settings.founders;
+  const names = voters.filter((name) => helloOf(state, name)?.unsaved === true);
   if (names.length === 0) return null;
   return `${list(names)} cannot write to the state folder, and so cannot vote on who is a member: see the log there`;
 }
@@ -67,17 +67,19 @@ export function explainUnsaved(state: ClusterState): string | null {
 function explainNoQuorum(state: ClusterState, own: Config, connected: readonly NodeName[]): string {
   const missing = own.members.flatMap(({ name }) => (connected.includes(name) ? [] : [name])).sort();
   const blank = missing.filter((name) => isBlank(state, name));
-  const counts = `no quorum: ${connected.length} of ${own.seats} nodes are connected, ${quorumSize(own.seats)} are needed`;
+  const counts = `no quorum: ${connected.length} of ${own.seats} nodes are connected, ${counted(quorumSize(own.seats), 'is', 'are')} needed`;
   const lost =
     blank.length === 0
       ? ''
       : `; ${list(blank)} came back with a new state folder or an outdated one, and can vote again only when a quorum agrees`;
+  const needsFolders = blank.length > 0 && own.members.length - blank.length < quorumSize(own.seats);
+  const advice =
+    counts + lost + (needsFolders ? ': give them the folders that they had last' : startText(state, missing));
   if (state.unsaved !== null)
-    return `${counts}${lost}${startText(state, missing)}, unless others have their seats now: this node learns that when it can save again`;
+    return `${advice}, unless others have their seats now: this node learns that when it can save again`;
   const force = 'reset the cluster by force (quorate force-reset)';
-  if (blank.length > 0 && own.members.length - blank.length < quorumSize(own.seats))
-    return `${counts}${lost}: give them the folders that they had last, or, if those are lost for good, ${force}`;
-  return `${counts}${lost}${startText(state, missing)}; if they run, see what keeps them apart. Only if they are lost for good: ${force}`;
+  if (needsFolders) return `${advice}, or, if those are lost for good, ${force}`;
+  return `${advice}; if they run, see what keeps them apart. Only if they are lost for good: ${force}`;
 }
 
 /** It runs, with another boot record than the one that has its seat. */
@@ -96,7 +98,8 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   const listed = memberNamed(own, name);
   if (listed !== undefined) return `${name} lost its boot record and is about to take its seat again`;
   if (vacantSeats(own) === 0) {
-    return `${name} is a client: all ${own.seats} seats are taken by ${list(own.members.map((m) => m.name))}; quorate resize ${own.seats + 1} gives it one`;
+    const seats = own.seats === 1 ? 'the only seat is' : `all ${own.seats} seats are`;
+    return `${name} is a client: ${seats} taken by ${list(own.members.map((m) => m.name))}; quorate resize ${own.seats + 1} gives it one`;
   }
   const kept = keptSeats(state).filter((founder) => founder !== name);
   if (!keptSeats(state).includes(name) && kept.length >= vacantSeats(own)) {
@@ -128,7 +131,8 @@ function explainFounding(state: ClusterState): string {
   const { name } = state.record;
   const here = reachableFounders(state);
   if (!founders.includes(name) || !state.mayFound) {
-    const known = state.join.length > 0 ? state.join : founders;
+    const joined = state.join.filter((other) => other !== name);
+    const known = joined.length > 0 ? joined : founders;
     const there = known.filter((other) => state.peers.get(other)?.hello != null);
     if (there.some((other) => state.peers.get(other)?.refusal != null))
       return `${name} waits for a cluster that it fits`;
@@ -138,7 +142,7 @@ function explainFounding(state: ClusterState): string {
   }
   const needed = quorumSize(clusterSize);
   const there = `no cluster yet: ${here.length} of ${founders.length} founders are here`;
-  if (here.length >= needed) return `${there}, and about to found it`;
+  if (here.length >= needed) return `${there}, and ${explainUnsaved(state) ?? 'about to found it'}`;
   const missing = founders.filter((founder) => !here.includes(founder));
   if (missing.length === 0) return `${there}, ${needed} nodes are needed; start others that name this founder`;
   return `${there}, ${needed} are needed${startText(state, missing)}`;
@@ -226,7 +230,7 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
       const needed = quorumSize(own.seats);
       return bucketRunners(state, own, bucket).length >= needed
         ? `bucket ${bucket} is about to be founded`
-        : `bucket ${bucket} is not founded: ${needed} nodes of the cluster have to run it (a new one: see docs/deploy.md)`;
+        : `bucket ${bucket} is not founded: ${counted(needed, 'node of the cluster has', 'nodes of the cluster have')} to run it (a new one: see docs/deploy.md)`;
     }
     if (resetsOf(newest) < resetsOf(own)) return `bucket ${bucket} is about to go on with what the survivors hold`;
     return (
@@ -319,7 +323,7 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
   }
   if (everyStateIsGone(state, own, bucket)) {
     const also = bucket === state.settings.locks?.bucket ? ' and whoever had a lock must have stopped' : '';
-    return `bucket ${bucket} was lost by all its members: it begins anew, empty, when ${q} nodes run it${also}`;
+    return `bucket ${bucket} was lost by all its members: it begins anew, empty, when ${counted(q, 'node runs', 'nodes run')} it${also}`;
   }
   const holders = stateHolders(state, own, bucket);
   const absent = holders.filter((name) => !present.some((m) => m.name === name));

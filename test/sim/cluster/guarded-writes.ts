@@ -37,6 +37,12 @@ export class GuardedWrites {
     this.#highest = new Map();
   }
 
+  /** It is open from now on: the run does not stop its node under it. */
+  writeAfter(delayMs: number, writer: Writer): void {
+    this.#open.add(writer);
+    writer.life.after(delayMs, '', () => this.write(writer));
+  }
+
   write(writer: Writer): void {
     this.#open.add(writer);
     writer.quorate.node.spawn(async () => {

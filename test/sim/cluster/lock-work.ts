@@ -195,7 +195,7 @@ export class LockWork {
       const isLast = (): boolean => !this.#mayLose && this.#open.has(asked) && hold.state === 'held';
       this.writes.write({ ask, life, quorate, hold, isLast });
       // when it has given the lock back, and others may have it
-      life.after(2 * ask.holdMs, '', () => this.writes.write({ ask, life, quorate, hold, isLast: () => false }));
+      this.writes.writeAfter(2 * ask.holdMs, { ask, life, quorate, hold, isLast: () => false });
     }
     await new Promise<void>((resolve) => life.after(ask.holdMs, '', resolve));
     this.#leftMs.set(ask.key, this.#world.nowMs);
