@@ -10,7 +10,7 @@ const locks = { ...LOCK_TIMES, stopMs: 2000, takeoverMs: 3000 };
 const never = (): Promise<never> => new Promise(() => undefined);
 
 test('who loses a lock while its ticket is renewed has all his time to stop', async () => {
-  for (let cutMs = 100; cutMs < 500; cutMs += 40)
+  for (let cutMs = 20; cutMs < 200; cutMs += 30)
     await simulate({ seed: 1, latencyMs: [20, 20], locks }, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       let [lostMs, nextMs] = [0, 0];
@@ -18,8 +18,10 @@ test('who loses a lock while its ticket is renewed has all his time to stop', as
       await cluster.advance(1000);
       await n2.run(() => void Paxtor.withLock('a', () => (nextMs = Date.now())).catch(() => undefined));
       await cluster.advance(1000);
-      // the others give its ticket up; the renewal hangs in the cut, and ends just after the loss
-      for (const { quorate } of cluster.nodes.slice(1)) await n1.run((self) => self.disconnectNode(quorate.node.name));
+      // n3 gives its ticket up; the renewal hangs in the second cut, and ends just after the loss
+      cluster.cut(n1, 'n3');
+      await cluster.advance(locks.takeoverMs + 500);
+      cluster.heal();
       await cluster.advance(cutMs);
       cluster.cut(n1);
       await cluster.until(() => lostMs > 0);

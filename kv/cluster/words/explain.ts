@@ -227,10 +227,11 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
     if (odds !== null) return odds;
     const newest = newestOf(chainOf(state.record, bucket));
     if (newest === null) {
-      const needed = quorumSize(own.seats);
-      return bucketRunners(state, own, bucket).length >= needed
+      const q = quorumSize(own.seats);
+      const needed = counted(q, 'node of the cluster has', 'nodes of the cluster have');
+      return bucketRunners(state, own, bucket).length >= q
         ? `bucket ${bucket} is about to be founded`
-        : `bucket ${bucket} is not founded: ${counted(needed, 'node of the cluster has', 'nodes of the cluster have')} to run it (a new one: see docs/deploy.md)`;
+        : `bucket ${bucket} is not founded: ${needed} to run it (a new one: see docs/deploy.md)`;
     }
     if (resetsOf(newest) < resetsOf(own)) return `bucket ${bucket} is about to go on with what the survivors hold`;
     return (
