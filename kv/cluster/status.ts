@@ -75,7 +75,13 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
   const own = newestOf(record.system);
   const running = own === null ? [] : [...state.running.keys()];
   const buckets = running.map((bucket) => explainBucket(state, bucket));
-  const waits = [state.unsaved, explainUnsaved(state), explainCluster(state), ...explainUnreachable(state), ...buckets];
+  const waits = [
+    state.unsaved,
+    own && explainUnsaved(state),
+    explainCluster(state),
+    ...explainUnreachable(state),
+    ...buckets,
+  ];
   const others = connectedHellos(state).filter((hello) => !isGuest(hello));
   const here = [record.name, ...others.map((h) => h.name)].sort();
   return {

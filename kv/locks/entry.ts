@@ -99,7 +99,8 @@ export function takeTicket(entry: Entry, ticket: Ticket, startedMs: number): boo
 
 /** What a holder is told when it gets the lock. */
 export function heldEvent({ sinceMs }: Entry, token: Ballot, times: LockTimes, atMs: number): HoldEvent {
-  return { kind: 'held', token: tokenOf(token), leastMs: leastLeftMs(times), atMs, untilMs: sinceMs + times.fenceMs };
+  const { stopMs, fenceMs } = times;
+  return { kind: 'held', token: tokenOf(token), leastMs: leastLeftMs(times), stopMs, atMs, untilMs: sinceMs + fenceMs };
 }
 
 /** What the holder of a ticket that members have given up has to be told about his time; null: he knows it. */

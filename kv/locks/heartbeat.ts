@@ -306,10 +306,10 @@ export class Heartbeat {
 
   #tellSilence(): void {
     const nowMs = this.now();
-    const { fenceMs, stopMs } = this.#times;
+    const { fenceMs } = this.#times;
     const baseMs = this.#pulse.base(nowMs);
     const soonMs = nowMs + fenceMs - doubtAfterMs(this.#times);
-    const silence = { nowMs, untilMs: Math.max(nowMs, baseMs + fenceMs), soonMs, stopMs };
+    const silence = { nowMs, untilMs: Math.max(nowMs, baseMs + fenceMs), soonMs };
     for (const client of this.#clients.values()) {
       // a member that is a quorum by itself hears this node also when it stands still
       const isTold = silence.untilMs < soonMs || (client.isFar && baseMs < nowMs);

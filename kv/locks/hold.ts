@@ -82,6 +82,7 @@ export class TicketHold implements Hold {
   readonly isExclusive: boolean;
   readonly #tidings: Tidings;
   readonly #leastMs: number;
+  readonly #stopMs: number;
   readonly #grantedUntilMs: number;
   readonly #giveBack: () => Promise<void>;
   readonly #onLost: (error: StoreError) => void;
@@ -94,7 +95,7 @@ export class TicketHold implements Hold {
 
   constructor(
     { key, permits, onLost }: HoldWish,
-    { token, leastMs, untilMs }: HoldEvent & { readonly kind: 'held' },
+    { token, leastMs, stopMs, untilMs }: HoldEvent & { readonly kind: 'held' },
     tidings: Tidings,
     giveBack: () => Promise<void>,
   ) {
@@ -102,6 +103,7 @@ export class TicketHold implements Hold {
     this.isExclusive = permits === 1;
     this.token = token;
     this.#leastMs = leastMs;
+    this.#stopMs = stopMs;
     this.#grantedUntilMs = untilMs;
     this.#tidings = tidings;
     this.#giveBack = giveBack;
@@ -170,8 +172,12 @@ export class TicketHold implements Hold {
     if (this.#state === 'lost' || this.#state === 'released') return;
     this.#state = 'lost';
     this.#end(() => error);
-    const { env, silence } = this.#tidings;
-    env.setTimer(silence?.stopMs ?? 0, () => void this.#giveBack(), true);
+    this.giveBackLost();
+  }
+
+  /** Of a loss that the server does not know of: what works under it has its time to stop. */
+  giveBackLost(): void {
+    this.#tidings.env.setTimer(this.#stopMs, () => void this.#giveBack(), true);
   }
 
   onEvent(event: HoldEvent): void {

@@ -260,20 +260,20 @@ class LockClient implements Tidings {
     const { silence, env } = this;
     if (silence === null || pidThread(this.server) === pidThread(this.#pid)) return;
     // if it was this one that stood still, what was told meanwhile comes first
-    const look = (): void => env.yieldTurn(() => this.silence === silence && this.#onFence(silence));
+    const look = (): void => env.yieldTurn(() => this.silence === silence && this.#onFence());
     this.#fence = env.setTimer(leftMs, look, true);
   }
 
-  #onFence({ stopMs }: Silence): void {
+  #onFence(): void {
     this.#fence = null;
     let nextMs = Infinity;
-    for (const [id, { hold }] of this.#known) {
+    for (const { hold } of this.#known.values()) {
       if (hold === null || hold.state === 'lost' || hold.state === 'released') continue;
       const leftMs = hold.endBySilence() - this.env.now();
       if (leftMs > 0) nextMs = Math.min(nextMs, leftMs, hold.remainingMs());
       else {
         hold.onEvent({ kind: 'lost', reason: 'silence' });
-        this.env.setTimer(stopMs, () => void this.#release(id), true);
+        hold.giveBackLost();
       }
     }
     if (nextMs < Infinity) this.#armFence(nextMs);

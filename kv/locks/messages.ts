@@ -82,6 +82,7 @@ export type HoldEvent =
       readonly kind: 'held';
       readonly token: string;
       readonly leastMs: number;
+      readonly stopMs: number;
       readonly atMs: number;
       /** By the server's clock: until then it holds, if nobody hears this node ever again. */
       readonly untilMs: number;
@@ -115,7 +116,6 @@ export interface Silence {
   readonly untilMs: number;
   /** Who has less time than until then is in doubt. */
   readonly soonMs: number;
-  readonly stopMs: number;
 }
 
 /** In the place of an id. */

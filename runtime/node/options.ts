@@ -23,7 +23,10 @@ export interface NodeOptions {
    * the store. 0: everything on the calling thread.
    */
   readonly threads?: number;
-  /** Whether OTP nodes list this one only among hidden nodes (default true). */
+  /**
+   * Whether OTP nodes list this one only among hidden nodes (default true). It takes no part in their `global`, whose
+   * `sync()` waits for ever for a node that is not hidden.
+   */
   readonly hidden?: boolean;
   /**
    * Where to listen. Default: any free port at the host of `name`: n1@127.0.0.1 is reached from this machine only,

@@ -233,3 +233,13 @@ test('of three founders of five seats two may restart: the one that is left give
   assert.deepEqual(M.map((m) => `${m.name} ${m.boot}`).sort(), ['n1 2', 'n2 2', 'n3 1']);
   assert.deepEqual(world.lost, []);
 });
+
+test('a founder that cannot save is named by the one that waits for it', () => {
+  const world = new World({ seed: 1 });
+  for (const name of ['n1', 'n2']) world.start(name);
+  world.input('n2', { kind: 'unsaved', why: 'ENOSPC' });
+  world.run(5000);
+  const { waits } = statusOf(world.nodes.get('n1')?.state ?? assert.fail());
+  assert.equal(waits.length, 1);
+  assert.match(waits.join(), /no cluster yet.* n2 cannot write to the state folder/);
+});

@@ -41,3 +41,13 @@ test('work that holds up its thread through the loss, and then returns, is told'
       { code: 'lock_lost' },
     );
   }));
+
+test('when one of several is stolen, the work has its time to stop under the others', () =>
+  simulate({ seed: 1, locks }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    let lostMs = Infinity;
+    await n1.run(() => void Paxtor.withLocks(['a', 'b'], never).catch(() => (lostMs = Date.now())));
+    await cluster.advance(1000);
+    await n2.run(() => Paxtor.withLock('a', { steal: true }, () => undefined));
+    assert.ok((await n2.run(() => Paxtor.withLock('b', Date.now))) - lostMs >= locks.stopMs);
+  }));
