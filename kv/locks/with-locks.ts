@@ -65,6 +65,7 @@ export async function runWithLocks<T>(
     const at = presentScheduler();
     if (await take(at)) {
       const holds = encoded.map((key) => held.get(key) as Hold);
+      waiting?.signal.throwIfAborted(); // one was lost as the last one came
       const result = await (at.whereis(STOPPING) === undefined ? fn(holds) : lateWork.run(true, fn, holds));
       for (const hold of held.values()) await hold.catchUp();
       return result;

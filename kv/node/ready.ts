@@ -1,6 +1,6 @@
 /** Waiting until a node does all that it is there for: what a rolling restart waits for before the next node. */
 import { Cluster } from './cluster.ts';
-import { awaitsSeat, mergingNodes } from './health.ts';
+import { isSettled, mergingNodes } from './health.ts';
 import { StoreError } from '../errors.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
 import { pause, presentScheduler, RETRY_MS } from '../operations/run-request.ts';
@@ -28,7 +28,7 @@ export async function whenReady(buckets: readonly string[], options: WaitOptions
     }
     const status = await Cluster.status();
     const merging = mergingNodes(status).map(({ name }) => name);
-    if (merging.length === 0 && !awaitsSeat(status))
+    if (isSettled(status) && !merging.includes(status.node))
       return { role: status.members.includes(status.node) ? 'member' : 'client' };
     if (env.now() >= deadline) {
       const why = status.waits.join('; ') || `${merging.join(', ')} merges`;

@@ -19,9 +19,9 @@ const JUMP_MAX = 10;
 /** How often the back-off doubles: enough for some dozens of proposers that want the same key at once. */
 const DOUBLINGS_MAX = 6;
 
-/** Are enough members connected for an attempt? */
-export function hasQuorum({ config, connected }: Proposer): boolean {
-  return config !== null && countBits(connected) >= quorumSize(config.seats);
+/** Are enough members connected for an attempt, without these? */
+export function hasQuorum({ config, connected }: Proposer, without = 0): boolean {
+  return config !== null && countBits(connected & ~without) >= quorumSize(config.seats);
 }
 
 /** Begins the next attempt of an operation, or ends it for want of members. */
@@ -32,8 +32,12 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
     if (!operation.isExposed) return answer(proposer, operation, { kind: 'no_quorum' }, out);
     return backOff(proposer, operation, nowMs, out);
   }
-  if (nowMs >= proposer.idleUntilMs) proposer.idle = 0;
   const isFirst = operation.attempts === 0;
+  // Those who do not vote say so at once, while each attempt in vain costs the others a write: one asks for all.
+  if (!hasQuorum(proposer, proposer.idle)) {
+    if (!isFirst && nowMs < proposer.idleUntilMs) return backOff(proposer, operation, nowMs, out);
+    proposer.idleUntilMs = nowMs + proposer.limits.idleMs;
+  } else if (nowMs >= proposer.idleUntilMs) proposer.idle = 0;
   operation.attempts += 1;
   operation.wakeAtMs = nowMs + proposer.limits.attemptMs;
   const prepared = isFirst && operation.kind === 'change' ? takePrepared(proposer, operation.key) : null;

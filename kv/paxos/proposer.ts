@@ -77,6 +77,7 @@ export function stepReply(proposer: Proposer, reply: RegisterReply, nowMs: numbe
   if (reply.from < 0 || reply.from >= config.members.length || (proposer.connected & (1 << reply.from)) === 0) return;
   if (reply.epoch !== config.epoch) return;
   const bit = 1 << reply.from;
+  proposer.idle &= ~bit;
   switch (reply.kind) {
     case 'promise':
       if ((operation.answered & bit) !== 0) return;
@@ -163,11 +164,8 @@ export function stepConfig(
   proposer.idle = 0;
   proposer.cache.clear();
   for (const operation of Array.from(proposer.running.values())) {
-    if (operation.phase === 'waiting') continue;
-    if (operation.phase === 'collecting') {
-      leave(proposer, operation);
-      continue;
-    }
+    if (operation.phase === 'collecting') leave(proposer, operation);
+    if (operation.phase === 'waiting' || operation.phase === 'ended') continue;
     keepOffer(operation);
     attempt(proposer, operation, nowMs, out);
   }

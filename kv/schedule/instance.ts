@@ -70,6 +70,8 @@ export interface Wanted {
 interface Begun {
   readonly run: Run;
   readonly replace: AbortController;
+  /** It has said itself what became of it. The reason of its end does not tell: a signal may say `normal` too. */
+  hasReturned: boolean;
 }
 
 const keyOf = ({ runner, claim }: Run): string => `${runner.key} ${claim}`;
@@ -106,8 +108,7 @@ export class Instance {
       const { ref, reason } = await self.receive(isDown());
       const begun = this.#begun.get(ref.key);
       this.#begun.delete(ref.key);
-      // one that ended in peace has said itself what became of it
-      const lost = begun === undefined ? this.#runOfLost(ref) : reason === Exit.normal ? undefined : begun.run;
+      const lost = begun === undefined ? this.#runOfLost(ref) : begun.hasReturned ? undefined : begun.run;
       // while the node stops, so may what the job is linked to
       const hasFailed = begun !== undefined && this.#at.whereis(STOPPING) === undefined;
       if (lost !== undefined)
@@ -151,8 +152,8 @@ export class Instance {
   async #agree(own: Self): Promise<void> {
     const { name, plan } = this.#wanted;
     const copy = await findCopy(own, name, plan);
-    const [nowMs, draw] = [this.#at.env.systemTime(), this.#at.env.random()];
-    await changeRecord(own, name, (present) => {
+    const draw = this.#at.env.random();
+    await changeRecord(own, name, (present, nowMs) => {
       const record = newerOf(present, copy);
       return record !== null && equalTerms(record.plan, plan) ? record : agreeOn(record, name, plan, nowMs, draw);
     });
@@ -226,29 +227,35 @@ export class Instance {
     this.#timer = env.setTimer(delayMs, () => (isSoon ? this.#beside(this.#ask()) : this.#armFor(nextMs)), true);
   }
 
+  #begin(run: Run): void {
+    const { name, job } = this.#wanted;
+    const begun = { run, replace: new AbortController(), hasReturned: false };
+    const work = async (own: Self): Promise<void> => {
+      await runJob(own, name, run, job, begun.replace);
+      begun.hasReturned = !own.signal.aborted;
+    };
+    // a crash is logged under it
+    Object.defineProperty(work, 'name', { value: `schedule ${name}` });
+    const [, ref] = this.#self.spawnMonitor(work);
+    this.#begun.set(ref.key, begun);
+  }
+
   /** For the next tick, if no other instance has it. */
   async #ask(): Promise<void> {
     if (this.#isAsking || this.#self.signal.aborted || this.#wanted.stop.aborted) return;
     // it would take what it cannot begin, and the next tick be skipped for that
     if (this.#at.whereis(STOPPING) !== undefined) return;
     this.#isAsking = true;
-    const { name, job } = this.#wanted;
+    const { name } = this.#wanted;
     const claim = { runner: this.#self.pid, claim: ++this.#claims };
     try {
-      const record = await changeRecord(this.#self, name, (before) => {
-        // not before: this may have waited for a quorum
-        const nowMs = this.#at.env.systemTime();
-        return before === null ? null : take(decide(before, nowMs), claim, nowMs);
-      });
+      const record = await changeRecord(
+        this.#self,
+        name,
+        (before, nowMs) => before && take(decide(before, nowMs), claim, nowMs),
+      );
       const run = record === null ? undefined : runOf(record, claim);
-      if (run !== undefined) {
-        const replace = new AbortController();
-        const work = (own: Self): Promise<void> => runJob(own, name, run, job, replace);
-        // a crash is logged under it
-        Object.defineProperty(work, 'name', { value: `schedule ${name}` });
-        const [, ref] = this.#self.spawnMonitor(work);
-        this.#begun.set(ref.key, { run, replace });
-      }
+      if (run !== undefined) this.#begin(run);
       // the watch may have been faster
       if (record !== null) this.#onRecord(newerOf(record, this.#record) ?? record);
       // all members had lost it: what is agreed on now comes by the watch

@@ -1,5 +1,6 @@
 /** One run of a job, in a process of its own, under a lock that tells when others have to take it for dead. */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { hasCode } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { showSafely } from '../../runtime/term/describe.ts';
@@ -51,28 +52,27 @@ const END_MS = 10_000;
  * the reason.
  */
 export async function runJob(self: Self, name: string, run: Run, job: Job, told: AbortController): Promise<void> {
-  const change = (step: (record: ScheduleRecord) => ScheduleRecord): Promise<ScheduleRecord | null> =>
-    changeRecord(self, name, (record) => record && step(record));
+  const change = (step: (record: ScheduleRecord, nowMs: number) => ScheduleRecord): Promise<ScheduleRecord | null> =>
+    changeRecord(self, name, (record, nowMs) => record && step(record, nowMs));
   const ended = async (outcome: Outcome, error: string | null = null): Promise<void> => {
-    await keepCopy(
-      self,
-      await change((record) => end(record, run, outcome, error, presentScheduler().env.systemTime())),
-    );
+    await keepCopy(self, await change((record, nowMs) => end(record, run, outcome, error, nowMs)));
   };
-  const back = (): Promise<unknown> => change((record) => giveBack(record, run, presentScheduler().env.systemTime()));
+  const back = (): Promise<unknown> => change((record, nowMs) => giveBack(record, run, nowMs));
   const failures: unknown[] = [];
   let hasBegun = false;
   try {
     await underLock(lockKeyOf(name, run.lock), async (holds) => {
       // whoever had the lock before may have taken this run for dead; and ticks that came while it waited for a
       // quorum are decided on first, as it was not in their way
-      const record = await change((taken) => begin(decide(taken, presentScheduler().env.systemTime()), run));
+      const record = await change((taken, nowMs) => begin(decide(taken, nowMs), run));
       if (record === null || runOf(record, run) === undefined) return;
       // under the lock, for which a node that stops waits
       if (!(await isCopied(self, record, run))) return void (await back());
       const [lock] = holds as readonly [Hold];
       // during these waits: the tick has been given back then
       if (lock.state === 'lost') return;
+      // a job that listens for its signal would never hear it
+      if (lock.signal.aborted || told.signal.aborted) return void (await back());
       hasBegun = true;
       const { timeoutMs } = record.plan;
       const { env } = presentScheduler();
@@ -157,12 +157,12 @@ export function describeEnd(reason: unknown): string {
 
 /** Whoever ran it is not heard any more, or has ended by `failure`. Once the lock is free it does not run either. */
 export async function takeForDead(self: Self, name: string, run: Run, failure: string | null): Promise<void> {
-  const { env } = presentScheduler();
   try {
     await underLock(lockKeyOf(name, run.lock), () =>
-      changeRecord(self, name, (record) => record && bury(record, run, env.systemTime(), failure)),
+      changeRecord(self, name, (record, nowMs) => record && bury(record, run, nowMs, failure)),
     );
   } catch (error) {
+    if (hasCode(error, 'lock_lost')) return takeForDead(self, name, run, failure);
     // this node stops: the others do it
     unlessOfStore(error);
   }

@@ -111,7 +111,9 @@ export function agreeOn(
   nowMs: number,
   draw: number,
 ): ScheduleRecord {
-  const fresh = { name, plan, sinceMs: nowMs, delayMs: Math.floor(draw * plan.jitterMs), decidedMs: nowMs };
+  // by a clock that is behind, ticks that both plans have would be given out again
+  const decidedMs = Math.max(record?.decidedMs ?? nowMs, nowMs);
+  const fresh = { name, plan, sinceMs: nowMs, delayMs: Math.floor(draw * plan.jitterMs), decidedMs };
   if (record === null) return { ...fresh, isPaused: false, version: 0, due: [], running: [], past: [] };
   const hasSameTimes = plan.when === record.plan.when && plan.timeZone === record.plan.timeZone;
   return hasSameTimes ? { ...record, plan, delayMs: fresh.delayMs } : { ...record, ...fresh };

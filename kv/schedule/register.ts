@@ -33,20 +33,24 @@ export function isLockOfRun(lockKey: unknown): boolean {
   return isTagged(lockKey, RUN, 3);
 }
 
-/** Gets null where there is no record, or no longer. Must give the same when it was done before. */
-export type Step = (record: ScheduleRecord | null) => ScheduleRecord | null;
+/**
+ * Gets null where there is no record, or no longer, and the time of this attempt: it may have waited for a quorum. Must
+ * give the same when it was done before.
+ */
+export type Step = (record: ScheduleRecord | null, nowMs: number) => ScheduleRecord | null;
 
 /**
  * Changes the record, waits for a quorum if it has to, and tells the log what became of ticks that did not run well.
  */
 export async function changeRecord(self: Self, name: string, step: Step): Promise<ScheduleRecord | null> {
   let news: readonly Past[] = [];
-  const nowMs = innerOf(self).scheduler.env.systemTime();
+  const { env } = innerOf(self).scheduler;
   let wasDamaged = false;
   const change = (found: unknown): ScheduleRecord | null => {
     const before = readRecord(found);
     wasDamaged ||= before !== found;
-    const after = step(before);
+    const nowMs = env.systemTime();
+    const after = step(before, nowMs);
     // what comes back from a copy was told in its time
     const known = new Set((before ?? after)?.past);
     news = after?.past.filter((one) => !known.has(one)) ?? [];

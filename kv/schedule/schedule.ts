@@ -253,9 +253,8 @@ async function changed(
 ): Promise<ScheduleRecord> {
   assertName(of, name);
   for (const [begun, its] of [...beginning]) if (its === name) await begun;
-  const nowMs = presentScheduler().env.systemTime();
   const record = await inCallerOrShielded(async (self) => {
-    const after = await changeRecord(self, name, (before) => before && step(before, nowMs));
+    const after = await changeRecord(self, name, (before, nowMs) => before && step(before, nowMs));
     await keepCopy(self, after); // else the instances see to it
     return after;
   });

@@ -1,6 +1,6 @@
 /**
  * What a singleton leaves to the next one of its name when it ends as planned. It lies in the store until that one
- * runs, whoever that is, and is written under the lock of the name: one that comes too late leaves nothing.
+ * runs, whoever that is, and is written under the lock of the name: a state that comes too late is refused.
  */
 import { hasCode } from '../../runtime/errors.ts';
 import { isAnswerTo } from '../../runtime/process/message.ts';
@@ -35,6 +35,8 @@ const HANDED_OVER: Atom = nameAtom('$handed_over');
 const WRITE_MS = 10_000;
 /** So long it goes on with what was in its mailbox; the rest is for the next one. */
 const BACKLOG_MS_MAX = 1000;
+
+const IN_STORE = { bucket: LOCK_BUCKET, noQuorum: 'retry' } as const;
 
 const keyOf = (key: unknown): unknown => tuple2(HANDED_OVER, key);
 
@@ -78,7 +80,7 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
     const lost = left.casts.length - casts.length;
     if (lost > 0)
       say(`casts to ${describeValue(key)} are lost, ${lost} in all: they do not fit beside what it handed over`);
-    const options = { bucket: LOCK_BUCKET, holding: hold, noQuorum: 'retry', timeoutMs: WRITE_MS } as const;
+    const options = { ...IN_STORE, holding: hold, timeoutMs: WRITE_MS };
     await untilKnown(() => Register.set(keyOf(key), { ...left, casts }, options));
   } catch (error) {
     say(`what ${describeValue(key)} handed over is lost: ${(error as Error).message}`);
@@ -86,15 +88,27 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
 }
 
 /** Every node may write there: anything else counts as nothing. */
-export async function findKept(key: unknown): Promise<HandedOver | null> {
-  const found = await Register.get<HandedOver>(keyOf(key), { bucket: LOCK_BUCKET, noQuorum: 'retry' });
+export async function findKept(hold: Hold, { key, start }: Job): Promise<HandedOver | null> {
+  // else a write of the one before may arrive after this read, and be found by the one after
+  if (mayHandOver(start)) await writeIfFree(() => hold.fence(keyOf(key), IN_STORE));
+  const found = await Register.get<HandedOver>(keyOf(key), IN_STORE);
   return Array.isArray(found?.casts) ? found : null;
 }
 
 /** When the next one runs, and before anybody can use it: so nothing is handed over twice. */
-export async function forgetKept(hold: Hold, key: unknown): Promise<void> {
+export function forgetKept(hold: Hold, key: unknown): Promise<void> {
+  return writeIfFree(() => Register.delete(keyOf(key), { ...IN_STORE, holding: hold }));
+}
+
+/** Only a class shows beforehand that it does not. */
+function mayHandOver(start: Start): boolean {
+  const server: unknown = 'server' in start ? start.server : null;
+  return typeof server !== 'function' || 'handOver' in server.prototype;
+}
+
+async function writeIfFree(write: () => Promise<unknown>): Promise<void> {
   try {
-    await untilKnown(() => Register.delete(keyOf(key), { bucket: LOCK_BUCKET, holding: hold, noQuorum: 'retry' }));
+    await untilKnown(write);
   } catch (error) {
     // a peer has written there for good, or with a token from the future: `keep` says so when that costs something
     if (!hasCode(error, 'write_once') && !hasCode(error, 'fenced')) throw error;

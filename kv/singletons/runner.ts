@@ -141,7 +141,7 @@ export class Runner {
   async #live(hold: Hold): Promise<End> {
     const self = this.#self;
     const { key, start } = this.#job;
-    const kept = await findKept(key);
+    const kept = await findKept(hold, this.#job);
     for (let left = kept; ;) {
       const started = await startChildProcess(self, await startAfter(self, start, left?.handed));
       if (started.kind !== 'ok') {

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { Paxtor } from '../../kv/index.ts';
 import { LOCK_TIMES } from '../../kv/locks/times.ts';
 import { simulate } from '../../kv/testing/index.ts';
+import { GenServer, Next } from '../../supervisors/index.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
 const locks = { ...LOCK_TIMES, stopMs: 2000, takeoverMs: 3000 };
@@ -51,3 +52,72 @@ test('when one of several is stolen, the work has its time to stop under the oth
     await n2.run(() => Paxtor.withLock('a', { steal: true }, () => undefined));
     assert.ok((await n2.run(() => Paxtor.withLock('b', Date.now))) - lostMs >= locks.stopMs);
   }));
+
+test('work does not begin when one of its locks was lost as the last one came', () =>
+  simulate({ seed: 1, nodes: 1, latencyMs: [5, 5] }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const states: string[] = [];
+    for (let turns = 0; turns < 24; turns++) {
+      const [a, b] = [`a${turns}`, `b${turns}`];
+      let free = (): void => undefined;
+      await n1.run(() => void Paxtor.withLock(b, () => new Promise<void>((resolve) => (free = resolve))));
+      await cluster.advance(200);
+      await n1.run(
+        () =>
+          void Paxtor.withLocks([a, b], (holds) => states.push(...holds.map(({ state }) => state))).catch(
+            () => undefined,
+          ),
+      );
+      await cluster.advance(200);
+      await n1.run(async () => {
+        free();
+        for (let turn = 0; turn < turns; turn++) await Promise.resolve();
+        await Paxtor.withLock(a, { steal: true }, () => undefined);
+      });
+    }
+    assert.deepEqual(
+      states.filter((state) => state !== 'held'),
+      [],
+    );
+  }));
+
+test('a state that is handed over too late does not come back after the next singleton', async () => {
+  let begunWith: number[] = [];
+  let isHanding = false;
+  class Count extends GenServer<number> {
+    override init(_args: unknown, handed = 0) {
+      begunWith.push(handed);
+      return Next.ok(handed);
+    }
+    override handleCall(request: unknown, _from: unknown, count: number) {
+      assert.equal(request, 'count');
+      return Next.reply(count, count + 1);
+    }
+    override handOver(count: number): number {
+      isHanding = true;
+      return count;
+    }
+  }
+  const call =
+    (request: string, idleMs = 60_000) =>
+    () =>
+      Count.call(Paxtor.name('k', Count, { placement: 'local', idleMs }), request);
+  for (let cutMs = 0; cutMs <= 160; cutMs += 20)
+    await simulate({ seed: 1, latencyMs: [20, 20] }, async (cluster) => {
+      const [n1, n2] = cluster.nodes;
+      isHanding = false;
+      await n1.run(call('count', 500));
+      await cluster.until(() => isHanding);
+      await cluster.advance(cutMs);
+      cluster.cut(n1);
+      await cluster.advance(2000);
+      await n2.run(call('count'));
+      cluster.heal();
+      await cluster.advance(12_000);
+      begunWith = [];
+      await assert.rejects(n2.run(call('crash')));
+      await cluster.advance(500);
+      await n2.run(call('count'));
+      assert.deepEqual(begunWith, [0], `cut at ${cutMs} ms`);
+    });
+});

@@ -6,7 +6,15 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { startQuorate, Cluster, Paxtor, type Quorate, type QuorateOptions, type StoreError } from '../../kv/index.ts';
+import {
+  startQuorate,
+  Cluster,
+  Paxtor,
+  Schedule,
+  type Quorate,
+  type QuorateOptions,
+  type StoreError,
+} from '../../kv/index.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { atom, LocalNode } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
@@ -288,4 +296,16 @@ test('a resize that was under way says that it was stopped', async (t) => {
   const resizing = a.node.run(() => Cluster.resizeCluster(3));
   await until(() => a.status?.waits.some((text) => text.includes('resizing')) === true);
   await Promise.all([assert.rejects(resizing, { code: 'stopped', message: /cluster service/ }), loseThread(a)]);
+});
+
+test('a schedule goes on whose job ran just then', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const a = await start(t, { stateDir, storage: 'disk' });
+  t.after(() => rmSync(stateDir, { recursive: true }));
+  let runs = 0;
+  await a.node.run(() => void Schedule.start('s', 1000, ({ signal }) => ++runs === 1 && once(signal, 'abort')));
+  await until(() => runs === 1);
+  await loseThread(a);
+  await a.ready();
+  await until(() => runs > 1);
 });

@@ -208,3 +208,24 @@ for (const N of [3, 5]) {
     });
   });
 }
+
+it('while too few members vote one operation asks for all that wait, and they go on when enough do', () => {
+  const cluster = new SmallCluster(3);
+  const [, second, third] = cluster.acceptors;
+  assert.ok(second && third);
+  const pass = (ms: number): void => {
+    for (let passed = 0; passed < ms; passed++) {
+      cluster.pass(0, 1);
+      cluster.deliverAll();
+    }
+  };
+  second.active = third.active = false;
+  const puts = Array.from({ length: 100 }, (_, i) => cluster.start(0, createPut(`key ${i}`, 'value', null)));
+  cluster.deliverAll();
+  reset(cluster);
+  pass(1000);
+  assert.ok(cluster.messages <= 40, `${cluster.messages} messages in a second`);
+  second.active = true;
+  pass(200);
+  for (const put of puts) assert.equal(resultOf(cluster.outcomeOf(put)), 'value');
+});
