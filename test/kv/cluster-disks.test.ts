@@ -132,6 +132,7 @@ for (const storage of ['memory', 'disk'] as const) {
     const words = new RegExp(`${drive.folder}.* \\(the disk has not answered for 10 s\\)`);
     await says(first, words);
     assert.match(first.stderr, words);
+    await second.ask('wholeReady', PATIENCE_MS); // as if it were down
     drive.thaw();
     await says(first, /^$/);
     await second.kill();
