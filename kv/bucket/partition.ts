@@ -23,7 +23,6 @@ export interface LocalAcceptor {
 export interface LocalUpkeep {
   /** How many chores are waiting or being done. */
   readonly size: number;
-  readonly tombstones: number;
   collectLater(key: Key): void;
 }
 

@@ -1,4 +1,5 @@
 /** The status of a cluster as lines of text. */
+import { counted } from '../cluster/list-names.ts';
 import { isAnswered, type BucketStatus, type ClusterStatus, type ConfigStatus } from '../cluster/status.ts';
 
 export function describeStatus(status: ClusterStatus): string[] {
@@ -46,5 +47,5 @@ function describeConfiguration({
     if (merging.some((one) => one.name === name && one.unwritable === true)) return `${name} (cannot write)`;
     return state === 'active' ? name : `${name} (${state})`;
   });
-  return `epoch ${epoch}, ${seats} ${seats === 1 ? 'seat' : 'seats'}, ${quorum} must agree: ${names.join(', ')}`;
+  return `epoch ${epoch}, ${counted(seats, 'seat', 'seats')}, ${quorum} must agree: ${names.join(', ')}`;
 }

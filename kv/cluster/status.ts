@@ -77,7 +77,7 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
   const buckets = running.map((bucket) => explainBucket(state, bucket));
   const waits = [
     state.unsaved,
-    own && explainUnsaved(state),
+    own && explainUnsaved(state), // before there is a cluster, its founding says so
     explainCluster(state),
     ...explainUnreachable(state),
     ...buckets,

@@ -106,10 +106,11 @@ async function compareAndSet(
   const of = 'Register.compareAndSet';
   // nothing is ever undefined: whoever means a key that is not there says null
   if (expected === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: expected is undefined`);
-  accepted(of, encodeValue(expected));
-  const fn: ChangeFunction = (present) => (equalTerms(present, expected) ? new Anew(value) : present);
+  // as they are now: the caller may change them while this waits
+  const [before, after] = [expected, value].map((one) => one && decodeValue(accepted(of, encodeValue(one))));
+  const fn: ChangeFunction = (present) => (equalTerms(present, before) ? new Anew(after) : present);
   const changed = await changeRegister(of, key, fn, options);
-  return changed.kind === 'write' || equalTerms(decodeValue(changed.value), expected);
+  return changed.kind === 'write' || equalTerms(decodeValue(changed.value), before);
 }
 
 /**

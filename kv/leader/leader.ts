@@ -2,10 +2,11 @@
  * Election of a leader: whoever campaigns waits until nobody else leads, and says something of itself that all can
  * observe. Leading is a lock, with all that a lock promises.
  */
-import { onAbort } from '../../runtime/on-abort.ts';
+import { hasCode } from '../../runtime/errors.ts';
+import { anyOf, onAbort } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
-import { StoreError } from '../errors.ts';
-import { encodeKey, encodeValue } from '../key.ts';
+import { aborted, StoreError } from '../errors.ts';
+import { decodeValue, encodeKey, encodeValue } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import type { Hold, TicketHold } from '../locks/hold.ts';
 import { assertLockOptions, type LockOptions } from '../locks/lock-options.ts';
@@ -48,22 +49,28 @@ export interface Leadership<T = unknown> {
 async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): Promise<Leadership<T>> {
   const of = 'Leader.campaign';
   assertLockOptions(of, options);
-  assertSayable(of, value);
+  const said = toSay(of, value);
   accepted(of, encodeKey(proclaimedKeyOf(name)));
   const ofCaller = (options.self ?? currentSelf())?.signal;
-  const ends = [options.signal, ofCaller].filter((one) => one !== undefined);
+  const ends = anyOf(options.signal, ofCaller);
   const isFenced = options.takeover === 'fenced';
   const wanted = { key: lockKeyOf(name), owner: null, permits: 1, manner: 'wait', isFenced, onLost } as const;
-  const wait = { ...options, signal: AbortSignal.any(ends) };
-  const hold = (await obtain(of, presentScheduler(), wait, { ...wanted, role: 'leader' })) as TicketHold;
-  const leadership = new Leading<T>(name, hold, ofCaller);
-  try {
-    await leadership.proclaim(value);
-  } catch (error) {
-    await leadership.resign();
-    throw error;
+  const at = presentScheduler();
+  const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
+  for (;;) {
+    const wait = { ...ends, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
+    const hold = (await obtain(of, at, wait, { ...wanted, role: 'leader' })) as TicketHold;
+    const leadership = new Leading<T>(name, hold, ofCaller);
+    try {
+      await leadership.proclaim(said);
+      if (options.signal?.aborted === true) throw aborted('unknown');
+      return leadership;
+    } catch (error) {
+      await leadership.resign();
+      // lost before the caller knew that it led: for him the wait goes on
+      if (!hasCode(error, 'lock_lost')) throw error;
+    }
   }
-  return leadership;
 }
 
 /** Whoever leads looks at the signal of its hold. */
@@ -76,6 +83,8 @@ class Leading<T> implements Leadership<T> {
   #number = 0;
   #saying: Promise<unknown> = Promise.resolve();
   readonly #forgetCaller: () => void;
+  /** Aborts with the hold, and when it resigns. */
+  readonly #over = new AbortController();
 
   constructor(name: unknown, hold: TicketHold, ofCaller: AbortSignal | undefined) {
     this.#name = name;
@@ -84,18 +93,21 @@ class Leading<T> implements Leadership<T> {
       hold.onHolderEnd();
       void hold.release();
     };
+    onAbort(hold.signal, () => this.#over.abort(hold.signal.reason));
     this.#forgetCaller = onAbort(ofCaller, onEnd);
     if (ofCaller?.aborted === true) onEnd();
   }
 
-  proclaim(value: T): Promise<void> {
-    const said = this.#saying.then(() => this.#say(value));
+  async proclaim(value: T): Promise<void> {
+    const copy = toSay('proclaim', value);
+    const said = this.#saying.then(() => this.#say(copy));
     this.#saying = said.catch(() => undefined);
     return said;
   }
 
   resign(): Promise<void> {
     this.#forgetCaller();
+    this.#over.abort(new StoreError('lock_lost', 'unknown', 'proclaim: this leader has resigned'));
     return this.hold.release();
   }
 
@@ -104,9 +116,9 @@ class Leading<T> implements Leadership<T> {
   }
 
   async #say(value: T): Promise<void> {
-    assertSayable('proclaim', value);
     const { hold } = this;
-    const { token, signal } = hold;
+    const { token } = hold;
+    const { signal } = hold.signal.aborted ? hold : this.#over;
     const node = presentScheduler().nodeName.name;
     const change = (found: unknown): readonly Proclaimed[] => {
       const all = readProclaimed(found);
@@ -125,11 +137,11 @@ class Leading<T> implements Leadership<T> {
   }
 }
 
-/** @throws `invalid_value` */
-function assertSayable(of: string, value: unknown): void {
-  const bytes = accepted(of, encodeValue(value)).length;
-  if (bytes <= BYTES_MAX) return;
-  const text = `${of}: the value has ${bytes} bytes when encoded, a leader can say at most ${BYTES_MAX}`;
+/** A copy: the caller may change it while this waits. @throws `invalid_value` */
+function toSay<T>(of: string, value: T): T {
+  const bytes = accepted(of, encodeValue(value));
+  if (bytes.length <= BYTES_MAX) return decodeValue(bytes) as T;
+  const text = `${of}: the value has ${bytes.length} bytes when encoded, a leader can say at most ${BYTES_MAX}`;
   throw new StoreError('invalid_value', 'not-applied', text, { details: { path: 'value' } });
 }
 

@@ -1,9 +1,11 @@
 /** Seeing who leads. */
 import { hasCode } from '../../runtime/errors.ts';
 import { anyOf } from '../../runtime/on-abort.ts';
+import { currentSelf } from '../../runtime/process/context.ts';
 import { encodeKey } from '../key.ts';
 import { accepted, type WatchOptions } from '../operations/kv-options.ts';
-import { LOCK_BUCKET } from '../locks/messages.ts';
+import { presentScheduler } from '../operations/run-request.ts';
+import { LOCK_BUCKET, STOPPING } from '../locks/messages.ts';
 import { queueOf } from '../locks/queue.ts';
 import { tokenOf } from '../paxos/ballot.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
@@ -33,7 +35,7 @@ export function observe<T = unknown>(
 ): AsyncIterableIterator<Proclaimed<T>, undefined> {
   const events: Events = PaxosKV.watch({ key: proclaimedKeyOf(name) }, { bucket: LOCK_BUCKET, ...anyOf(signal) });
   const over = new AbortController();
-  const all = read<T>(name, events, anyOf(over.signal, signal));
+  const all = read<T>(name, events, anyOf(over.signal, signal, currentSelf()?.signal));
   return {
     [Symbol.asyncIterator]() {
       return this;
@@ -53,11 +55,13 @@ async function* read<T>(
   events: Events,
   options: Pick<WatchOptions, 'signal'>,
 ): AsyncGenerator<Proclaimed<T>, undefined> {
+  const at = presentScheduler();
   let last: Place;
   try {
     last = await placeBefore(name, options);
   } catch (error) {
-    if (hasCode(error, 'aborted')) return undefined;
+    if (hasCode(error, 'aborted') || (hasCode(error, 'stopped') && at.whereis(STOPPING) !== undefined))
+      return undefined;
     throw error;
   }
   for await (const event of events) {

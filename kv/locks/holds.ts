@@ -240,7 +240,7 @@ export class Holds implements LockDesk, Beaters {
       this.#drain?.look();
     }
     if (!isHeld) return;
-    const keepMs = reason === 'silence' ? this.heartbeat.promisedMs() : 0;
+    const keepMs = reason === 'silence' ? this.heartbeat.promisedMs() - this.#times.stopMs : 0;
     stopHolder(innerOf(this.#self).scheduler, entry.wish, this.#times.stopMs, () => this.#onStopped(entry, keepMs));
   }
 

@@ -25,7 +25,7 @@ export interface Health {
 export const STARTING: Health = { live: true, started: false, ready: false, waits: ['the node is starting'] };
 
 /** Has it no seat, while one is about to be free? The next node is not to be deployed before it has taken that. */
-export function awaitsSeat({ node, clients, configuration }: ClusterStatus): boolean {
+function awaitsSeat({ node, clients, configuration }: ClusterStatus): boolean {
   return clients.includes(node) && configuration?.members.some(({ state }) => state === 'missing') === true;
 }
 

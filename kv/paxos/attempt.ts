@@ -18,6 +18,8 @@ import type { Prepared, Proposer, ProposerEffects } from './proposer-state.ts';
 const JUMP_MAX = 10;
 /** How often the back-off doubles: enough for some dozens of proposers that want the same key at once. */
 const DOUBLINGS_MAX = 6;
+/** Of a back-off that follows no attempt, and so does not grow. */
+const IDLE_BASE_MS = 10;
 
 /** Are enough members connected for an attempt, without these? */
 export function hasQuorum({ config, connected }: Proposer, without = 0): boolean {
@@ -35,7 +37,7 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
   const isFirst = operation.attempts === 0;
   // Those who do not vote say so at once, while each attempt in vain costs the others a write: one asks for all.
   if (!hasQuorum(proposer, proposer.idle)) {
-    if (!isFirst && nowMs < proposer.idleUntilMs) return backOff(proposer, operation, nowMs, out);
+    if (!isFirst && nowMs < proposer.idleUntilMs) return backOff(proposer, operation, nowMs, out, IDLE_BASE_MS);
     proposer.idleUntilMs = nowMs + proposer.limits.idleMs;
   } else if (nowMs >= proposer.idleUntilMs) proposer.idle = 0;
   operation.attempts += 1;
@@ -274,15 +276,15 @@ export function wake(proposer: Proposer, operation: Operation, nowMs: number, ou
   const { phase } = operation;
   if (phase === 'collecting') return leave(proposer, operation);
   if (phase === 'waiting' || phase === 'reading') return attempt(proposer, operation, nowMs, out);
-  const hasQuorum = operation.answeredCount >= quorumSize((operation.config as Config).seats);
-  if (phase === 'preparing' && hasQuorum) return carryOut(proposer, operation, nowMs, out);
+  const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).seats);
+  if (phase === 'preparing' && isPromised) return carryOut(proposer, operation, nowMs, out);
   backOff(proposer, operation, nowMs, out);
 }
 
 /** Ends the attempt without an answer; the next one follows after a random time. */
-function backOff(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
+function backOff(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects, fromMs = 0): void {
   const { backOffMsMax, slowMsMin } = proposer.limits;
-  const baseMs = Math.max(proposer.roundTripMs, slowMsMin);
+  const baseMs = Math.max(proposer.roundTripMs, slowMsMin, fromMs);
   // The loser of a fast collision waits until the winner's cell has been accepted, so as to find it.
   const lostFast = operation.fastCell !== null && operation.refused !== 0;
   const leastMs = lostFast ? baseMs : 0;

@@ -1,6 +1,6 @@
 /** How an acceptor keeps what it has for its keys, and what it hands on of it. */
 import { KeyMap } from '../key-map.ts';
-import { NOTHING_HELD } from './change.ts';
+import { isForgettable, NOTHING_HELD } from './change.ts';
 import type { Entry, Holding, Key, KeyedEntry } from './messages.ts';
 
 /**
@@ -69,9 +69,9 @@ export function* joined(members: readonly Iterable<KeyedEntry>[]): Generator<rea
   yield* waiting;
 }
 
-/** Live, known to be chosen, and nothing was observed against it. */
+/** Live or remembered for its guard, known to be chosen, and nothing was observed against it. */
 export function isSettled({ cell, chosen, seen }: Entry): boolean {
-  return chosen && seen.length === 0 && cell !== null && cell.live;
+  return chosen && seen.length === 0 && !isForgettable(cell);
 }
 
 /** Ballots and flags. */

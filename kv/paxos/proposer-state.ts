@@ -51,6 +51,7 @@ export interface Proposer {
   connected: number;
   /** Those of them that do not vote: for a while nobody waits for what they say, as they are busy with merging. */
   idle: number;
+  /** If the others are no quorum, nothing is tried again before. */
   idleUntilMs: number;
   /** Smoothed time until a quorum has answered. */
   roundTripMs: number;

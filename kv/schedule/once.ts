@@ -36,9 +36,12 @@ interface Done<T> {
  *
  * When `fn` throws, this call rejects with that, and the next one runs it. The same when the node dies or is cut off:
  * then it may have been done in part, or wholly and not been told, so it must bear to be begun again. Its `signal`
- * aborts when somebody else may begin. The result, at most 1 MiB, is there as long as the cluster is: when all its
- * nodes were stopped the next call runs `fn` again, unless they have `storage: 'disk'`. A result that cannot be stored
- * rejects with `invalid_value` and the outcome `applied`: the work counts as done, and others get null.
+ * aborts when somebody else may begin, and when the node stops. **To return means done**: work that gives up throws, as
+ * by `signal.throwIfAborted()`.
+ *
+ * The result, at most 1 MiB, is there as long as the cluster is: when all its nodes were stopped the next call runs
+ * `fn` again, unless they have `storage: 'disk'`. A result that cannot be stored rejects with `invalid_value` and the
+ * outcome `applied`: the work counts as done, and others get null.
  *
  * Rejects as `Paxtor.withLock` does, with `timeout` and `aborted` while it waits for others. Without a quorum it waits.
  */
@@ -96,7 +99,7 @@ async function run<T>(
   await untilKnown(() => hold.fence(key, { ...WAITING, signal }));
   const before = await Register.get<Done<T>>(key, { ...WAITING, signal });
   if (before !== null) return before.value;
-  if (hold.state === 'lost') throw hold.signal.reason;
+  hold.signal.throwIfAborted();
   const value = (await fn(hold)) ?? (null as T);
   const encoded = encodeValue({ value });
   // it is done, whatever its result is

@@ -19,6 +19,7 @@ import { StoreError } from '../errors.ts';
 import { STOPPING } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { pause } from '../operations/run-request.ts';
+import { within } from '../operations/within.ts';
 import { isTakenFrom, MOVE, NAMES_SERVER, WHERE } from './messages.ts';
 import { castTo, tellTrouble } from '../server/cast.ts';
 import { otherNodeFor, placeFor, type SingletonPlacement } from './placement.ts';
@@ -183,10 +184,13 @@ function pidIn(answer: unknown): Pid | undefined {
 }
 
 /** Has it leave its node if another one can run it, and resolves to the process that runs then. */
-export async function moveAway(self: Self, named: Named): Promise<Pid> {
+export async function moveAway(self: Self, named: Named, isFirst = true): Promise<Pid> {
   const runner = await runnerOf(named.lockKey, named.timeoutMs);
   if (runner !== null) await askRunner(self, runner, MOVE, named.timeoutMs);
-  return (await findOrStart(self, named)).pid;
+  const next = await findOrStart(self, named);
+  // who stood by on the same node was the first in the queue, and will be the last
+  const isBeside = next.runner.nodeAtom === runner?.nodeAtom && !next.runner.equals(runner);
+  return isBeside && isFirst ? moveAway(self, named, false) : next.pid;
 }
 
 async function findOrStart(self: Self, named: Named): Promise<{ readonly pid: Pid; readonly runner: Pid }> {
@@ -206,7 +210,14 @@ async function findOrStart(self: Self, named: Named): Promise<{ readonly pid: Pi
 
 async function startRunner(self: Self, named: Named, timeoutMs: number): Promise<Pid | null> {
   const { key, sent, placement } = named;
-  let node: Atom | null = sent === null ? self.nodeAtom : await placeFor(self, key, sent, placement);
+  const { env } = innerOf(self).scheduler;
+  let node = sent === null ? self.nodeAtom : await within(placeFor(self, key, sent, placement), env, timeoutMs);
+  if (node === null)
+    throw new StoreError(
+      'timeout',
+      'not-applied',
+      `the placement of ${describeValue(key)} did not choose a node in time`,
+    );
   if (node === self.nodeAtom && self.whereis(STOPPING) !== undefined) node = await otherNodeFor(self, named);
   if (node === null)
     throw new StoreError('stopped', 'not-applied', `this node stops, and no other can start ${describeValue(key)}`);

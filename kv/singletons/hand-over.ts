@@ -87,26 +87,26 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
   }
 }
 
-/** Every node may write there: anything else counts as nothing. */
+/** Shuts the one before out, and reads. Every node may write there: anything else counts as nothing. */
 export async function findKept(hold: Hold, { key, start }: Job): Promise<HandedOver | null> {
   // else a write of the one before may arrive after this read, and be found by the one after
-  if (mayHandOver(start)) await writeIfFree(() => hold.fence(keyOf(key), IN_STORE));
+  if (mayHandOver(start)) await unlessRefused(() => hold.fence(keyOf(key), IN_STORE));
   const found = await Register.get<HandedOver>(keyOf(key), IN_STORE);
   return Array.isArray(found?.casts) ? found : null;
 }
 
 /** When the next one runs, and before anybody can use it: so nothing is handed over twice. */
 export function forgetKept(hold: Hold, key: unknown): Promise<void> {
-  return writeIfFree(() => Register.delete(keyOf(key), { ...IN_STORE, holding: hold }));
+  return unlessRefused(() => Register.delete(keyOf(key), { ...IN_STORE, holding: hold }));
 }
 
-/** Only a class shows beforehand that it does not. */
+/** Only a class shows beforehand that it has no state to leave, and is spared a write at each start. */
 function mayHandOver(start: Start): boolean {
   const server: unknown = 'server' in start ? start.server : null;
   return typeof server !== 'function' || 'handOver' in server.prototype;
 }
 
-async function writeIfFree(write: () => Promise<unknown>): Promise<void> {
+async function unlessRefused(write: () => Promise<unknown>): Promise<void> {
   try {
     await untilKnown(write);
   } catch (error) {

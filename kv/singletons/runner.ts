@@ -32,8 +32,7 @@ import {
   NODE_STOPS,
   WHERE,
 } from './messages.ts';
-import { otherNodeFor } from './placement.ts';
-import { askRunner, startNext } from './runners.ts';
+import { askRunner, canMove, startNext } from './runners.ts';
 import type { Job } from './spec.ts';
 import { Tree } from './tree.ts';
 
@@ -178,7 +177,7 @@ export class Runner {
         tellIfKilled(self, this.#job.key, reason);
         return { reason, left, isAsleep: true };
       } else if (isMove(message)) {
-        const isPossible = this.#parent !== null || (await this.#aside((own) => otherNodeFor(own, this.#job))) !== null;
+        const isPossible = await this.#aside((own) => canMove(own, this.#job, this.#parent !== null));
         if (!isPossible) replyTo(self, message[1] as From, OK);
         else {
           self.send(self.pid, message); // answered when it is done

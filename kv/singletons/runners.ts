@@ -52,28 +52,36 @@ export async function startOn(
 }
 
 /**
- * Has a runner on another node wait for the lock, so that it is the next to have it. Null where nobody else can, or the
- * store does not say so in time: then the next use starts one.
+ * Has a runner on another node wait for the lock, and resolves to who is next: that one, or who stood by before. Null
+ * where nobody else can, or the store does not say so in time: then the next use starts one.
  */
 export async function startNext(self: Self, job: Job): Promise<Pid | null> {
   const node = await otherNodeFor(self, job);
   const next = node === null ? null : await startOn(self, node, job, QUEUE_MS, true);
   if (next === null) return null;
   try {
-    return (await untilQueued(self, encodedLockKeyOf('Paxtor.name', job.key), next)) ? next : null;
+    return await untilQueued(self, encodedLockKeyOf('Paxtor.name', job.key), next);
   } catch (error) {
     if (hasCode(error, 'timeout')) return null;
     throw error;
   }
 }
 
-/** False: not in time. Rejects with `timeout` without a quorum. */
-async function untilQueued(self: Self, key: Key, runner: Pid): Promise<boolean> {
+/** Would it come to another node? Who stands by has it first, so then one of those must be elsewhere. */
+export async function canMove(self: Self, job: Job, isStandingBy: boolean): Promise<boolean> {
+  const queue = await queueOf(encodedLockKeyOf('Paxtor.move', job.key), QUEUE_MS).catch(() => []);
+  if (isStandingBy || queue.length !== 1) return queue.some(({ pid }) => pid.nodeAtom !== self.nodeAtom);
+  return (await otherNodeFor(self, job)) !== null;
+}
+
+/** Resolves to the first who waits then; null: not in time. Rejects with `timeout` without a quorum. */
+async function untilQueued(self: Self, key: Key, runner: Pid): Promise<Pid | null> {
   const { env } = innerOf(self).scheduler;
   const deadline = env.now() + QUEUE_MS;
   for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
-    if ((await queueOf(key, Math.max(0, deadline - env.now()))).some(({ pid }) => samePid(pid, runner))) return true;
-    if (env.now() + waitMs >= deadline) return false;
+    const queue = await queueOf(key, Math.max(0, deadline - env.now()));
+    if (queue.some(({ pid }) => samePid(pid, runner))) return queue.find(({ token }) => token === null)?.pid ?? runner;
+    if (env.now() + waitMs >= deadline) return null;
     await pause(env, waitMs);
   }
 }

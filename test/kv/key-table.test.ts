@@ -14,7 +14,7 @@ import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { Pid } from '../../runtime/term/pid.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
-import { EMPTY } from '../../kv/paxos/change.ts';
+import { EMPTY, makeCell, TOMBSTONE } from '../../kv/paxos/change.ts';
 import { isSettled, PlainEntries, type Entries, type SealedEntries } from '../../kv/paxos/entries.ts';
 import type { Ballot, Entry, Key, KeyedEntry } from '../../kv/paxos/messages.ts';
 import { Random } from '../../kv/testing/random.ts';
@@ -103,6 +103,7 @@ test('it holds what a Map holds, through puts, changes, ends and sleep; what was
     if (round % 14_000 === 0) sealed.push([table.seal(), map.seal()]);
   }
   assert.deepEqual([table.size, table.bytes], [map.size, map.bytes]);
+  assert.equal(table.tombstones, [...map.values()].filter(({ cell }) => cell?.live !== true).length);
   assert.ok([...map.values()].some((entry) => !isSettled(entry)));
   assert.deepEqual(unsettledOf(table), unsettledOf(map));
   assert.deepEqual(sorted(table), sorted(map));
@@ -155,4 +156,11 @@ test('a page is read the second time as it was the first, and not as if this nod
   received.add([{ shard: 0, bytes }], 1);
   assert.notEqual(wrapped, plain);
   assert.deepEqual([...received], readAll(bytes, readEntries));
+});
+
+test('a key that is remembered for a day is counted, and no sweep looks at it', () => {
+  const [table, entry] = [new KeyTable(), entryOf(new Random(1), 1)];
+  const cell = makeCell({ ...TOMBSTONE, bind: { pid: null, node: null, key: null, until: 1 } }, null, entry.promised);
+  table.set('key', { ...entry, cell, chosen: true, seen: [] });
+  assert.deepEqual([table.tombstones, unsettledOf(table)], [1, []]);
 });

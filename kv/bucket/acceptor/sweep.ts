@@ -39,9 +39,6 @@ export class Sweep {
   /** Where the present look is. */
   #at: Iterator<KeyedEntry> | null = null;
   #timer: TimerHandle | null = null;
-  #tombstones = 0;
-  /** How many entries held nothing any more when they were last looked at. */
-  tombstones = 0;
 
   constructor(shared: Shared, acceptor: Acceptor, chores: SweepChores) {
     this.#shared = shared;
@@ -67,7 +64,6 @@ export class Sweep {
     let left = PIECE_BYTES;
     for (let next = this.#at?.next(); next?.done === false; next = this.#at?.next()) {
       const [key, entry] = next.value;
-      if (entry.cell?.live !== true) this.#tombstones += 1;
       const isOpen = entry.cell !== null && !entry.chosen;
       const collects = canForget && isForgettable(entry.cell);
       if (collects || isOpen) this.#suspect(key, entry, collects, nowMs);
@@ -94,8 +90,6 @@ export class Sweep {
 
   #end(): void {
     this.#at = null;
-    this.tombstones = this.#tombstones;
-    this.#tombstones = 0;
     this.#suspects = this.#found;
     this.#found = new KeyMap();
   }

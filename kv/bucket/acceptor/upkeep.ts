@@ -86,10 +86,6 @@ export class Upkeep implements LocalUpkeep {
     return this.#running + this.#due.length - this.#next < AT_ONCE;
   }
 
-  get tombstones(): number {
-    return this.#sweep.tombstones;
-  }
-
   willErase(key: Key): boolean {
     return this.#wanted.get(key)?.kind === 'erase';
   }

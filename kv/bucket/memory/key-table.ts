@@ -25,8 +25,9 @@ interface Awake {
   readonly hash: number;
   /** It counts, and not what sleeps under its key. */
   entry: Entry;
-  /** With so many it is counted. */
+  /** With so many of each it is counted. */
   bytes: number;
+  tombstones: number;
   /** What sleeps under its key; null: nothing. */
   readonly slept: Entry | null;
 }
@@ -39,6 +40,7 @@ export class KeyTable implements Entries {
   #awakeBytes = 0;
   #size = 0;
   #bytes = 0;
+  #tombstones = 0;
   /** The key that was asked for last, as a step asks for its key several times; what it has may be changing. */
   #key: Key | null = null;
   #hash = 0;
@@ -51,6 +53,12 @@ export class KeyTable implements Entries {
   get bytes(): number {
     if (this.#held !== null) this.#count(this.#held);
     return this.#bytes;
+  }
+
+  /** How many entries hold nothing any more. */
+  get tombstones(): number {
+    if (this.#held !== null) this.#count(this.#held);
+    return this.#tombstones;
   }
 
   has(key: Key): boolean {
@@ -73,7 +81,7 @@ export class KeyTable implements Entries {
     if (this.#held !== null) this.#held.entry = entry;
     else {
       this.#size += 1;
-      this.#hold({ key, hash: this.#hash, entry, bytes: 0, slept: null });
+      this.#hold({ key, hash: this.#hash, entry, bytes: 0, tombstones: 0, slept: null });
     }
   }
 
@@ -84,6 +92,7 @@ export class KeyTable implements Entries {
     this.#held = null;
     this.#size -= 1;
     this.#bytes -= held.bytes;
+    this.#tombstones -= held.tombstones;
     this.#drop(held);
     this.#shards[held.hash % SHARDS]?.delete(key);
     return true;
@@ -92,7 +101,7 @@ export class KeyTable implements Entries {
   clear(): void {
     this.#shards = this.#shards.map(() => undefined);
     this.#awake.fill(null);
-    this.#awakeCount = this.#awakeBytes = this.#size = this.#bytes = 0;
+    this.#awakeCount = this.#awakeBytes = this.#size = this.#bytes = this.#tombstones = 0;
     this.#key = this.#held = null;
   }
 
@@ -155,7 +164,15 @@ export class KeyTable implements Entries {
     this.#held = this.#awakeOf(key, hash);
     if (this.#held !== null) return;
     const slept = this.#shards[hash % SHARDS]?.get(key, unpackEntry);
-    if (slept !== undefined) this.#hold({ key, hash, entry: copyOf(slept), bytes: bytesOf(key, slept), slept });
+    if (slept !== undefined)
+      this.#hold({
+        key,
+        hash,
+        entry: copyOf(slept),
+        bytes: bytesOf(key, slept),
+        tombstones: tombstonesIn(slept),
+        slept,
+      });
   }
 
   /** What was put or erased just now has come to rest: it is packed while the processor has it at hand. */
@@ -174,6 +191,8 @@ export class KeyTable implements Entries {
     awake.bytes += more;
     this.#bytes += more;
     this.#awakeBytes += more;
+    this.#tombstones += tombstonesIn(awake.entry) - awake.tombstones;
+    awake.tombstones = tombstonesIn(awake.entry);
   }
 
   #hold(awake: Awake): void {
@@ -208,6 +227,8 @@ export class KeyTable implements Entries {
     }
   }
 }
+
+const tombstonesIn = ({ cell }: Entry): number => (cell?.live === true ? 0 : 1);
 
 function copyOf({ promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen }: Entry): Entry {
   return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen };

@@ -21,6 +21,7 @@ import type { Taken } from '../../server/gate.ts';
 import { isText, listOf, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { Attachment } from '../attach.ts';
+import { KeyTable } from '../memory/key-table.ts';
 import { ClientService } from './client-service.ts';
 import { dropLocal, keepLocal } from '../local.ts';
 import type { OperationCount } from './operation-counts.ts';
@@ -154,12 +155,12 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
   }
 
   #metrics(): PartitionMetrics {
-    const { table, acceptor } = this.#shared;
+    const keys = this.#shared.table.core?.keys;
     return {
       operations: this.#engine.counts.list(),
       roundTripMs: this.#engine.core.roundTripMs,
-      keys: table.core?.keys.size ?? 0,
-      tombstones: acceptor?.upkeep.tombstones ?? 0,
+      keys: keys?.size ?? 0,
+      tombstones: keys instanceof KeyTable ? keys.tombstones : 0,
     };
   }
 

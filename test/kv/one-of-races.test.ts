@@ -1,0 +1,126 @@
+/** Leaders, singletons and `once`, when something ends or changes between two of their steps. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Leader, once, Paxtor, Register } from '../../kv/index.ts';
+import { simulate } from '../../kv/testing/index.ts';
+import { GenServer, Next } from '../../supervisors/index.ts';
+
+const NEAR = { seed: 1, latencyMs: [5, 5] } as const;
+
+class Plain extends GenServer<null> {
+  override init() {
+    return Next.ok(null);
+  }
+}
+
+/** What has become of it so far: `waits`, `done`, or the code of its error. */
+function follow(work: Promise<unknown>): { state: string } {
+  const seen = { state: 'waits' };
+  work.then(
+    () => (seen.state = 'done'),
+    ({ code }: { code: string }) => (seen.state = code),
+  );
+  return seen;
+}
+
+test('once does not begin with a signal that has aborted', async () => {
+  for (let stopMs = 20; stopMs <= 60; stopMs += 10)
+    await simulate(NEAR, async (cluster) => {
+      const [n1, n2] = cluster.nodes;
+      const wasAborted = (): Promise<boolean> => once('work', ({ signal }) => signal.aborted);
+      await n1.run(() => follow(wasAborted()));
+      await cluster.advance(stopMs);
+      await cluster.stop(n1);
+      assert.equal(await n2.run(wasAborted), false, `stopped at ${stopMs} ms`);
+    });
+});
+
+test('a lock is given back whose work waits for a message to a process that has returned', () =>
+  simulate(NEAR, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    await n1.run((self) =>
+      self.spawn((own) => new Promise<void>((leave) => follow(Paxtor.withLock('a', () => (leave(), own.receive()))))),
+    );
+    await cluster.advance(500);
+    await n2.run(() => Paxtor.withLock('a', { timeoutMs: 5000 }, () => undefined));
+  }));
+
+test('a campaign waits on through a cut, and can be aborted, up to its last moment', async () => {
+  for (let atMs = 5; atMs <= 45; atMs += 10)
+    await simulate(NEAR, async (cluster) => {
+      const [n1, n2] = cluster.nodes;
+      const ending = new AbortController();
+      const cutOff = await n1.run(() => follow(Leader.campaign('a', 1)));
+      const givenUp = await n2.run(() => follow(Leader.campaign('b', 1, { signal: ending.signal })));
+      await cluster.advance(atMs);
+      const expected = givenUp.state === 'waits' ? 'aborted' : 'done';
+      ending.abort();
+      cluster.cut(n1);
+      await cluster.advance(4000);
+      cluster.heal();
+      await cluster.advance(10_000);
+      assert.deepEqual([cutOff.state, givenUp.state], ['done', expected], `at ${atMs} ms`);
+    });
+});
+
+test('without a quorum who resigns says no more, and who observes ends with his process or node', () =>
+  simulate(NEAR, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const leadership = await n1.run(() => Leader.campaign('a', 1));
+    cluster.cut(n1);
+    const all = [await n1.run(() => follow(leadership.proclaim(2)))];
+    await cluster.advance(50);
+    await n1.run(() => leadership.resign());
+    const observe = (): number => all.push(follow(Leader.observe('a').next()));
+    await n1.run((self) => self.spawn(observe));
+    await cluster.advance(1000);
+    assert.deepEqual(all, [{ state: 'lock_lost' }, { state: 'done' }]);
+    await n1.run(observe);
+    await cluster.stop(n1);
+    assert.equal(all.at(-1)?.state, 'done');
+  }));
+
+test('values are stored as they were at the call', () =>
+  simulate(NEAR, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      const value = [1];
+      const stored = Promise.all([Register.compareAndSet('a', null, value), Leader.campaign('a', value)]);
+      value.push(2);
+      await stored;
+      assert.deepEqual([await Register.get('a'), (await Leader.observe('a').next()).value?.value], [[1], [1]]);
+    }),
+  ));
+
+test('a placement that never answers costs one use, not the name', () =>
+  simulate(NEAR, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const name = Paxtor.name('a', Plain, { timeoutMs: 1000, placement: () => new Promise(() => undefined) });
+    const first = await n1.run(() => follow(Paxtor.whereis(name)));
+    await cluster.advance(1500);
+    assert.equal(first.state, 'timeout');
+    await n1.run(() => Paxtor.whereis(Paxtor.name('a', Plain)));
+  }));
+
+test('an eager singleton that nobody else stands by for is not ended by a move', () =>
+  simulate(NEAR, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const name = await n1.run(() => Paxtor.name('a', Plain, { eager: true }));
+    await cluster.advance(500);
+    await n1.run(async () => assert.ok((await Paxtor.whereis(name)).equals(await Paxtor.move(name))));
+  }));
+
+for (const how of ['move', 'stop'])
+  test(`one that was used before all stood by leaves its node at once by a ${how}`, () =>
+    simulate(NEAR, async (cluster) => {
+      const [n1, n2] = cluster.nodes;
+      const name = Paxtor.name('a', Plain, { placement: 'local' });
+      const before = await n1.run(() => Paxtor.whereis(name));
+      for (const node of cluster.nodes) {
+        await node.run(() => Paxtor.name('a', Plain, { eager: true }));
+        await cluster.advance(200);
+      }
+      const sinceMs = Number(cluster.now);
+      await (how === 'move' ? n1.run(() => Paxtor.move(name)) : cluster.stop(n1));
+      assert.notEqual((await n2.run(() => Paxtor.whereis(name))).node, before.node);
+      assert.ok(Number(cluster.now) - sinceMs < 2000);
+    }));
