@@ -119,7 +119,10 @@ async function request(wanted: Request, options: RequestOptions = {}): Promise<v
   const isAborted = new Promise<null>((resolve) => (unlisten = onAbort(signal, () => resolve(null))));
   const answer = await Promise.race([asked, isAborted]).finally(unlisten);
   if (answer === null) {
-    ClusterServer.cast(CLUSTER, { kind: 'withdraw', token });
+    // the signal may be that of a caller who has ended, and can send nothing
+    await saidSo(async (self) => ClusterServer.cast(CLUSTER, { kind: 'withdraw', token }, { self })).catch(
+      () => undefined,
+    );
     throw aborted('unknown');
   }
   if (!answer.ok) throw new QuorateError(answer.code, answer.message);

@@ -8,6 +8,7 @@ import type { Env } from '../../runtime/env.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { pause } from '../operations/run-request.ts';
+import { within } from '../operations/within.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { guard } from '../server/gate.ts';
 
@@ -25,6 +26,8 @@ export interface Resolvers {
 export type Finder = () => Promise<readonly string[]>;
 
 const AGAIN_MS = 5000;
+/** Longer than a resolver takes to go through servers that are down. */
+const ANSWER_MS = 60_000;
 
 const systemResolvers: Resolvers = {
   addressesOf: async (host, family) => (await lookup(host, { all: true, family })).map(({ address }) => address),
@@ -58,9 +61,17 @@ export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: 
   let hasFailed = false;
   while (!self.signal.aborted) {
     try {
-      names = [...(await find())].sort();
+      const found = await within(
+        find().then((all) => [...all]),
+        env,
+        ANSWER_MS,
+        self.signal,
+      );
+      if (found === null) throw new Error(`no answer within ${ANSWER_MS} ms`);
+      names = found.sort();
       hasFailed = false;
     } catch (error) {
+      if (self.signal.aborted) return;
       if (!hasFailed) onFailed(String(error));
       hasFailed = true;
     }

@@ -7,8 +7,8 @@
  * linearizable reads and cost what a `get` does; OTP's `global` reads a table of its own node, which may be behind.
  * Without a quorum lookups and starts reject with `no_quorum`, casts are lost.
  *
- * Not promised: a holder that is cut off from the majority loses its name, as every key bound to a pid goes, and is not
- * told; monitor what must not run twice, or lock it.
+ * Not promised: a holder that is cut off from a majority, at once or one after the other, loses its name, as every key
+ * bound to a pid goes, and is not told; monitor what must not run twice, or lock it.
  */
 import { sleep } from '../../runtime/env.ts';
 import { scheduler } from '../../runtime/node/default.ts';
@@ -125,7 +125,7 @@ async function take(name: unknown, owner: Pid, keeper: Pid): Promise<boolean> {
   }
 }
 
-/** Resolves when the name is free. */
+/** Resolves when the name is free, or without a quorum: then it goes later. */
 async function unregister(name: unknown, self: Self): Promise<void> {
   const all = kept.get(self) ?? [];
   const found = all.findIndex((one) => equalTerms(one.name, name));
@@ -133,7 +133,7 @@ async function unregister(name: unknown, self: Self): Promise<void> {
   if (keeping === undefined) return;
   self.exit(keeping.keeper, Exit.kill);
   const deadline = scheduler().env.now() + FREED_WITHIN_MS;
-  while (self.pid.equals(await holderOf(name)) && scheduler().env.now() < deadline)
+  while (self.pid.equals(await holderOf(name).catch(() => undefined)) && scheduler().env.now() < deadline)
     await sleep(scheduler().env, LOOK_AGAIN_MS);
 }
 

@@ -37,7 +37,8 @@ export interface UnderLock {
    * A lock that the writer holds. The key remembers it with its token, and from then on refuses what comes with a lower
    * one (`fenced`): a holder that was paused, lost the lock and wakes up overwrites nothing, whatever the clocks did.
    *
-   * - The lock must be exclusive. Lost or released, it is refused without asking anybody (`lock_lost`).
+   * - The lock must be exclusive. Lost or released, it is refused without asking anybody (`lock_lost`). A write that
+   *   was begun before goes on, with `noQuorum: 'retry'` for as long as it takes: only the key can refuse that.
    * - A write without `holding` is made as ever, and leaves the guard as it is. What has nothing to write is
    *   not refused, and raises no token.
    * - A key that ended remembers its guard for 24 hours, by the clocks of the members. After that it knows nothing.

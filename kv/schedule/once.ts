@@ -1,4 +1,5 @@
 /** Work that is done once in the whole cluster, and whose result everybody gets. */
+import { hasCode } from '../../runtime/errors.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
@@ -61,6 +62,11 @@ export async function once<T>(
   const leftMs = (): number => Math.max(0, deadlineMs - at.env.now());
   // one of this thread asks for the lock: in its queue all would learn of the result one after the other
   const turn = new Turn(at, ONCE.name, encoded);
+  let hasBegun = false;
+  const begin = (hold: Hold): T | PromiseLike<T> => {
+    hasBegun = true;
+    return fn(hold);
+  };
   do {
     const known = await Register.get<Done<T>>(tuple2(RESULT, name), { ...WAITING, ...wait, timeoutMs: leftMs() });
     if (known !== null) return known.value;
@@ -71,10 +77,13 @@ export async function once<T>(
         if (caller?.isCutShort === true) throw aborted('not-applied');
         const rest = { ...options, timeoutMs: leftMs() };
         const value = await runWithLocks(OF, [tuple2(ONCE, name)], rest, (holds) =>
-          run(name, fn, holds?.[0] as Hold, over.signal),
+          run(name, begin, holds?.[0] as Hold, over.signal),
         );
         turn.pass(false);
         return value;
+      } catch (error) {
+        // else the caller has only waited, and does so on
+        if (hasBegun || !hasCode(error, 'lock_lost')) throw error;
       } finally {
         over.abort();
         turn.pass();

@@ -23,6 +23,7 @@ import {
 import { loadFunction } from '../../supervisors/start/load.ts';
 import { isRunnable } from '../../supervisors/start/start-class.ts';
 import { argumentOf, endChild } from '../../supervisors/supervisor/start-child.ts';
+import type { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
@@ -83,7 +84,8 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
     const options = { ...IN_STORE, holding: hold, timeoutMs: WRITE_MS };
     await untilKnown(() => Register.set(keyOf(key), { ...left, casts }, options));
   } catch (error) {
-    say(`what ${describeValue(key)} handed over is lost: ${(error as Error).message}`);
+    const { outcome, message } = error as StoreError;
+    say(`what ${describeValue(key)} handed over ${outcome === 'unknown' ? 'may be' : 'is'} lost: ${message}`);
   }
 }
 

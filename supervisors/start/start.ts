@@ -188,7 +188,9 @@ export function releaseName(self: Self, name: ServerName): unknown {
 /** Takes the name, or says who has it. */
 export async function claimName(self: Self, name: ServerName): Promise<StartResult | null> {
   if (isKeptName(name)) {
-    const holder = await claimKept(self, name);
+    let holder = await claimKept(self, name);
+    // who had it has ended just now
+    if (holder === undefined && 'global' in name) holder = await claimKept(self, name);
     if (holder === null) return null;
     return holder === undefined ? failedStart(NAME_REFUSED) : alreadyStarted(holder);
   }

@@ -298,3 +298,11 @@ test('what somebody would guess who knows OTP is answered, or refused with what 
     for (const name of ['a@127.0.0.1', 'b@127.0.0.1']) self.monitorNode(name);
     assert.equal((await self.receive(isNodeDown('b@127.0.0.1')))[1].name, 'b@127.0.0.1');
   }));
+
+test('a start gets a global name whose holder has ended just after it was refused', () =>
+  node.run(async () => {
+    const registry = createRegistry(true);
+    let asked = 0;
+    setGlobalRegistry({ ...registry, register: (name, self) => ++asked > 1 && registry.register(name, self) });
+    await GenServer.stop(await Counter.start(1, { name: { global: 'x' } }));
+  }));

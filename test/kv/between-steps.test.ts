@@ -1,8 +1,11 @@
-/** Leaders, singletons and `once`, when something ends or changes between two of their steps. */
+/** Leaders, singletons, names, `once` and requests, when something ends or changes between two of their steps. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Leader, once, Paxtor, Register } from '../../kv/index.ts';
+import { Cluster, Leader, once, Paxtor, Register, StoreError } from '../../kv/index.ts';
+import { untilKnown } from '../../kv/locks/until-known.ts';
+import { keepLooking } from '../../kv/node/discovery.ts';
 import { simulate } from '../../kv/testing/index.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 
 const NEAR = { seed: 1, latencyMs: [5, 5] } as const;
@@ -124,3 +127,62 @@ for (const how of ['move', 'stop'])
       assert.notEqual((await n2.run(() => Paxtor.whereis(name))).node, before.node);
       assert.ok(Number(cluster.now) - sinceMs < 2000);
     }));
+
+test('once waits on when the lock is lost before its work has begun', async () => {
+  for (let cutMs = 25; cutMs <= 55; cutMs += 10)
+    await simulate(NEAR, async (cluster) => {
+      const [n1] = cluster.nodes;
+      const work = await n1.run(() => follow(once('work', () => 1)));
+      await cluster.advance(cutMs);
+      cluster.cut(n1);
+      await cluster.advance(4000);
+      cluster.heal();
+      await cluster.advance(10_000);
+      assert.equal(work.state, 'done', `cut at ${cutMs} ms`);
+    });
+});
+
+test('a write that may take effect is not said to be undone when its repetition is refused', () => {
+  const errors = [new StoreError('unknown', 'unknown', ''), new StoreError('timeout', 'not-applied', '')];
+  return assert.rejects(
+    untilKnown(() => Promise.reject(errors.shift() as Error)),
+    { code: 'timeout', outcome: 'unknown' },
+  );
+});
+
+test('a resize is withdrawn by the signal of a process that ends', () =>
+  simulate(NEAR, async (cluster) => {
+    const [n1] = cluster.nodes;
+    cluster.cut(n1);
+    await cluster.advance(15_000);
+    await n1.run((self) => self.spawn(({ signal }) => follow(Cluster.resizeCluster(4, { signal }))));
+    await cluster.advance(3000);
+    cluster.heal();
+    await cluster.advance(30_000);
+    assert.equal(await n1.run(() => Cluster.clusterSize()), 3);
+  }));
+
+test('nodes are looked for again after a look that never ends', () =>
+  simulate({ seed: 1, nodes: 1 }, async (cluster) => {
+    const seen: string[] = [];
+    const find = (): Promise<never> => new Promise(() => seen.push('look'));
+    await cluster.nodes[0].run((self) =>
+      self.spawn((own) => keepLooking(own, innerOf(own).scheduler.env, find, (why) => seen.push(why))),
+    );
+    await cluster.advance(70_000);
+    assert.match(seen.join(), /^look,.*no answer.*,look$/);
+  }));
+
+test('a start under a global name fails with what init threw, although the quorum has gone', () =>
+  simulate(NEAR, async (cluster) => {
+    class Failing extends Plain {
+      override init(): never {
+        cluster.cut('n1');
+        throw new Error('its own');
+      }
+    }
+    await assert.rejects(
+      cluster.nodes[0].run(() => Failing.start(undefined, { name: { global: 'a' } })),
+      /its own/,
+    );
+  }));
