@@ -10,7 +10,8 @@
  * on only the bound proof counts, either way. Without the hello it is taken for an Erlang node, with OTP's proof, and
  * an attacker can leave the hello out; so there are three rules:
  * - who uses a name that is reserved for nodes of our kind must show the hello. Such names are dialled again and again,
- *   also when nobody holds them; whoever registers one gets no proof that opens another node;
+ *   also when nobody holds them; whoever registers one gets no proof that opens another node. It is asked again
+ *   when the proof comes: the name may have been reserved meanwhile;
  * - a challenge that any node of ours may have given out never gets OTP's proof from a dialler;
  * - what is left is an Erlang node that dials somebody else than it thinks: it answers any challenge.
  *
@@ -127,6 +128,7 @@ export function stepDialler(
       if (!sameDigest(state.digest, digest)) {
         return failed('bad_cookie', `${dialled} does not know our cookie`);
       }
+      if (local.isReserved(dialled, 'isDialled') && !isOurKind(state.peer)) return reservedName(dialled);
       return { state: DONE, effects: [{ kind: 'proved', peer: state.peer }] };
     }
     case 'done':
@@ -246,6 +248,7 @@ function takeReply(
   local: HandshakeLocal,
   challenge: number,
 ): HandshakeStep<AcceptorState> {
+  if (local.isReserved(claim.name, 'dials') && !isOurKind(claim)) return reservedName(claim.name);
   const reply = parseReply(body);
   if (reply === null) return failed('bad_handshake', `${claim.name} sent something else than its proof of the cookie`);
   const digests = digestsOf(local, claim, {

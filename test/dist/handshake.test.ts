@@ -249,3 +249,16 @@ test("a challenge that a node of ours may have given out does not get OTP's proo
   assert.deepEqual(effectsOf(5, new Uint8Array(0)), ['send']);
   assert.deepEqual(effectsOf(asOwnChallenge(5), HELLO), ['send']);
 });
+
+for (const side of ['dialler', 'acceptor'] as const) {
+  test(`the ${side} refuses OTP's proof under a name that was reserved during the handshake`, () => {
+    const wary = { ...b, isReserved: () => true };
+    const digest = challengeDigest('secret', asOwnChallenge(22));
+    const { effects } =
+      side === 'dialler'
+        ? stepDialler({ phase: 'ack', peer: a, digest }, encodeAck(digest), wary, 'a@h', 22)
+        : stepAcceptor({ phase: 'reply', claim: a }, encodeReply(11, digest), wary, 22);
+    assert.equal(failureOf(effects), 'reserved_name');
+    assert.deepEqual(sent(effects), []);
+  });
+}
