@@ -3,7 +3,7 @@
  * what has no notation of its own there is shown as `describeTerm` does. Never throws, and cuts what is long or deep.
  */
 import { isAtom } from './atom.ts';
-import { beginningOf, describeTerm, showItems, showSafely } from './describe.ts';
+import { beginningOf, describeTerm, firstNames, showItems, showSafely } from './describe.ts';
 import { kindOf } from './kind.ts';
 
 const DEPTH_SHOWN_MAX = 12;
@@ -50,7 +50,7 @@ function items(list: readonly unknown[], left: number): string {
 }
 
 function fields(value: Readonly<Record<string, unknown>>, left: number): string {
-  const names = Object.keys(value);
+  const names = firstNames(value);
   if (names.length === 0) return '{}';
   const quoted = (name: string): string => (/^[\w$]+$/.test(name) ? name : JSON.stringify(name));
   const show = (name: string): string => `${quoted(beginningOf(name))}: ${describe(value[name], left)}`;

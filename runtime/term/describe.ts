@@ -10,6 +10,7 @@ import type { BitString, ExportFun, Float, ImproperList } from './opaque.ts';
 const DEPTH_SHOWN_MAX = 12;
 const ITEMS_SHOWN_MAX = 100;
 const DECIMAL_MAX = 1n << 4096n;
+const BITS_SHOWN_MAX = 65_536;
 
 /**
  * A term as text, at most about `charactersMax` characters of it; what is cut ends in `...`.
@@ -57,6 +58,17 @@ export function showItems<T>(values: Iterable<T>, show: (value: T) => string): s
   return shown.join(', ');
 }
 
+const wide: WeakMap<object, readonly string[]> = new WeakMap();
+
+/** For `showItems`. They cannot be had without all the others, so they are kept for as long as the object has them. */
+export function firstNames(value: object): readonly string[] {
+  const known = wide.get(value);
+  if (known?.every((name) => Object.hasOwn(value, name)) === true) return known;
+  const names = Object.keys(value).slice(0, ITEMS_SHOWN_MAX + 1);
+  if (names.length > ITEMS_SHOWN_MAX) wide.set(value, names);
+  return names;
+}
+
 function describe(value: unknown, left: number): string {
   switch (typeof value) {
     case 'string':
@@ -90,6 +102,7 @@ function describeNumber(value: number): string {
 
 /** Decimal digits of a large integer take time that grows with the square of their number; hexadecimal ones do not. */
 function describeBigint(value: bigint): string {
+  if (BigInt.asIntN(BITS_SHOWN_MAX, value) !== value) return `<an integer of ${BITS_SHOWN_MAX} bits or more>`;
   const isLarge = value > DECIMAL_MAX || value < -DECIMAL_MAX;
   return isLarge ? `${value < 0n ? '-' : ''}16#${(value < 0n ? -value : value).toString(16)}` : String(value);
 }
@@ -117,7 +130,7 @@ function describeObject(value: object, left: number): string {
     case 'struct': {
       const nameOf = kind === 'object' ? describeText : describeAtomName;
       const fields = value as Readonly<Record<string, unknown>>;
-      return `#{${showItems(Object.keys(fields), (key) => `${nameOf(key)} => ${describe(fields[key], left)}`)}}`;
+      return `#{${showItems(firstNames(fields), (key) => `${nameOf(key)} => ${describe(fields[key], left)}`)}}`;
     }
     case 'map':
       return `#{${showItems(value as Map<unknown, unknown>, (pair) => pair.map((one) => describe(one, left)).join(' => '))}}`;

@@ -11,13 +11,13 @@ const known: WeakMap<object, number> = new WeakMap();
 
 /** Infinity when they are more than `partsMax`. What is there twice is gone through once. */
 export function countParts(term: unknown, partsMax: number): number {
-  let count = weightOf(term);
+  let count = weightOf(term, partsMax);
   if (typeof term !== 'object' || term === null) return count > partsMax ? Infinity : count;
   if ((known.get(term) ?? 0) >= partsMax) return Infinity;
   const found = new Set([term]);
   for (const next of found) {
     for (const part of partsOf(next)) {
-      if ((count += weightOf(part)) > partsMax) break;
+      if ((count += weightOf(part, partsMax)) > partsMax) break;
       if (typeof part === 'object' && part !== null) found.add(part);
     }
     if (count <= partsMax) continue;
@@ -31,8 +31,9 @@ export function isLarge(term: unknown, partsMax: number): boolean {
   return countParts(term, partsMax) === Infinity;
 }
 
-function weightOf(part: unknown): number {
+function weightOf(part: unknown, partsMax: number): number {
   if (typeof part === 'string') return 1 + part.length / PART_CHARACTERS;
+  if (typeof part === 'bigint' && BigInt.asIntN(4 * PART_BYTES * partsMax, part) !== part) return Infinity;
   if (typeof part === 'bigint') return DEAR_PARTS + part.toString(16).length / PART_BYTES;
   if (part instanceof RegExp) return DEAR_PARTS + part.source.length;
   return ArrayBuffer.isView(part) ? DEAR_PARTS + part.byteLength / PART_BYTES : 1;

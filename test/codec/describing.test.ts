@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
+import { isLarge } from '../../runtime/term/is-large.ts';
 import { BitString } from '../../runtime/term/opaque.ts';
 import { assertSendable } from '../../runtime/term/sendable.ts';
 
@@ -45,4 +46,23 @@ test('a large integer as a key is not written in decimal for the path that leads
   const key = 1n << 8_000_000n;
   assertCheap(() => assertSendable(new Map([[key, 1]]), 'message'));
   assert.throws(() => assertSendable(new Map([[7n, Symbol()]]), 'message'), { path: 'message.get(7n)' });
+});
+
+test('the names of a wide object are listed once, and what is shown of it stays true', (t) => {
+  const wide = Object.fromEntries(Array.from({ length: 5000 }, (_, i) => [`k${i}`, i]));
+  const ownKeys = t.mock.fn(Reflect.ownKeys);
+  const value = new Proxy(wide, { ownKeys });
+  for (const show of [describeTerm, describeValue, describeTerm]) assert.match(show([value]), /99, \.\.\./);
+  assert.equal(ownKeys.mock.callCount(), 1);
+  delete wide['k0'];
+  assert.match(describeValue(value), /^\{ k1: 1,/);
+});
+
+test('a huge integer is not written out to be shown, or to be found large', (t) => {
+  const { mock } = t.mock.method(BigInt.prototype, 'toString');
+  for (const huge of [1n << 8_000_000n, -1n << 8_000_000n]) {
+    describeValue(huge);
+    assert.ok(isLarge([huge], 1000));
+  }
+  assert.equal(mock.callCount(), 0);
 });
