@@ -89,6 +89,8 @@ export abstract class ProcessState extends Receiver {
   tracked = false;
   /** It ended with another reason than `normal`, or while it awaited a message: what it began may never finish. */
   isCutShort = false;
+  /** Once it has ended: for the children whose spawn was still on its way. */
+  exitReason: unknown = undefined;
   abort: AbortController | null = null;
   /** Whether its code can find it with `self()`. */
   implicit = false;

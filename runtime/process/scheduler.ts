@@ -333,6 +333,7 @@ export class Scheduler {
 
   #end(process: ProcessState, reason: unknown): void {
     process.alive = false;
+    process.exitReason = reason;
     this.exits[kindOfExit(reason)] += 1;
     process.pid.target = null;
     this.#table.delete(process.count);

@@ -33,6 +33,18 @@ for (const threads of [0, 2]) {
     });
     after(() => node.stop());
 
+    test('a linked child outlives a parent that ended normally before the answer', () =>
+      node.run(async (self) => {
+        self.spawn(
+          (own) => void own.spawnRequest(placed, 'blockWhenTold', [self.pid], { thread, link: true, name: 'left' }),
+        );
+        assert.equal(await self.receive(PATIENCE), atom('ready'));
+        const isEnd = isDown(self.monitor('left'));
+        self.send('left', 0);
+        self.send('left', 'end');
+        assert.equal((await self.receive(isEnd, PATIENCE)).reason, Exit.normal);
+      }));
+
     test('the answer comes before the DOWN and the EXIT of a child that ends at once', () =>
       node.run(async (self) => {
         self.trapExit(true);
@@ -131,10 +143,11 @@ describe('between threads', () => {
       self.exit(pid, Exit.kill);
     }));
 
-  test('a child elsewhere that is linked to a parent which has ended meanwhile does not outlive it', () =>
+  test('a child elsewhere that is linked to a parent which has failed meanwhile does not outlive it', () =>
     node.run(async (self) => {
       self.spawn((parent: Self) => {
         parent.spawnRequest(placed, 'waitForNothing', [], { thread: 2, link: true });
+        parent.exit(atom('boom'));
       });
       const children = async (): Promise<number> =>
         (await node.processes()).filter(({ initialCall }) => initialCall === 'waitForNothing').length;
@@ -168,5 +181,22 @@ test(
     dispatchForeign(scheduler, { ...reply, result: atom('notsup') }, other);
     for (const node of [other, asked]) dispatchForeign(scheduler, { ...reply, result: makePid(node, 1, 0, 5) }, node);
     assert.equal((await started).nodeAtom, atom('asked@h'));
+  }),
+);
+
+test(
+  'a linked child is sent the reason of a parent that ended before the answer',
+  inProcess(async (self, scheduler) => {
+    const sent: Signal[] = [];
+    scheduler.outside = { ...scheduler.outside, toNode: (_node, signal) => sent.push(signal) > 0 };
+    const [node, reason] = [atom('asked@h'), atom('boom')];
+    const to = self.spawn((own) => {
+      own.spawnRequest('module', 'fn', [], { node, link: true });
+      own.exit(reason);
+    });
+    await self.receive(isDown(self.monitor(to)));
+    const [{ ref }, result] = [sent[0] as SpawnRequestSignal, makePid(node, 1, 0, 5)];
+    dispatchForeign(scheduler, { kind: 'spawnReply', ref, to, linked: true, monitored: false, result }, node);
+    assert.deepEqual(sent[1], { kind: 'linkExit', from: to, to: result, reason });
   }),
 );

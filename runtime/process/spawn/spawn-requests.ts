@@ -12,6 +12,7 @@ import type { SpawnReplySignal, SpawnRequestSignal } from '../../term/signal.ts'
 import { tuple } from '../../term/tuple.ts';
 import type { Refs, Ways } from '../home.ts';
 import type { ProcessState } from '../process-state.ts';
+import { routeEnd } from '../relations/own-reason.ts';
 import type { Relations } from '../relations/relations.ts';
 import { assertFlags } from '../assert-options.ts';
 import { isMonitorOptions, toName } from '../targets.ts';
@@ -108,7 +109,7 @@ export class SpawnRequests {
     // there.
     if (pending === undefined || (from !== null && from !== pending.place)) return disown(this.#scheduler, reply);
     this.#pending.delete(this.#scheduler.countOf(ref));
-    if (!pending.process.alive) disown(this.#scheduler, reply);
+    if (!pending.process.alive) disown(this.#scheduler, reply, pending.process.exitReason);
     else if (isPid(result)) this.#relate(pending, result);
     pending.settle(result, pending.refusal);
   }
@@ -136,9 +137,13 @@ export class SpawnRequests {
 }
 
 /** The child is linked to, or monitored by, nobody: it is told as it would have been had the other side died later. */
-export function disown(scheduler: Ways, { ref, to, linked, monitored, result }: SpawnReplySignal): void {
+export function disown(
+  scheduler: Ways,
+  { ref, to, linked, monitored, result }: SpawnReplySignal,
+  reason: unknown = Exit.noproc,
+): void {
   if (!isPid(result)) return;
-  if (linked) scheduler.route(result, { kind: 'linkExit', from: to, to: result, reason: Exit.noproc });
+  if (linked) routeEnd(scheduler, { kind: 'linkExit', from: to, to: result, reason });
   if (monitored) scheduler.route(result, { kind: 'demonitor', from: to, to: result, ref });
 }
 

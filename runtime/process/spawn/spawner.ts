@@ -162,7 +162,7 @@ export class Spawner {
       if (link) scheduler.relations.link(process, made.pid);
       if (monitor !== undefined) scheduler.relations.adoptMonitor(process, ref, made.pid, monitor);
     });
-    if (link && !process.alive) scheduler.relations.onLinkExit(process.pid, pid, Exit.noproc);
+    if (link && !process.alive) scheduler.relations.onLinkExit(process.pid, pid, process.exitReason);
     wanted.settle(pid);
   }
 
