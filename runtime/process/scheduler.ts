@@ -15,7 +15,7 @@ import type { Signal } from '../term/signal.ts';
 import { assertSpawnOptions } from './assert-options.ts';
 import { isThenable, runAs, runOutside } from './context.ts';
 import { kindOfExit, reportCrash, type ExitKind } from './crash.ts';
-import { reasonOf } from './exit.ts';
+import { endReasonOf } from './exit.ts';
 import { UNTIL_BEGUN } from './gate.ts';
 import { holdBack } from './hold.ts';
 import { createNameTable, type NameTable } from './names.ts';
@@ -392,7 +392,7 @@ function onReturn(this: Resident): void {
 
 function onThrow(this: Resident, thrown: unknown): void {
   if (!this.alive) return;
-  const reason = reasonOf(thrown);
+  const reason = endReasonOf(thrown);
   reportCrash(this, pidThread(this.pid), thrown, reason);
   (this.scheduler as Scheduler).terminate(this, reason);
 }

@@ -5,6 +5,7 @@
 import { crashChannel, distChannel, subscribe, supervisorChannel, traceChannel } from '../channels.ts';
 import { OWN_ATOMS } from '../codec/atom-budget.ts';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
+import { spendReport } from '../process/large-reasons.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
 import { describeValue } from '../term/describe-value.ts';
@@ -46,7 +47,7 @@ function withShortTerms(report: object): object {
 
 function shortTerm(term: unknown): unknown {
   try {
-    return isLarge(term, PARTS_MAX) ? describeValue(term) : term;
+    return !spendReport(term) || isLarge(term, PARTS_MAX) ? describeValue(term) : term;
   } catch {
     return term; // a getter
   }

@@ -9,7 +9,7 @@
 import { isThenable } from '../../runtime/process/context.ts';
 import { traceChannel, type TraceReport } from '../../runtime/channels.ts';
 import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
-import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
+import { endReasonOf, ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import { assertAlive, hurryTo, innerOf } from '../../runtime/process/inner.ts';
 import { isCast, isFrom } from '../../runtime/process/message.ts';
@@ -286,11 +286,11 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   #fail(thrown: unknown): Promise<void> | null {
-    if (thrown instanceof Error) return this.#terminate(reasonOf(thrown), thrown);
+    if (thrown instanceof Error) return this.#terminate(endReasonOf(thrown), thrown);
     try {
       return this.#accept(thrown);
     } catch (again) {
-      return this.#terminate(reasonOf(again), again);
+      return this.#terminate(endReasonOf(again), again);
     }
   }
 
@@ -321,7 +321,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     try {
       handed = await this.#server.handOver?.(this.state);
     } catch (thrown) {
-      return this.#terminate(reasonOf(thrown), thrown);
+      return this.#terminate(endReasonOf(thrown), thrown);
     }
     try {
       await this.#leave(Exit.shutdown);

@@ -4,26 +4,21 @@ import { isAtom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
 import { describeTerm } from '../../term/describe.ts';
 import { describeValue } from '../../term/describe-value.ts';
-import { countParts, isLarge } from '../../term/is-large.ts';
 import type { Signal } from '../../term/signal.ts';
 import { isTuple, tuple2 } from '../../term/tuple.ts';
 import type { ProcessState } from '../process-state.ts';
 import type { Ways } from '../home.ts';
-
-const PARTS_MAX = 1000;
-/** A large reason goes whole to so many elsewhere, and to more until they have got so many parts together. */
-const WHOLE_MIN = 4;
-const SENT_PARTS_MAX = 1_000_000;
+import { share, wholeMax, type Tally } from '../large-reasons.ts';
 
 /** The large reasons that are being told, also by those that a link ends with them. */
-const telling: Map<unknown, { wholeLeft: number; short?: unknown }> = new Map();
+const telling: Map<unknown, { tally: Tally; short?: unknown }> = new Map();
 
 /**
  * Those behind a gate are the library's: they change nothing, and must not pay for what a peer gave as a reason. A
  * large one is shared, or one message would cost its size for each who watches.
  */
 export function reasonFor(receiver: ProcessState, reason: unknown): unknown {
-  if (receiver.gate !== null || typeof reason !== 'object' || isAtom(reason) || isLarge(reason, PARTS_MAX))
+  if (receiver.gate !== null || typeof reason !== 'object' || isAtom(reason) || share(reason) !== undefined)
     return reason;
   try {
     return copyTerm(reason);
@@ -48,12 +43,12 @@ export function routeEnd(scheduler: Ways, signal: Extract<Signal, { kind: 'down'
 function reasonAway(reason: unknown): unknown {
   let told = telling.get(reason);
   if (told === undefined) {
-    const parts = countParts(reason, SENT_PARTS_MAX / WHOLE_MIN);
-    if (parts <= PARTS_MAX) return reason;
-    telling.set(reason, (told = { wholeLeft: Math.max(WHOLE_MIN, SENT_PARTS_MAX / parts) }));
+    const tally = share(reason);
+    if (tally === undefined) return reason;
+    telling.set(reason, (told = { tally }));
     void Promise.resolve().then(() => telling.delete(reason));
   }
-  if (--told.wholeLeft >= 0) return reason;
+  if (++told.tally.told <= wholeMax(told.tally, reason)) return reason;
   told.short ??=
     isTuple(reason) && reason.length === 2 && isAtom(reason[0])
       ? tuple2(reason[0], describeValue(reason[1]))

@@ -1,0 +1,48 @@
+/** A large exit reason is there once on a thread, and leaves it whole only so often. */
+import { copyAround } from '../term/copy.ts';
+import { countParts, isLarge } from '../term/is-large.ts';
+
+const PARTS_MAX = 1000;
+/** A large reason goes whole to so many elsewhere, and to more until they have got so many parts together. */
+const WHOLE_MIN = 4;
+const SENT_PARTS_MAX = 1_000_000;
+
+/** How often a large reason was to leave this thread, and how often it may do so whole. */
+export interface Tally {
+  told: number;
+  reported: number;
+  wholeMax?: number;
+}
+
+/** Large reasons. That of a process which ends for one has it inside, and the same tally. */
+const shared: WeakMap<object, Tally> = new WeakMap();
+
+/** Undefined for a small one. */
+export function share(reason: unknown): Tally | undefined {
+  const known = shared.get(reason as object);
+  if (known !== undefined || !isLarge(reason, PARTS_MAX)) return known;
+  const tally = { told: 0, reported: 0 };
+  if (typeof reason === 'object') shared.set(reason as object, tally);
+  return tally;
+}
+
+/** A copy of all but the large reasons of others in it. @throws `not_sendable` */
+export function copyReason(reason: unknown): unknown {
+  let tally: Tally | undefined;
+  const copy = copyAround(reason, (part) => {
+    tally ??= shared.get(part);
+    return shared.has(part);
+  });
+  if (tally !== undefined) shared.set(copy as object, tally);
+  return copy;
+}
+
+export function wholeMax(tally: Tally, reason: unknown): number {
+  return (tally.wholeMax ??= Math.max(WHOLE_MIN, SENT_PARTS_MAX / countParts(reason, SENT_PARTS_MAX / WHOLE_MIN)));
+}
+
+/** Counts a report for another thread. False: the term is a large reason that has been in enough of them. */
+export function spendReport(term: unknown): boolean {
+  const tally = shared.get(term as object);
+  return tally === undefined || ++tally.reported <= wholeMax(tally, term);
+}
