@@ -124,7 +124,7 @@ const isAnyDown = isDown();
 
 /** How often a thread that has locks looks whether it stood still, and how late it may be. */
 const LOOK_MS = 50;
-const LATE_MS_MAX = 100;
+const LOOKS_MISSED = 3;
 
 class LockClient implements Tidings {
   readonly env: Env;
@@ -142,6 +142,8 @@ class LockClient implements Tidings {
   #heldCount = 0;
   /** System time: then all that was told was true. Also the time of a sleep shows there. */
   #toldMs = 0;
+  /** Less where the times of locks are short: a pause that is not noticed must not outlast them. */
+  #lookMs = LOOK_MS;
   /** For each `check` that is under way, who waits for it. */
   readonly #checks: (() => void)[] = [];
   #look: TimerHandle | null = null;
@@ -185,7 +187,7 @@ class LockClient implements Tidings {
 
   ageMs(): number {
     const ageMs = Math.abs(this.env.systemTime() - this.#toldMs);
-    return ageMs > LOOK_MS + LATE_MS_MAX ? ageMs : 0;
+    return ageMs > LOOKS_MISSED * this.#lookMs ? ageMs : 0;
   }
 
   catchUp(): Promise<void> {
@@ -201,7 +203,7 @@ class LockClient implements Tidings {
   };
 
   #lookAgain(): void {
-    if (this.#known.size > 0) this.#look ??= this.env.setTimer(LOOK_MS, this.#onLook, true);
+    if (this.#known.size > 0) this.#look ??= this.env.setTimer(this.#lookMs, this.#onLook, true);
   }
 
   #release(id: number): Promise<void> {
@@ -290,6 +292,7 @@ class LockClient implements Tidings {
     const { wanted, settle } = known;
     switch (event.kind) {
       case 'held':
+        this.#lookMs = Math.min(LOOK_MS, Math.ceil(event.leastMs / 2));
         if (this.#look === null) this.#toldMs = event.atMs;
         this.#lookAgain();
         if (this.#fence === null) this.#armFence(event.leastMs);

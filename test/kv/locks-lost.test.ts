@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor } from '../../kv/index.ts';
-import { LOCK_TIMES } from '../../kv/locks/times.ts';
+import { LOCK_TIMES, QUICK_LOCK_TIMES } from '../../kv/locks/times.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 import { withInside } from './kit/cluster-inside.ts';
@@ -121,3 +121,17 @@ test('a state that is handed over too late does not come back after the next sin
       assert.deepEqual(begunWith, [0], `cut at ${cutMs} ms`);
     });
 });
+
+test('with short times a short pause is taken off what remains', () =>
+  withInside(async (cluster) => {
+    const [only] = await cluster.startSettledWith({ clusterSize: 1, locks: QUICK_LOCK_TIMES }, 1);
+    let leftMs = NaN;
+    const work = only?.node.run(() =>
+      Paxtor.withLock('a', (hold) => {
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, QUICK_LOCK_TIMES.fenceMs);
+        leftMs = hold.remainingMs();
+      }),
+    );
+    await work?.catch(() => undefined);
+    assert.equal(leftMs, 0);
+  }));
