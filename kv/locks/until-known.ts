@@ -17,7 +17,7 @@ export async function untilKnown<T>(write: () => Promise<T>): Promise<T> {
         error.code,
         'unknown',
         `one attempt may take effect, and the next failed: ${error.message}`,
-        { cause: error },
+        { cause: error, details: error.details },
       );
     }
   }

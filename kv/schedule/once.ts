@@ -20,6 +20,8 @@ import { presentScheduler } from '../operations/run-request.ts';
 const OF = 'once';
 const WAITING = { bucket: LOCK_BUCKET, noQuorum: 'retry' } as const;
 const ONCE = nameAtom('$once');
+/** The lock is asked for anew: a node that stops still gives it for a while, with a signal that has not aborted. */
+const NOT_BEGUN = new Error('the signal aborted before the work began');
 const RESULT = nameAtom('$result');
 
 /** The result in a box: it may be null. */
@@ -64,6 +66,7 @@ export async function once<T>(
   const turn = new Turn(at, ONCE.name, encoded);
   let hasBegun = false;
   const begin = (hold: Hold): T | PromiseLike<T> => {
+    if (hold.signal.aborted) throw NOT_BEGUN;
     hasBegun = true;
     return fn(hold);
   };
@@ -83,7 +86,7 @@ export async function once<T>(
         return value;
       } catch (error) {
         // else the caller has only waited, and does so on
-        if (hasBegun || !hasCode(error, 'lock_lost')) throw error;
+        if (hasBegun || (error !== NOT_BEGUN && !hasCode(error, 'lock_lost'))) throw error;
       } finally {
         over.abort();
         turn.pass();
@@ -108,7 +111,6 @@ async function run<T>(
   await untilKnown(() => hold.fence(key, { ...WAITING, signal }));
   const before = await Register.get<Done<T>>(key, { ...WAITING, signal });
   if (before !== null) return before.value;
-  hold.signal.throwIfAborted();
   const value = (await fn(hold)) ?? (null as T);
   const encoded = encodeValue({ value });
   // it is done, whatever its result is

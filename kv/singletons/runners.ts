@@ -70,8 +70,9 @@ export async function startNext(self: Self, job: Job): Promise<Pid | null> {
 /** Would it come to another node? Who stands by has it first, so then one of those must be elsewhere. */
 export async function canMove(self: Self, job: Job, isStandingBy: boolean): Promise<boolean> {
   const queue = await queueOf(encodedLockKeyOf('Paxtor.move', job.key), QUEUE_MS).catch(() => []);
-  if (isStandingBy || queue.length !== 1) return queue.some(({ pid }) => pid.nodeAtom !== self.nodeAtom);
-  return (await otherNodeFor(self, job)) !== null;
+  if (queue.length > (isStandingBy ? 0 : 1)) return queue.some(({ pid }) => pid.nodeAtom !== self.nodeAtom);
+  // also when the queue could not be read
+  return isStandingBy || (await otherNodeFor(self, job)) !== null;
 }
 
 /** Resolves to the first who waits then; null: not in time. Rejects with `timeout` without a quorum. */

@@ -7,11 +7,16 @@ const PARTS_MAX = 1000;
 const WHOLE_MIN = 4;
 const SENT_PARTS_MAX = 1_000_000;
 
-/** How often a large reason was to leave this thread, and how often it may do so whole. */
+/** What of a large reason has left this thread whole. */
+interface Spent {
+  times: number;
+  parts: number;
+}
+
+/** In signals, and in reports. */
 export interface Tally {
-  told: number;
-  reported: number;
-  wholeMax?: number;
+  readonly told: Spent;
+  readonly reported: Spent;
 }
 
 /** Large reasons. That of a process which ends for one has it inside, and the same tally. */
@@ -21,7 +26,7 @@ const shared: WeakMap<object, Tally> = new WeakMap();
 export function share(reason: unknown): Tally | undefined {
   const known = shared.get(reason as object);
   if (known !== undefined || !isLarge(reason, PARTS_MAX)) return known;
-  const tally = { told: 0, reported: 0 };
+  const tally = { told: { times: 0, parts: 0 }, reported: { times: 0, parts: 0 } };
   if (typeof reason === 'object') shared.set(reason as object, tally);
   return tally;
 }
@@ -37,12 +42,14 @@ export function copyReason(reason: unknown): unknown {
   return copy;
 }
 
-export function wholeMax(tally: Tally, reason: unknown): number {
-  return (tally.wholeMax ??= Math.max(WHOLE_MIN, SENT_PARTS_MAX / countParts(reason, SENT_PARTS_MAX / WHOLE_MIN)));
+/** False: it may not leave whole any more. Counted each time, as who wraps a reason may add much to it. */
+export function spend(spent: Spent, reason: unknown): boolean {
+  if (spent.parts <= SENT_PARTS_MAX) spent.parts += countParts(reason, SENT_PARTS_MAX + 1);
+  return ++spent.times <= WHOLE_MIN || spent.parts <= SENT_PARTS_MAX;
 }
 
 /** Counts a report for another thread. False: the term is a large reason that has been in enough of them. */
 export function spendReport(term: unknown): boolean {
   const tally = shared.get(term as object);
-  return tally === undefined || ++tally.reported <= wholeMax(tally, term);
+  return tally === undefined || spend(tally.reported, term);
 }

@@ -186,6 +186,10 @@ export abstract class Receiver {
     return this.#wake !== null || this.#aside !== null;
   }
 
+  get awaitsReply(): boolean {
+    return this.#aside !== null || (this.#wake !== null && this.#replyTo !== null);
+  }
+
   /** The very first message if it is such a one and the process may go on, without a promise; else null. @internal */
   takeNext<T>(match: Matcher<T>): T | null {
     if (this.mailFirst === null || this.#wake !== null || this.heldBy !== null || this.#resuming) return null;

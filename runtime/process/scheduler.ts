@@ -318,7 +318,7 @@ export class Scheduler {
   /** Ends a process. Ends that follow from it, through links, are worked off one after the other. */
   terminate(process: ProcessState, reason: unknown): void {
     if (!process.alive) return;
-    process.isCutShort ||= reason !== Exit.normal || process.waiting;
+    process.isCutShort ||= reason !== Exit.normal || process.awaitsReply;
     process.close(); // at once: nothing wakes it while its end waits for its turn
     if (this.#isEnding) return void this.#ending.push([process, reason]);
     this.#isEnding = true;

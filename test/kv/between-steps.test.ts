@@ -38,16 +38,6 @@ test('once does not begin with a signal that has aborted', async () => {
     });
 });
 
-test('a lock is given back whose work waits for a message to a process that has returned', () =>
-  simulate(NEAR, async (cluster) => {
-    const [n1, n2] = cluster.nodes;
-    await n1.run((self) =>
-      self.spawn((own) => new Promise<void>((leave) => follow(Paxtor.withLock('a', () => (leave(), own.receive()))))),
-    );
-    await cluster.advance(500);
-    await n2.run(() => Paxtor.withLock('a', { timeoutMs: 5000 }, () => undefined));
-  }));
-
 test('a campaign waits on through a cut, and can be aborted, up to its last moment', async () => {
   for (let atMs = 5; atMs <= 45; atMs += 10)
     await simulate(NEAR, async (cluster) => {

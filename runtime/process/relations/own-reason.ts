@@ -8,7 +8,7 @@ import type { Signal } from '../../term/signal.ts';
 import { isTuple, tuple2 } from '../../term/tuple.ts';
 import type { ProcessState } from '../process-state.ts';
 import type { Ways } from '../home.ts';
-import { share, wholeMax, type Tally } from '../large-reasons.ts';
+import { share, spend, type Tally } from '../large-reasons.ts';
 
 /** The large reasons that are being told, also by those that a link ends with them. */
 const telling: Map<unknown, { tally: Tally; short?: unknown }> = new Map();
@@ -48,7 +48,7 @@ function reasonAway(reason: unknown): unknown {
     telling.set(reason, (told = { tally }));
     void Promise.resolve().then(() => telling.delete(reason));
   }
-  if (++told.tally.told <= wholeMax(told.tally, reason)) return reason;
+  if (spend(told.tally.told, reason)) return reason;
   told.short ??=
     isTuple(reason) && reason.length === 2 && isAtom(reason[0])
       ? tuple2(reason[0], describeValue(reason[1]))
