@@ -236,6 +236,8 @@ class RunningQuorate implements Quorate {
     );
     this.#probes = probes;
     this.#finder = finder;
+    // who stops only the node leaves no port that says "ready"; not awaited, as that stop waits for the node's
+    node.afterStop(() => void this.stop().catch(() => undefined));
     this.#events.on('status', (status) => {
       if (this.status?.configuration == null && status.configuration !== null) {
         const line = survivalLine(tree, foreign, status);

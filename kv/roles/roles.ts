@@ -70,7 +70,7 @@ export function startAcceptors(count: number): Acceptor[] {
 }
 
 /**
- * A proposer's ballot: `round` is compared first.
+ * A proposer's ballot: `round` is compared first. No two proposers may have the same number.
  *
  * ```ts
  * const ballot = PaxosRoles.ballotOf(1, 1);

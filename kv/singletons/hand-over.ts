@@ -5,12 +5,11 @@
 import { hasCode } from '../../runtime/errors.ts';
 import { isAnswerTo } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
+import type { Tuple } from '../../runtime/term/tuple.ts';
 import type { Start } from '../../supervisors/index.ts';
 import {
   argsAfter,
@@ -29,17 +28,15 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
+import { keptKeyOf } from './messages.ts';
 import type { Job } from './spec.ts';
 
-const HANDED_OVER: Atom = nameAtom('$handed_over');
 /** For members that are busy. Without a quorum the lock is lost before. */
 const WRITE_MS = 10_000;
 /** So long it goes on with what was in its mailbox; the rest is for the next one. */
 const BACKLOG_MS_MAX = 1000;
 
 const IN_STORE = { bucket: LOCK_BUCKET, noQuorum: 'retry' } as const;
-
-const keyOf = (key: unknown): unknown => tuple2(HANDED_OVER, key);
 
 /**
  * Ends a singleton as `endChild` does, after it has handed over, and resolves to that when it is gone. Null: it has
@@ -82,7 +79,7 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
     if (lost > 0)
       say(`casts to ${describeValue(key)} are lost, ${lost} in all: they do not fit beside what it handed over`);
     const options = { ...IN_STORE, holding: hold, timeoutMs: WRITE_MS };
-    await untilKnown(() => Register.set(keyOf(key), { ...left, casts }, options));
+    await untilKnown(() => Register.set(keptKeyOf(key), { ...left, casts }, options));
   } catch (error) {
     const { outcome, message } = error as StoreError;
     say(`what ${describeValue(key)} handed over ${outcome === 'unknown' ? 'may be' : 'is'} lost: ${message}`);
@@ -92,14 +89,14 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
 /** Shuts the one before out, and reads. Every node may write there: anything else counts as nothing. */
 export async function findKept(hold: Hold, { key, start }: Job): Promise<HandedOver | null> {
   // else a write of the one before may arrive after this read, and be found by the one after
-  if (mayHandOver(start)) await unlessRefused(() => hold.fence(keyOf(key), IN_STORE));
-  const found = await Register.get<HandedOver>(keyOf(key), IN_STORE);
+  if (mayHandOver(start)) await unlessRefused(() => hold.fence(keptKeyOf(key), IN_STORE));
+  const found = await Register.get<HandedOver>(keptKeyOf(key), IN_STORE);
   return Array.isArray(found?.casts) ? found : null;
 }
 
 /** When the next one runs, and before anybody can use it: so nothing is handed over twice. */
 export function forgetKept(hold: Hold, key: unknown): Promise<void> {
-  return unlessRefused(() => Register.delete(keyOf(key), { ...IN_STORE, holding: hold }));
+  return unlessRefused(() => Register.delete(keptKeyOf(key), { ...IN_STORE, holding: hold }));
 }
 
 /** Only a class shows beforehand that it has no state to leave, and is spared a write at each start. */

@@ -28,6 +28,7 @@ export const MOVE: Atom = nameAtom('move');
 /** Somebody else runs it, or nobody does any more: look again. */
 export const AGAIN: Atom = nameAtom('again');
 const SINGLETON: Atom = nameAtom('$singleton');
+const HANDED_OVER: Atom = nameAtom('$handed_over');
 
 /** Why a runner ended: `{lock_lost, Key}`, `{moved, Key}`. */
 export const LOCK_LOST: Atom = nameAtom('lock_lost');
@@ -43,6 +44,11 @@ export function lockKeyOf(key: unknown): unknown {
 /** The same as the store has it. @throws `invalid_value` */
 export function encodedLockKeyOf(of: string, key: unknown): Key {
   return accepted(of, encodeKey(lockKeyOf(key)));
+}
+
+/** Where what it hands over is kept: the longer of its two keys. */
+export function keptKeyOf(key: unknown): unknown {
+  return tuple2(HANDED_OVER, key);
 }
 
 /** Whose lock it is; null: a program's. */

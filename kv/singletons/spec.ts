@@ -10,7 +10,9 @@ import type { ChildSpec, RunnableClass, Shutdown, Start, StartFunction } from '.
 import { checkChildSpec } from '../../supervisors/start/child-spec.ts';
 import { isRunnable, STARTABLE } from '../../supervisors/start/start-class.ts';
 import { StoreError } from '../errors.ts';
-import type { SentStart } from './messages.ts';
+import { encodeKey } from '../key.ts';
+import { accepted } from '../operations/kv-options.ts';
+import { keptKeyOf, type SentStart } from './messages.ts';
 
 /** A class, a child spec as for a supervisor, or only its `start`. */
 export type SingletonSpec = RunnableClass | ChildSpec | Start;
@@ -38,6 +40,7 @@ const former: WeakSet<RunnableClass> = new WeakSet();
 
 /** @throws `bad_child_spec`, `invalid_value` */
 export function checkSingleton(of: string, key: unknown, given: SingletonSpec): Omit<Job, 'idleMs'> {
+  accepted(of, encodeKey(keptKeyOf(key)));
   const { start, shutdown } = checkChildSpec(specOf(given), null);
   if (typeof start !== 'function' && (start.name !== undefined || start.node !== undefined)) {
     const field = start.name === undefined ? 'node' : 'name';

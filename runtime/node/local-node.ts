@@ -63,7 +63,7 @@ export class LocalNode {
   /** Connected now, for the day the system thread is lost. */
   readonly #peers = new Set<string>();
   readonly #formerPeers = new Set<string>();
-  readonly #lastWorks: (() => Promise<unknown>)[] = [];
+  readonly #lastWorks: (() => unknown)[] = [];
   readonly #control: NodeControl = {
     nodeUp: (node, hidden, isOurKind) => {
       noteProved(this.#network.admission, node, isOurKind);
@@ -299,7 +299,7 @@ export class LocalNode {
   }
 
   /** What `stop` does last, when no process and no thread is left. @internal */
-  afterStop(work: () => Promise<unknown>): void {
+  afterStop(work: () => unknown): void {
     this.#lastWorks.push(work);
   }
 

@@ -176,3 +176,8 @@ test('a start under a global name fails with what init threw, although the quoru
       /its own/,
     );
   }));
+
+test('a key that the store cannot have is refused where the singleton is named', () => {
+  for (const key of ['x'.repeat(2 ** 20), Symbol('key')])
+    assert.throws(() => Paxtor.childSpec(key, Plain), { code: 'invalid_value', message: /^Paxtor.childSpec/ });
+});

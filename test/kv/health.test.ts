@@ -198,3 +198,16 @@ test('a connection that says nothing does not keep the program alive', async (t)
   const program = startProgram(t, process.execPath, ['--input-type=module', '-e', text]);
   assert.deepEqual([await program.ended(), program.output()], [0, '']);
 });
+
+test('a stop of the node alone closes the port, and ends the waits', () =>
+  withServed(async (quorate, ask) => {
+    await quorate.ready();
+    await quorate.node.stop();
+    await assert.rejects(quorate.waitForQuorum(), { code: 'stopped' });
+    await until(() =>
+      ask('/ready').then(
+        () => false,
+        () => true,
+      ),
+    );
+  }));

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crashChannel, subscribe, type CrashReport } from '../../runtime/channels.ts';
 import { isDown, LocalNode, type Pid } from '../../runtime/index.ts';
+import { copyReason, share, spendReport } from '../../runtime/process/large-reasons.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const CALLERS = 12;
@@ -43,4 +44,11 @@ test('callers that end for a large reason share it', async () => {
 test('only the first of them send it to another thread, in their ends and in their reports', async () => {
   const { told, reported } = await endCallers(1);
   assert.deepEqual([countCopies(told), countCopies(reported)], [4, 4]);
+});
+
+test('what is added to a large reason counts too', () => {
+  const inner = new Array(2000).fill(0);
+  share(inner);
+  const outer = copyReason([inner, new Array(300_000).fill(0)]);
+  assert.equal([inner, ...new Array<unknown>(100).fill(outer)].filter(spendReport).length, 4);
 });
