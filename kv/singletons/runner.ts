@@ -67,13 +67,7 @@ interface End {
 
 /** The hold of the singleton that this process is, or is supervised by. */
 export function holdOf(self: Self): Hold | undefined {
-  const found = new Map<string, Pid>();
-  addLinked(innerOf(self).scheduler, self.pid, found);
-  for (const key of found.keys()) {
-    const hold = holds.get(key);
-    if (hold !== undefined) return hold;
-  }
-  return undefined;
+  return findHold(innerOf(self).scheduler, self.pid, new Set());
 }
 
 /**
@@ -231,11 +225,14 @@ async function answerAll(self: Self, answer: unknown): Promise<void> {
   }
 }
 
-/** What is linked to a process, and to supervisors of this thread among that. */
-function addLinked(scheduler: Scheduler, pid: Pid, found: Map<string, Pid>): void {
-  for (const linked of scheduler.find(pid)?.info().links ?? []) {
-    if (found.has(linked.key)) continue;
-    found.set(linked.key, linked);
-    if (scheduler.find(linked)?.server?.kind === 'supervisor') addLinked(scheduler, linked, found);
+/** Among what is linked to a process, and to supervisors of this thread among that. */
+function findHold(scheduler: Scheduler, from: Pid, seen: Set<string>): Hold | undefined {
+  for (const { pid, active } of scheduler.find(from)?.links?.values() ?? []) {
+    if (!active || seen.has(pid.key)) continue;
+    seen.add(pid.key);
+    const isSupervisor = scheduler.find(pid)?.server?.kind === 'supervisor';
+    const hold = holds.get(pid.key) ?? (isSupervisor ? findHold(scheduler, pid, seen) : undefined);
+    if (hold !== undefined) return hold;
   }
+  return undefined;
 }

@@ -121,7 +121,7 @@ export function isAlive(pid: Pid): boolean {
 
 /**
  * What a process of this node does: links, monitors, mailbox, state. Undefined when it is not alive. It is asked after
- * everything that was sent to it from here.
+ * everything that was sent to it from here. That takes as long as these lists are; `self.messageQueueLen` does not.
  *
  * ```ts
  * const waiting = (await processInfo(pid))?.messageQueueLen;

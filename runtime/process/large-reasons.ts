@@ -22,10 +22,12 @@ export interface Tally {
 /** Large reasons. That of a process which ends for one has it inside, and the same tally. */
 const shared: WeakMap<object, Tally> = new WeakMap();
 
+export const isLargeReason = (reason: unknown): boolean => isLarge(reason, PARTS_MAX);
+
 /** Undefined for a small one. */
 export function share(reason: unknown): Tally | undefined {
   const known = shared.get(reason as object);
-  if (known !== undefined || !isLarge(reason, PARTS_MAX)) return known;
+  if (known !== undefined || !isLargeReason(reason)) return known;
   const tally = { told: { times: 0, parts: 0 }, reported: { times: 0, parts: 0 } };
   if (typeof reason === 'object') shared.set(reason as object, tally);
   return tally;

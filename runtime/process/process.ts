@@ -249,6 +249,10 @@ export class Process extends ProcessState implements InnerSelf {
     return this.scheduler.cancelTimer(timer);
   }
 
+  get messageQueueLen(): number {
+    return this.mailCount;
+  }
+
   processInfo(): ProcessInfo;
   processInfo(pid: Pid): Promise<ProcessInfo | undefined>;
   processInfo(pid?: Pid): ProcessInfo | Promise<ProcessInfo | undefined> {

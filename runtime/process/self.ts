@@ -228,7 +228,9 @@ export interface Self {
   /** Milliseconds that were left; false when it had run or never was. That of another thread ends soon: false. */
   cancelTimer(timer: Ref): number | false;
 
-  /** About this process, or another of this node (undefined when it is not alive). */
+  /** How many messages wait in its mailbox. Cheap enough for each message, as to shed load. */
+  readonly messageQueueLen: number;
+  /** About this process, or another of this node (undefined when it is not alive). Lists all its messages and links. */
   processInfo(): ProcessInfo;
   processInfo(pid: Pid): Promise<ProcessInfo | undefined>;
   /**

@@ -86,7 +86,12 @@ export class Pg {
     );
   }
 
-  /** Takes processes out of a group, once each. False when none of them was in it. @throws `badarg` */
+  /**
+   * Takes processes out of a group, once each. False when none of them was in it. Looks through the group or through
+   * the groups of the process, whichever are fewer.
+   *
+   * @throws `badarg`
+   */
   static async leave(group: unknown, pids: Pid | readonly Pid[], options?: PgOptions): Promise<boolean> {
     if (![pids].flat().every(isPid)) throw new BadArgumentError('Pg.leave: takes a pid or a list of pids');
     return (await ask(options, tuple3(nameAtom('leave_local'), group, pids))) === OK;

@@ -66,6 +66,7 @@ export class RegistryServer extends GenServer<
   static readonly module: string = import.meta.url;
   readonly #entries = new PidTable<KeyedEntry>();
   #name: Atom = nameAtom('registry');
+  #count = 0;
   #unique = true;
   #listeners: readonly (string | Atom)[] = [];
   /** Linked to it before anybody registered: that link is not the registry's to end. */
@@ -135,7 +136,7 @@ export class RegistryServer extends GenServer<
       case 'keys':
         return isPid(subject) ? this.keysOf(subject) : REFUSED;
       case 'count':
-        return this.count();
+        return this.#count;
       default:
         return REFUSED;
     }
@@ -153,12 +154,6 @@ export class RegistryServer extends GenServer<
 
   keysOf(pid: Pid): unknown[] {
     return Array.from(this.#entries.of(pid), ({ key }) => key);
-  }
-
-  count(): number {
-    let count = 0;
-    for (const entries of this.#entries.groups()) count += this.#living(entries).length;
-    return count;
   }
 
   #living(entries: ReadonlySet<KeyedEntry>): KeyedEntry[] {
@@ -180,6 +175,7 @@ export class RegistryServer extends GenServer<
       }
     }
     this.#entries.add({ id, key, pid, value });
+    this.#count += 1;
     this.self.link(pid);
     this.#tell(tuple(REGISTER, this.#name, key, pid, value));
     return OK;
@@ -201,6 +197,7 @@ export class RegistryServer extends GenServer<
   #drop(entries: readonly KeyedEntry[]): void {
     for (const entry of entries) {
       this.#entries.delete(entry);
+      this.#count -= 1;
       this.#tell(tuple(UNREGISTER, this.#name, entry.key, entry.pid));
     }
   }

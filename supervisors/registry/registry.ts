@@ -192,14 +192,15 @@ export class Registry {
   }
 
   /**
-   * How many entries there are.
+   * How many entries there are. Those of a process that has just ended on another thread may still count, as in Elixir.
    *
    * ```ts
    * await Registry.count('rooms'); // 1
    * ```
    */
   static count(registry: RegistryRef, options?: CallerOptions): Promise<number> {
-    return read(registry, options, ['count'], (server) => server.count());
+    // in its mailbox, behind the ends that it has not seen yet
+    return read(registry, options, ['count']);
   }
 
   /**
@@ -272,11 +273,11 @@ function read<T>(
   registry: RegistryRef,
   options: CallerOptions | undefined,
   request: readonly unknown[],
-  direct: (server: RegistryServer) => T,
+  direct?: (server: RegistryServer) => T,
 ): Promise<T> {
   return inProcess(options, 'Registry', CALLER_OPTIONS, async (self: Self) => {
     const server = RegistryServer.onThisThread(self.whereis(registry));
-    if (server !== undefined) return copyTerm(direct(server)) as T;
+    if (server !== undefined && direct !== undefined) return copyTerm(direct(server)) as T;
     if (typeof registry !== 'string' && !isAtom(registry)) {
       throw new BadArgumentError('a registry is known by its name on this node');
     }

@@ -7,6 +7,8 @@ import { QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { onlyAsked } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { isLargeReason } from '../../runtime/process/large-reasons.ts';
+import { shortReason } from '../../runtime/process/relations/own-reason.ts';
 import { isKeptName } from '../start/names.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -237,6 +239,7 @@ export async function stopServer(
     throw stopError('timeout', Exit.timeout, server, timeoutMs);
   }
   if (equalTerms(down.reason, reason)) return;
+  if (isLargeReason(reason) && equalTerms(down.reason, shortReason(reason))) return;
   if (isNoproc(down.reason)) throw stopError('noproc', Exit.noproc, server, timeoutMs);
   throw stopError('exit', down.reason, server, timeoutMs);
 }

@@ -1,9 +1,11 @@
 /** One large reason does not cost its size again for each who ends for it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CountingServer } from '../../bench/load/counting-server.ts';
 import { crashChannel, subscribe, type CrashReport } from '../../runtime/channels.ts';
-import { isDown, LocalNode, type Pid } from '../../runtime/index.ts';
+import { Exit, isDown, LocalNode, tuple, type Pid } from '../../runtime/index.ts';
 import { copyReason, share, spendReport } from '../../runtime/process/large-reasons.ts';
+import { GenServer } from '../../supervisors/index.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const CALLERS = 12;
@@ -51,4 +53,14 @@ test('what is added to a large reason counts too', () => {
   share(inner);
   const outer = copyReason([inner, new Array(300_000).fill(0)]);
   assert.equal([inner, ...new Array<unknown>(100).fill(outer)].filter(spendReport).length, 4);
+});
+
+test('a stop succeeds though it hears only the description of its reason', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    const server = await CountingServer.start(undefined, { thread: 1 });
+    for (let i = 0; i < CALLERS; i++) self.monitor(server);
+    await GenServer.stop(server, { reason: tuple(Exit.shutdown, new Array(300_000).fill(0)) });
+  });
 });

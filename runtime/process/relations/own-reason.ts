@@ -39,7 +39,7 @@ export function routeEnd(scheduler: Ways, signal: Extract<Signal, { kind: 'down'
   }
 }
 
-/** Each is sent a copy: the last of many get a description, under the tag that a supervisor looks at. */
+/** Each is sent a copy: the last of many get the short one. */
 function reasonAway(reason: unknown): unknown {
   let told = telling.get(reason);
   if (told === undefined) {
@@ -49,9 +49,12 @@ function reasonAway(reason: unknown): unknown {
     void Promise.resolve().then(() => telling.delete(reason));
   }
   if (spend(told.tally.told, reason)) return reason;
-  told.short ??=
-    isTuple(reason) && reason.length === 2 && isAtom(reason[0])
-      ? tuple2(reason[0], describeValue(reason[1]))
-      : describeValue(reason);
-  return told.short;
+  return (told.short ??= shortReason(reason));
+}
+
+/** What is told in place of a large reason: a description, under the tag that a supervisor looks at. */
+export function shortReason(reason: unknown): unknown {
+  return isTuple(reason) && reason.length === 2 && isAtom(reason[0])
+    ? tuple2(reason[0], describeValue(reason[1]))
+    : describeValue(reason);
 }
