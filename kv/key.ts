@@ -4,7 +4,7 @@
  */
 import { canonicalKey, decodeCanonicalKey } from '../runtime/codec/canonical.ts';
 import { termToText, textToTerm } from '../runtime/codec/terms.ts';
-import { hasCode, type NotSendableError } from '../runtime/errors.ts';
+import { hasCode, stringOf, type NotSendableError } from '../runtime/errors.ts';
 import { canBeName } from '../runtime/term/atom.ts';
 
 /** Largest encoded value. */
@@ -59,7 +59,7 @@ function checked<T>(root: string, check: () => Checked<T>): Checked<T> {
   try {
     return check();
   } catch (error) {
-    if (!hasCode(error, 'not_sendable')) return invalid(root, `the ${root} cannot be read: ${String(error)}`);
+    if (!hasCode(error, 'not_sendable')) return invalid(root, `the ${root} cannot be read: ${stringOf(error)}`);
     const { path, message } = error as NotSendableError;
     const here = path.replace(/^(term|key|value|message)/, root);
     return invalid(here, message.replace(path, here));

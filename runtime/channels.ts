@@ -12,7 +12,7 @@
  * | `quorate:dist` | a connection was refused or closed for a reason of its own, or a thread was lost or does not end | `DistReport` |
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
-import { explainFault } from './errors.ts';
+import { explainFault, stringOf } from './errors.ts';
 import { warnOrLose } from './log.ts';
 import { plainText } from './plain-text.ts';
 import type { Atom } from './term/atom.ts';
@@ -111,7 +111,7 @@ export function subscribe<T>(to: Channel<unknown, T>, onReport: (report: T) => v
     try {
       onReport(report as T);
     } catch (error) {
-      warnOrLose('QUORATE_REPORT_LOST', `a report on ${String(to.name)} was lost: ${plainText(String(error))}`);
+      warnOrLose('QUORATE_REPORT_LOST', `a report on ${String(to.name)} was lost: ${plainText(stringOf(error))}`);
     }
   };
   to.subscribe(guarded);

@@ -81,7 +81,7 @@ export interface PlainError {
 
 export function toPlainError(error: unknown): PlainError {
   if (error instanceof QuorateError) return { code: error.code, message: error.message, details: error.details };
-  return { code: 'failed', message: error instanceof Error ? error.message : String(error), details: {} };
+  return { code: 'failed', message: messageOf(error), details: {} };
 }
 
 export function fromPlainError({ code, message, details }: PlainError): QuorateError {
@@ -91,4 +91,22 @@ export function fromPlainError({ code, message, details }: PlainError): QuorateE
 /** For the log, of what nobody foresaw. */
 export function explainFault(error: unknown): string {
   return `a fault of quorate, please report it: ${error instanceof Error ? error.stack : String(error)}`;
+}
+
+/** `String` for what a program has thrown, which may refuse to be a text: a failure has to be told all the same. */
+export function stringOf(thrown: unknown): string {
+  try {
+    return String(thrown);
+  } catch {
+    return 'a value that cannot be shown';
+  }
+}
+
+export function messageOf(thrown: unknown): string {
+  return stringOf(thrown instanceof Error ? thrown.message : thrown);
+}
+
+/** For an error about the file of a secret: what does not look like a path may be the secret itself. */
+export function showPath(given: string): string {
+  return /^(?:[./]|\w:|[\w/\\-]+\.\w{3,4}$)[^\n=+]*$/.test(given) ? given : 'what was given';
 }

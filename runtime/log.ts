@@ -1,5 +1,5 @@
 /** Where lines for people go, the same for everything in this package that says something: the option `logger`. */
-import { BadArgumentError } from './errors.ts';
+import { BadArgumentError, stringOf } from './errors.ts';
 import { plainLines } from './plain-text.ts';
 
 /** Of one line; most who log cut theirs shorter. */
@@ -33,7 +33,7 @@ export function writeLog(logger: Logger | false, level: LogLevel, words: string,
   if (logger === false) return;
   const text = plainLines(words, LINE_CHARACTERS_MAX);
   const warn = (error: unknown): void =>
-    warnOrLose('QUORATE_LOGGER', `the logger threw (${String(error)}) when it got: ${text}`);
+    warnOrLose('QUORATE_LOGGER', `the logger threw (${stringOf(error)}) when it got: ${text}`);
   try {
     const written: unknown = isMethods(logger) ? logger[level](fields, text) : logger(level, text, fields);
     Promise.resolve(written).catch(warn);

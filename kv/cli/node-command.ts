@@ -3,6 +3,7 @@
  * serves until SIGINT or SIGTERM. Every way out stops the node.
  */
 import { fstatSync } from 'node:fs';
+import { stringOf } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
 import { Evaluator } from './evaluator.ts';
 import { EXIT_CODES } from './exit-codes.ts';
@@ -62,7 +63,7 @@ async function runGiven(command: NodeCommand, session: Session, signal: AbortSig
   const evaluator = new Evaluator({
     bindings: session.bindings,
     runInside: (fn) => session.runInside(fn),
-    onStrayError: (error) => void stderr.write(`error in code that had returned: ${String(error)}\n`),
+    onStrayError: (error) => void stderr.write(`error in code that had returned: ${stringOf(error)}\n`),
   });
   const colors = !command.json && stdout.isTTY;
   const evaluate: Evaluate = async (code) => describeEvaluation(await evaluator.evaluate(code), colors);

@@ -5,7 +5,7 @@
 import { lookup, resolveSrv } from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
 import type { Env } from '../../runtime/env.ts';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { BadArgumentError, stringOf } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { pause } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
@@ -72,7 +72,7 @@ export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: 
       hasFailed = false;
     } catch (error) {
       if (self.signal.aborted) return;
-      if (!hasFailed) onFailed(String(error));
+      if (!hasFailed) onFailed(stringOf(error));
       hasFailed = true;
     }
     // each time: that process may be a new one

@@ -4,7 +4,7 @@
  * containers: `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
  */
 import { readFileSync, statSync } from 'node:fs';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { BadArgumentError, showPath } from '../../runtime/errors.ts';
 import type { Discovery } from './discovery.ts';
 import type { QuorateOptions } from './quorate-options.ts';
 
@@ -87,7 +87,8 @@ export function readVariable(name: string, environment: NodeJS.ProcessEnv): stri
     if (!/[^\0]/.test(content)) throw new Error(`${file} is empty`);
     return content;
   } catch (error) {
-    throw new BadArgumentError(`${name}_FILE: ${(error as Error).message}`);
+    const text = (error as Error).message.replace(`'${file}'`, () => `'${showPath(file)}'`);
+    throw new BadArgumentError(`${name}_FILE: ${text}`);
   }
 }
 

@@ -4,7 +4,7 @@
  * terminated and replaced.
  */
 import { availableParallelism } from 'node:os';
-import { QuorateError } from '../errors.ts';
+import { messageOf, QuorateError } from '../errors.ts';
 import { createNoThreadsError, type OffloadWork } from '../process/outside.ts';
 import type { ThreadHost } from '../thread/host.ts';
 import type { OffloadAnswer } from '../thread/offload-answer.ts';
@@ -43,7 +43,7 @@ export class Offloading {
       return (await (await this.#pool).run(task, { signal })) as OffloadAnswer;
     } catch (error) {
       if (signal.aborted) throw createAbortedError(work, signal);
-      const why = error instanceof Error ? error.message : String(error);
+      const why = messageOf(error);
       throw new QuorateError('thread_ended', `offload of ${work.module} ${work.exported}: its thread ended: ${why}`, {
         cause: error,
       });

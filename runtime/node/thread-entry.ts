@@ -8,9 +8,10 @@
  * `modules` are found by the names given there.
  */
 import { once } from 'node:events';
+import { types } from 'node:util';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
 import { realEnv } from '../env.ts';
-import { QuorateError, toPlainError, type PlainError } from '../errors.ts';
+import { QuorateError, stringOf, toPlainError, type PlainError } from '../errors.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { ModuleTable } from '../process/spawn/load-function.ts';
 import { nameAtom } from '../term/atom.ts';
@@ -53,9 +54,20 @@ export type EntryTask = ThreadTask | OffloadTask;
  * ```
  */
 export function createThreadEntry({ modules = {} }: ThreadEntryOptions = {}): (task: EntryTask) => Promise<unknown> {
-  return inRightCopy<EntryTask, unknown>((task) =>
-    'exported' in task ? runOffloaded(task, modules) : runThread(task, modules),
-  );
+  return inRightCopy<EntryTask, unknown>((task) => {
+    process.off('uncaughtExceptionMonitor', cutCauses).on('uncaughtExceptionMonitor', cutCauses);
+    return 'exported' in task ? runOffloaded(task, modules) : runThread(task, modules);
+  });
+}
+
+const CAUSES_MAX = 20;
+
+/** Node 20 follows the causes of what ends a thread without a limit: a circle of them ends the whole program. */
+function cutCauses(thrown: unknown): void {
+  if (process.listenerCount('uncaughtException') > 0) return;
+  let last = thrown;
+  for (let i = 0; i < CAUSES_MAX && types.isNativeError(last); i++) last = last.cause;
+  if (types.isNativeError(last) && !Reflect.deleteProperty(last, 'cause')) throw new Error(stringOf(thrown));
 }
 
 async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof ENDED_IN_ORDER> {
@@ -107,7 +119,7 @@ async function preload(urls: readonly string[]): Promise<PlainError | null> {
       await registerTsx();
       await loadUrl(url);
     } catch (cause) {
-      return toPlainError(new QuorateError('module_failed', `cannot preload ${url}: ${String(cause)}`, { cause }));
+      return toPlainError(new QuorateError('module_failed', `cannot preload ${url}: ${stringOf(cause)}`, { cause }));
     }
   }
   return null;

@@ -8,7 +8,7 @@ import { distChannel } from '../channels.ts';
 import { createSharedTable, clearSharedTable, findRunning } from '../process/table.ts';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
 import { realEnv, sleep } from '../env.ts';
-import { fromPlainError, QuorateError } from '../errors.ts';
+import { fromPlainError, messageOf, QuorateError } from '../errors.ts';
 import { warnOrLose } from '../log.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import type { Atom } from '../term/atom.ts';
@@ -232,8 +232,8 @@ export class Threads {
   #report(thread: number, reason: unknown, error: unknown): void {
     if (isTagged(reason, THREAD_EXIT, 2)) {
       // of an exit, and of a full heap, the stack is that of who was told
-      const isThrown = error instanceof Error && !/^worker (exited|terminated)/i.test(error.message);
-      const why = (isThrown ? error.stack : undefined) ?? String(reason[1]);
+      const isThrown = error instanceof Error && !/^worker (exited|terminated)/i.test(messageOf(error));
+      const why = isThrown && typeof error.stack === 'string' ? error.stack : String(reason[1]);
       this.#say(
         `thread ${thread}`,
         'thread_ended',

@@ -5,7 +5,7 @@
  */
 import type { TransferListItem } from 'node:worker_threads';
 import { realEnv } from '../env.ts';
-import { QuorateError } from '../errors.ts';
+import { messageOf, QuorateError } from '../errors.ts';
 import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
 import { tuple } from '../term/tuple.ts';
 import { ENDED_IN_ORDER, type ThreadTask } from './control.ts';
@@ -140,7 +140,7 @@ function createEndedError(thread: number, cause?: unknown): QuorateError {
 
 /** Why a thread ended, in a word or a line: an error's code or message. */
 function describeEnd(cause: unknown): string {
-  if (!(cause instanceof Error)) return cause === undefined ? 'its task returned' : String(cause);
-  const code = (cause as { code?: unknown }).code;
-  return typeof code === 'string' ? `${code}: ${cause.message}` : cause.message;
+  if (cause === undefined) return 'its task returned';
+  const code = cause instanceof Error && (cause as { code?: unknown }).code;
+  return typeof code === 'string' ? `${code}: ${messageOf(cause)}` : messageOf(cause);
 }

@@ -13,18 +13,18 @@ import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { connect, createSecureContext, createServer } from 'node:tls';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
-import { QuorateError } from '../errors.ts';
+import { QuorateError, showPath } from '../errors.ts';
 import { addressOf } from './loopback.ts';
 import { closeReason, listenOn, SocketConnection } from './tcp.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from './transport.ts';
 
-/** Each of `cert`, `key` and `ca` is PEM text, or the path of a PEM file. */
+/** Each of `cert`, `key` and `ca` is PEM, as text or bytes, or the path of a PEM file. */
 export interface TlsOptions {
   /** The node's certificate, for servers and clients, with intermediate ones behind it. */
-  readonly cert: string;
-  readonly key: string;
+  readonly cert: string | Uint8Array;
+  readonly key: string | Uint8Array;
   /** The authorities whose certificates are taken; no others are. */
-  readonly ca: string;
+  readonly ca: string | Uint8Array;
   readonly passphrase?: string;
   /** Whether a dialled node's certificate must be for the host dialled (a name or an address). Default true. */
   readonly verifyHost?: boolean;
@@ -57,22 +57,25 @@ export async function createTlsTransport(options: TlsOptions): Promise<Transport
 }
 
 /** The same with texts in the place of paths. Rejects with `bad_certificate`. */
-export async function readPems(options: TlsOptions): Promise<TlsOptions> {
+export async function readPems(options: TlsOptions): Promise<TlsOptions & Record<'cert' | 'key' | 'ca', string>> {
   const { cert, key, ca } = options;
   return { ...options, cert: await readPem('cert', cert), key: await readPem('key', key), ca: await readPem('ca', ca) };
 }
 
 const PEM = '-----BEGIN ';
 
-async function readPem(option: string, value: string): Promise<string> {
-  if (typeof value === 'string' && value.includes(PEM)) return value;
-  const text = await readFile(value, 'utf8').catch((cause: unknown) => {
-    const message = `cannot read tls.${option}: ${String(value)} is neither PEM text nor the path of a readable file`;
-    throw new QuorateError('bad_certificate', message, { cause });
-  });
+async function readPem(option: 'cert' | 'key' | 'ca', given: string | Uint8Array): Promise<string> {
+  const value = given instanceof Uint8Array ? new TextDecoder().decode(given) : given;
+  const shown = showPath(String(value));
+  const refuse = ({ code }: NodeJS.ErrnoException): never => {
+    const message = `cannot read tls.${option}: ${shown} is neither PEM text nor the path of a readable file (${code})`;
+    throw new QuorateError('bad_certificate', message);
+  };
+  const text = typeof value === 'string' && value.includes(PEM) ? value : await readFile(value, 'utf8').catch(refuse);
   // Node takes an empty text for none, and trusts the public authorities then
-  if (text.includes(PEM)) return text;
-  throw new QuorateError('bad_certificate', `cannot use tls.${option}: there is no PEM text in ${value}`);
+  const wanted = option === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE';
+  if (text.includes(`${wanted}-----`)) return text;
+  throw new QuorateError('bad_certificate', `cannot use tls.${option}: there is no ${wanted} as PEM text in ${shown}`);
 }
 
 async function listenTls(

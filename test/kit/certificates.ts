@@ -10,16 +10,18 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import type { TlsOptions } from '../../runtime/index.ts';
 
+type Pems = TlsOptions & Readonly<Record<'cert' | 'key' | 'ca', string>>;
+
 export interface Certificates {
   readonly folder: string;
   /** As PEM text. */
-  readonly node: TlsOptions;
+  readonly node: Pems;
   /** As paths. */
-  readonly nodePaths: TlsOptions;
+  readonly nodePaths: Pems;
   /** Signed by the authority, for another host than this one. */
-  readonly elsewhere: TlsOptions;
+  readonly elsewhere: Pems;
   /** Trusts the authority, and shows a certificate that another one signed. */
-  readonly stranger: TlsOptions;
+  readonly stranger: Pems;
 }
 
 /** For the `skip` option of a test. */
@@ -36,12 +38,12 @@ export function makeCertificates(t: TestContext): Certificates {
   makeCertificate(folder, 'node', 'authority', 'DNS:localhost,IP:127.0.0.1');
   makeCertificate(folder, 'elsewhere', 'authority', 'DNS:elsewhere.example');
   makeCertificate(folder, 'stranger', 'stranger-authority', 'DNS:localhost,IP:127.0.0.1');
-  const pathsOf = (name: string): TlsOptions => ({
+  const pathsOf = (name: string): Pems => ({
     cert: join(folder, `${name}.pem`),
     key: join(folder, `${name}.key`),
     ca: join(folder, 'authority.pem'),
   });
-  const textOf = (name: string): TlsOptions => {
+  const textOf = (name: string): Pems => {
     const { cert, key, ca } = pathsOf(name);
     return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8'), ca: readFileSync(ca, 'utf8') };
   };

@@ -1,12 +1,14 @@
 /** Distribution over TLS: between our nodes, with OTP's, and with those who have no right to it. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect as connectTls, Server, type ConnectionOptions, type TLSSocket } from 'node:tls';
+import { inspect } from 'node:util';
+import { readVariable } from '../../kv/node/settings.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import {
   atom,
@@ -276,6 +278,7 @@ test(
       { ...pem, cert: '/nowhere/cert.pem' },
       { ...pem, cert: '-----BEGIN CERTIFICATE-----\nrubbish\n-----END CERTIFICATE-----\n' },
       { ...pem, key: stranger.key },
+      { ...pem, ca: pem.key },
       ...['cert', 'key', 'ca'].map((option) => ({ ...pem, [option]: devNull })),
     ];
     const epmd = { port: await freePort() };
@@ -380,4 +383,16 @@ test('two connections from one port, to two addresses of a node, are told apart'
     await until(() => a.refused.length > i, 'its refusal', PATIENCE.timeoutMs);
     assert.match(String(a.refused[i]), /showed no certificate/);
   }
+});
+
+test('a key may be bytes, and is in no error when it is taken for a path', options, async (t) => {
+  const { node: pem } = makeCertificates(t);
+  const epmd = { port: await freePort() };
+  const start = (key: string | Buffer) => LocalNode.start({ name: A, cookie, epmd, tls: { ...pem, key } });
+  await (await start(readFileSync(pem.key))).stop();
+  const secret = readFileSync(pem.key, 'base64');
+  const isSilent = (error: unknown): boolean => !inspect(error).includes(secret.slice(40, 80));
+  await assert.rejects(start(secret), isSilent);
+  assert.throws(() => readVariable('QUORATE_TLS_KEY', { QUORATE_TLS_KEY_FILE: secret }), isSilent);
+  await assert.rejects(start('certs/key.pem'), /certs.key.pem .*ENOENT/);
 });

@@ -5,7 +5,7 @@
  *
  * What another node names is never loaded, only looked up among what the application registered (`findRegistered`).
  */
-import { BadArgumentError, QuorateError } from '../../errors.ts';
+import { BadArgumentError, messageOf, QuorateError } from '../../errors.ts';
 
 /** A function that can be started by name: gets the process, or the state of an agent, and the arguments. */
 export type PlacedFunction = (...args: never[]) => unknown;
@@ -86,7 +86,7 @@ async function loadModule(load: ModuleLoader, module: string, what: string): Ret
     const found = NOT_FOUND.includes(code) ? 'cannot find' : 'failed to load';
     throw new QuorateError(
       NOT_FOUND.includes(code) ? 'module_not_found' : 'module_failed',
-      `${what}: ${found} ${module}: ${error instanceof Error ? error.message : String(error)}`,
+      `${what}: ${found} ${module}: ${messageOf(error)}`,
       { cause: error, details: { module } },
     );
   }
