@@ -8,7 +8,6 @@
  * `modules` are found by the names given there.
  */
 import { once } from 'node:events';
-import { types } from 'node:util';
 import { decodeTerm, encodeTerm } from '../codec/terms.ts';
 import { realEnv } from '../env.ts';
 import { QuorateError, stringOf, toPlainError, type PlainError } from '../errors.ts';
@@ -37,6 +36,7 @@ import { inRightCopy } from './own-copy.ts';
 import { runOffloaded, type OffloadTask } from './run-offloaded.ts';
 import { statsOf } from './thread-stats.ts';
 import { registerTsx } from './tsx.ts';
+import { flattenUncaught } from './uncaught.ts';
 
 export interface ThreadEntryOptions {
   /** Modules that processes can be started from by name: module name -> exported name -> function. */
@@ -55,25 +55,15 @@ export type EntryTask = ThreadTask | OffloadTask;
  */
 export function createThreadEntry({ modules = {} }: ThreadEntryOptions = {}): (task: EntryTask) => Promise<unknown> {
   return inRightCopy<EntryTask, unknown>((task) => {
-    process.off('uncaughtExceptionMonitor', cutCauses).on('uncaughtExceptionMonitor', cutCauses);
+    flattenUncaught();
     return 'exported' in task ? runOffloaded(task, modules) : runThread(task, modules);
   });
-}
-
-const CAUSES_MAX = 20;
-
-/** Node 20 follows the causes of what ends a thread without a limit: a circle of them ends the whole program. */
-function cutCauses(thrown: unknown): void {
-  if (process.listenerCount('uncaughtException') > 0) return;
-  let last = thrown;
-  for (let i = 0; i < CAUSES_MAX && types.isNativeError(last); i++) last = last.cause;
-  if (types.isNativeError(last) && !Reflect.deleteProperty(last, 'cause')) throw new Error(stringOf(thrown));
 }
 
 async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof ENDED_IN_ORDER> {
   // a listener that throws would leave the thread half ended; the second exit calls none
   process.prependListener('exit', (code) => realEnv.defer(() => process.exit(code)));
-  const nodeControl = wrapControl<NodeControl>(task.control);
+  const nodeControl = wrapControl<NodeControl & { exits(): void }>(task.control);
   const { creation, systemThread, implicitSelf, tables, names, workers, placement, vitals, beatMs, isolated } = task;
   const thread = new NodeThread({
     nodeName: nameAtom(task.nodeName),
@@ -94,6 +84,8 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof
   const { scheduler } = thread;
   setDefaultScheduler(scheduler);
   process.on('exit', thread.mesh.flush);
+  // its ports close only when the workers that it has started are gone
+  process.on('exit', () => void nodeControl.exits().catch(() => undefined));
   // Nothing that others send comes in before; control does, since comlink drops what comes when nothing is exposed.
   const unloaded = preload(task.preload).then((failed) => {
     for (const [other, port] of task.ports) thread.mesh.attach(other, port);

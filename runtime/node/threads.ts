@@ -275,10 +275,11 @@ export class Threads {
       ports.push([other, port1]);
       joins.push([other, port2]);
     }
-    exposeControl(this.#options.control, nearPort);
+    const exits = (): void => void (this.#controlPorts.get(thread) === nearPort && pool.onClosed(thread));
+    exposeControl({ ...this.#options.control, exits }, nearPort);
     this.#controls.set(thread, wrapControl<ThreadControl>(nearPort));
     this.#controlPorts.set(thread, nearPort);
-    nearPort.once('close', () => this.#controlPorts.get(thread) === nearPort && pool.onClosed(thread));
+    nearPort.once('close', exits);
     this.#own?.attach(thread, own.port1, table);
     pool.start({
       entry: this.#options.entry,

@@ -208,6 +208,7 @@ export abstract class Receiver {
    * that who asks gets to wait for the reply first. @internal
    */
   expectReply(): MailMark {
+    if (this.#resuming) this.#makeWay(); // an earlier reply that is about to be taken is no mark
     if (this.#wake !== null) this.resumeLater();
     return this.mailLast;
   }

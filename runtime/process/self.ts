@@ -189,7 +189,7 @@ export interface Self {
 
   /** Ends this process: throws, so that `finally` blocks run on the way out. */
   exit(reason: unknown): never;
-  /** Sends an exit signal, Erlang's `exit(Pid, Reason)`. */
+  /** Sends an exit signal, Erlang's `exit(Pid, Reason)`. `'kill'`, `'normal'` and `'shutdown'` mean the atoms. */
   exit(pid: Pid, reason: unknown): void;
   /** Turns exit signals into messages `{'EXIT', Pid, Reason}`; returns the former setting. */
   trapExit(flag: boolean): boolean;

@@ -111,7 +111,7 @@ export class ThreadPool {
     running.abort.abort();
   }
 
-  /** Its ports have closed. Of a full heap Node tells only when the system has done all that it was asked for. */
+  /** It exits, or its ports have closed. Node may tell that only when the system has done all it was asked for. */
   onClosed(thread: number): void {
     const running = this.#running.get(thread);
     if (running !== undefined) realEnv.setTimer(WHY_MS, () => running.abort.abort(UNTOLD), true);

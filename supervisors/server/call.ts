@@ -192,9 +192,9 @@ function askTarget(
 
 /** The time is up. The reply may have arrived between the deadline and the end of the alias. */
 function giveUp(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: Fail): unknown {
-  self.demonitor(ref, { flush: true });
+  const isUnanswered = self.demonitor(ref, { flush: true, info: true });
   const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
-  const late = innerOf(self).takeFirst(isAnswer, mark);
+  const late = isUnanswered ? null : innerOf(self).takeFirst(isAnswer, mark);
   if (late !== null) return readAnswer(late, target, fail);
   throw fail({ code: 'timeout', why: Exit.timeout });
 }

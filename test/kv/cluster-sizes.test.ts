@@ -144,7 +144,7 @@ test('nodes that are to join others of another name found no cluster of their ow
     await first.waitForQuorum();
     await eventually(() => /a seat is kept for the founder n3/.test(web.status?.waits.join() ?? ''));
     await eventually(() => /quorate replace n3@127.0.0.1 \S+@/.test(first.status?.waits.join() ?? ''));
-    assert.doesNotMatch(cluster.log.join(), /other founders/);
+    assert.doesNotMatch(cluster.log.join(), /other founders|another clusterSize/);
     assert.equal((await web.waitForQuorum()).cluster, first.status?.cluster);
   }));
 
@@ -155,7 +155,7 @@ test('a node that only joins need know neither the size nor which of its names a
     const first = await cluster.start(1, { clusterSize: 2, founders });
     const web = await cluster.start(11, { name: 'web1@127.0.0.1', join, clusterSize: undefined as never });
     await Promise.all([first.waitForQuorum(), web.waitForQuorum()]);
-    assert.doesNotMatch(cluster.log.join(), /other founders|was started with clusterSize/);
+    assert.doesNotMatch(cluster.log.join(), /other founders|another clusterSize|was started with clusterSize/);
   }));
 
 test('one that others take for a founder is told that it is none by its own options', () =>
@@ -164,4 +164,12 @@ test('one that others take for a founder is told that it is none by its own opti
     const web = await cluster.start(11, { name: 'web1@127.0.0.1', join: [cluster.name(1)] });
     await eventually(() => web.health().waits.join().includes('waits for a cluster that it fits; refused: '));
     await eventually(() => cluster.log.join().includes('web1@127.0.0.1 was started with other founders'));
+  }));
+
+test('the same founders with another size are told that it is the size', () =>
+  withInside(async (cluster) => {
+    const founders = [1, 2, 3].map((n) => cluster.name(n));
+    await cluster.start(1, { founders, clusterSize: 3 });
+    await cluster.start(2, { founders, clusterSize: 5 });
+    await eventually(() => cluster.log.join().includes('was started with another clusterSize'));
   }));

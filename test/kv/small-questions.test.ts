@@ -38,3 +38,17 @@ test('the count of a registry, which leaves out who has just ended', () =>
     assert.deepEqual([counts.at(-1), await Registry.count('rooms')], [count, 0]);
     await GenServer.stop(registry);
   }));
+
+for (const code of ['timeout', 'noproc'])
+  test(`calls side by side that fail with ${code}, beside a full mailbox`, () =>
+    assertCheap(2000, async (self, count) => {
+      const server = self.spawn((own) => own.receive(() => false));
+      const fill = (): void => {
+        for (let i = 0; i < 10 * count; i++) self.send(self.pid, i);
+      };
+      if (code === 'noproc') self.exit(server, 'kill');
+      fill();
+      const calls = Array.from({ length: count }, () => GenServer.call(server, 0, { timeoutMs: 1 }));
+      fill();
+      await Promise.all(calls.map((call) => assert.rejects(call, { code })));
+    }));

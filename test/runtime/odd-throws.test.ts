@@ -1,5 +1,7 @@
 /** Whatever ends a thread, its end is told, and the program goes on. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { describeTerm, isDown, LocalNode, offload } from '../../runtime/index.ts';
 import { ODD } from '../fixtures/odd-throws.ts';
@@ -14,9 +16,29 @@ for (const kind of Object.keys(ODD))
       for (const place of [{ isolated: true }, { thread: 1 }]) {
         const pid = await self.spawn(odd, 'throwWhenTold', [], place);
         const ref = self.monitor(pid);
-        self.send(pid, kind);
-        assert.match(describeTerm((await self.receive(isDown(ref))).reason), /thread_exit.*(odd|object|shown)/);
+        self.send(pid, [kind, self.pid]);
+        assert.equal(await self.receive(), 'last words');
+        assert.match(describeTerm((await self.receive(isDown(ref))).reason), /thread_exit.*(odd|Error|shown)/);
       }
       await assert.rejects(offload(odd, 'throwLater', [kind]), { code: 'thread_ended' });
     });
   });
+
+test('an exit is told while a worker of that thread is blocked', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  const server = createServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const blocked = once(server, 'connection') as Promise<[Socket]>;
+  t.after(async () => {
+    (await blocked)[0].end();
+    server.close();
+    await node.stop();
+  });
+  await node.run(async (self) => {
+    const { port } = server.address() as AddressInfo;
+    const [pid, ref] = await self.spawnMonitor(odd, 'exitBesideWorker', [port], { isolated: true });
+    await blocked;
+    self.send(pid, 'exit');
+    await self.receive(isDown(ref), { timeoutMs: 30_000 });
+  });
+});

@@ -1,7 +1,7 @@
 /** Distribution over TLS: between our nodes, with OTP's, and with those who have no right to it. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { devNull } from 'node:os';
 import { join } from 'node:path';
@@ -389,8 +389,8 @@ test('a key may be bytes, and is in no error when it is taken for a path', optio
   const { node: pem } = makeCertificates(t);
   const epmd = { port: await freePort() };
   const start = (key: string | Buffer) => LocalNode.start({ name: A, cookie, epmd, tls: { ...pem, key } });
-  await (await start(readFileSync(pem.key))).stop();
-  const secret = readFileSync(pem.key, 'base64');
+  await (await start(Buffer.from(pem.key))).stop();
+  const secret = btoa(pem.key);
   const isSilent = (error: unknown): boolean => !inspect(error).includes(secret.slice(40, 80));
   await assert.rejects(start(secret), isSilent);
   assert.throws(() => readVariable('QUORATE_TLS_KEY', { QUORATE_TLS_KEY_FILE: secret }), isSilent);

@@ -189,9 +189,11 @@ export function helloRefusal(record: BootRecord, settings: Settings, peer: Hello
   }
   if (own !== null || peer.cluster !== null) return null;
   if (agreeOnFounding({ ...settings, name: record.name }, peer)) return null;
+  const [what, same] =
+    settings.clusterSize === peer.clusterSize ? ['other founders', 'list'] : ['another clusterSize', 'size and list'];
   return (
-    `${peer.name} was started with other founders: this node has [${settings.founders.join(', ')}] for a cluster of ${settings.clusterSize}, ` +
-    `${peer.name} has [${peer.founders.join(', ')}] for a cluster of ${peer.clusterSize}; start both with the same list`
+    `${peer.name} was started with ${what}: this node has [${settings.founders.join(', ')}] for a cluster of ${settings.clusterSize}, ` +
+    `${peer.name} has [${peer.founders.join(', ')}] for a cluster of ${peer.clusterSize}; start both with the same ${same}`
   );
 }
 

@@ -1,0 +1,42 @@
+/**
+ * What nobody caught leaves a worker thread as texts. Node would copy all that hangs on it, and where the main thread
+ * cannot read that (deep JSON, a circle of causes) the whole program ends.
+ */
+import { describeValue } from '../term/describe-value.ts';
+
+const FIELDS = ['name', 'message', 'stack', 'code'] as const;
+
+/** For this thread, from now on. Handlers and monitors of the program still get the error itself. */
+export function flattenUncaught(): void {
+  process.off('uncaughtExceptionMonitor', onUncaught).on('uncaughtExceptionMonitor', onUncaught);
+}
+
+function onUncaught(thrown: unknown): void {
+  const isHandled = process.listenerCount('uncaughtException') > 0 || process.hasUncaughtExceptionCaptureCallback();
+  if (!isHandled && Object(thrown) === thrown) process.once('uncaughtException', endWith);
+}
+
+function endWith(thrown: unknown): never {
+  // each is called once, also when one of them exits
+  process.prependListener('exit', () => process.removeAllListeners('exit'));
+  try {
+    process.emit('exit', 1); // which Node leaves out when a handler throws
+  } catch {
+    // the first error is the cause
+  }
+  throw flatten(thrown);
+}
+
+function flatten(thrown: unknown): Error {
+  const flat = new Error(describeValue(thrown));
+  flat.stack = flat.message;
+  for (const field of FIELDS) {
+    try {
+      const value = (thrown as Readonly<Record<string, unknown>>)[field];
+      if (typeof value === 'string') Object.assign(flat, { [field]: value });
+    } catch {
+      // a getter of the program
+    }
+  }
+  return flat;
+}
