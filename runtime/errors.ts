@@ -105,8 +105,3 @@ export function stringOf(thrown: unknown): string {
 export function messageOf(thrown: unknown): string {
   return stringOf(thrown instanceof Error ? thrown.message : thrown);
 }
-
-/** For an error about the file of a secret: what does not look like a path may be the secret itself. */
-export function showPath(given: string): string {
-  return /^(?:[./]|\w:|[\w/\\-]+\.\w{3,4}$)[^\n=+]*$/.test(given) ? given : 'what was given';
-}

@@ -204,7 +204,6 @@ class RunningQuorate implements Quorate {
   readonly #events = new EventEmitter<ClusterEvents>();
   readonly #hasGlobalNames: boolean;
   readonly #env: Env | undefined;
-  readonly #probes: Server | null;
   readonly #finder: Finder | null;
   readonly #observatory: Observatory;
   readonly #store: StoreKeeper;
@@ -234,9 +233,9 @@ class RunningQuorate implements Quorate {
       { env, storage: recordStorage && inTurns(recordStorage) },
       (level, text) => tellListeners(this.#events, 'log', level, text),
     );
-    this.#probes = probes;
     this.#finder = finder;
-    // who stops only the node leaves no port that says "ready"; not awaited, as that stop waits for the node's
+    node.afterStop(() => probes?.close());
+    // for who stops only the node; not awaited, as that stop waits for the node's
     node.afterStop(() => void this.stop().catch(() => undefined));
     this.#events.on('status', (status) => {
       if (this.status?.configuration == null && status.configuration !== null) {
@@ -385,6 +384,5 @@ class RunningQuorate implements Quorate {
     await this.node.stop();
     if (this.#hasGlobalNames) removeGlobalNames();
     this.#events.removeAllListeners();
-    this.#probes?.close();
   }
 }

@@ -4,7 +4,8 @@
  * containers: `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
  */
 import { readFileSync, statSync } from 'node:fs';
-import { BadArgumentError, showPath } from '../../runtime/errors.ts';
+import { BadArgumentError } from '../../runtime/errors.ts';
+import { showPath } from '../../runtime/transport/show-path.ts';
 import type { Discovery } from './discovery.ts';
 import type { QuorateOptions } from './quorate-options.ts';
 

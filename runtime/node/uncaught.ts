@@ -11,20 +11,34 @@ export function flattenUncaught(): void {
   process.off('uncaughtExceptionMonitor', onUncaught).on('uncaughtExceptionMonitor', onUncaught);
 }
 
-function onUncaught(thrown: unknown): void {
-  const isHandled = process.listenerCount('uncaughtException') > 0 || process.hasUncaughtExceptionCaptureCallback();
-  if (!isHandled && Object(thrown) === thrown) process.once('uncaughtException', endWith);
+/** Node calls the handlers next, by `emit`. Only there it is seen that one of them throws, as to pass the error on. */
+function onUncaught(): void {
+  if (process.hasUncaughtExceptionCaptureCallback()) return;
+  const emitter = process as { emit: (event: string, ...args: unknown[]) => boolean };
+  const { emit } = emitter;
+  emitter.emit = (event, ...args) => {
+    if (event !== 'uncaughtException') return emit.call(process, event, ...args);
+    emitter.emit = emit;
+    let [thrown] = args;
+    try {
+      if (emit.call(process, event, ...args)) return true;
+    } catch (again) {
+      thrown = again;
+    }
+    return endWith(thrown);
+  };
 }
 
 function endWith(thrown: unknown): never {
   // each is called once, also when one of them exits
   process.prependListener('exit', () => process.removeAllListeners('exit'));
+  process.exitCode = 1;
   try {
     process.emit('exit', 1); // which Node leaves out when a handler throws
   } catch {
     // the first error is the cause
   }
-  throw flatten(thrown);
+  throw Object(thrown) === thrown ? flatten(thrown) : thrown;
 }
 
 function flatten(thrown: unknown): Error {

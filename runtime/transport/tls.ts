@@ -13,8 +13,9 @@ import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { connect, createSecureContext, createServer } from 'node:tls';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
-import { QuorateError, showPath } from '../errors.ts';
+import { QuorateError } from '../errors.ts';
 import { addressOf } from './loopback.ts';
+import { showPath } from './show-path.ts';
 import { closeReason, listenOn, SocketConnection } from './tcp.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from './transport.ts';
 

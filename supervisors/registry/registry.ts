@@ -192,7 +192,8 @@ export class Registry {
   }
 
   /**
-   * How many entries there are. Those of a process that has just ended on another thread may still count, as in Elixir.
+   * How many entries there are. As in Elixir, those of a process count until its link tells of its end: a moment later
+   * on another thread, and never if it has unlinked.
    *
    * ```ts
    * await Registry.count('rooms'); // 1

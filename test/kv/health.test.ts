@@ -1,7 +1,8 @@
 /** What orchestrators and Prometheus are told by a node. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { connect } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { test } from 'node:test';
 import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
 import { metricsText } from '../../kv/node/metric-families.ts';
@@ -202,12 +203,10 @@ test('a connection that says nothing does not keep the program alive', async (t)
 test('a stop of the node alone closes the port, and ends the waits', () =>
   withServed(async (quorate, ask) => {
     await quorate.ready();
+    const port = Number(new URL((await ask('/ready')).url).port);
     await quorate.node.stop();
+    const next = createServer().listen(port, '127.0.0.1');
+    await once(next, 'listening');
+    next.close();
     await assert.rejects(quorate.waitForQuorum(), { code: 'stopped' });
-    await until(() =>
-      ask('/ready').then(
-        () => false,
-        () => true,
-      ),
-    );
   }));

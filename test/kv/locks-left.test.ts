@@ -33,3 +33,9 @@ test('other work keeps it', () =>
   simulate({ nodes: 1 }, async (cluster) =>
     assert.deepEqual(await leaving(cluster, never), { failed: [], isFree: false }),
   ));
+
+test('a process that is ended with normal while it waits in a receive loses it', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    const left = await leaving(cluster, (self) => (self.exit(self.pid, 'normal'), never()));
+    assert.deepEqual(left, { failed: ['lock_lost'], isFree: true });
+  }));

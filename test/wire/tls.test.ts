@@ -393,6 +393,6 @@ test('a key may be bytes, and is in no error when it is taken for a path', optio
   const secret = btoa(pem.key);
   const isSilent = (error: unknown): boolean => !inspect(error).includes(secret.slice(40, 80));
   await assert.rejects(start(secret), isSilent);
-  assert.throws(() => readVariable('QUORATE_TLS_KEY', { QUORATE_TLS_KEY_FILE: secret }), isSilent);
+  assert.throws(() => readVariable('QUORATE_TLS_KEY', { QUORATE_TLS_KEY_FILE: `/${secret.slice(0, 80)}` }), isSilent);
   await assert.rejects(start('certs/key.pem'), /certs.key.pem .*ENOENT/);
 });

@@ -134,6 +134,8 @@ export class Relations {
 
   onExit(from: Pid, self: ProcessState, reason: unknown): void {
     const effect = effectOfExit(reason, self.trapping, from === self.pid);
+    // also with `normal`: it has not returned, so its receive is not one that was left over
+    if (effect.kind === 'terminate') self.isCutShort ||= self.waiting;
     if (effect.kind === 'message') self.deliver(createExitMessage(from, reason));
     else if (effect.kind === 'terminate') this.#scheduler.terminate(self, effect.reason);
   }
