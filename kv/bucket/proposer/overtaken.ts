@@ -3,7 +3,6 @@
  * it surely is, and not when their time is up.
  */
 import { KeyMap } from '../../key-map.ts';
-import { hasQuorum } from '../../paxos/attempt.ts';
 import { isLower } from '../../paxos/ballot.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { Operation } from '../../paxos/operation.ts';
@@ -15,6 +14,8 @@ export class Overtaken {
   readonly #shared: Needs<'table'>;
   readonly #core: Proposer;
   readonly #operations: Map<Key, Operation> = new KeyMap();
+  /** Each only once: the core may put it off again without an attempt, and the two would go round in one turn. */
+  readonly #woken: WeakSet<Operation> = new WeakSet();
 
   constructor(shared: Needs<'table'>, core: Proposer) {
     this.#shared = shared;
@@ -22,18 +23,19 @@ export class Overtaken {
   }
 
   add(operation: Operation): void {
-    if (operation.fastCell !== null) this.#operations.set(operation.key, operation);
+    if (operation.fastCell !== null && !this.#woken.has(operation)) this.#operations.set(operation.key, operation);
   }
 
   delete(key: Key): void {
     this.#operations.delete(key);
   }
 
-  /** The one that can ask again now; it is no longer here then. Without a quorum it would be back at once. */
+  /** The one that can ask again now; it is no longer here then. */
   take(key: Key): Operation | null {
     const operation = this.#operations.get(key);
-    if (operation === undefined || !hasQuorum(this.#core) || !this.#isDecided(operation)) return null;
+    if (operation === undefined || !this.#isDecided(operation)) return null;
     this.#operations.delete(key);
+    this.#woken.add(operation);
     return operation.phase === 'waiting' ? operation : null;
   }
 
