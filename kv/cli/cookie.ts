@@ -5,6 +5,7 @@
  */
 import { closeSync, constants, fstatSync, linkSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { showFileError, showPath } from '../../runtime/show-path.ts';
 import type { Env } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { randomId } from '../cluster/random-id.ts';
@@ -69,10 +70,10 @@ function readCookie(file: string, flags: number, refusal: (mode: number, uid: nu
     }
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    const found = hasCode(error, 'ELOOP') ? 'it is a link' : (error as Error).message;
+    const found = hasCode(error, 'ELOOP') ? 'it is a link' : showFileError(error, file);
     throw new CommandError(
       'state',
-      `cannot read the cookie in ${file} (${found}): give another file by --cookie-file`,
+      `cannot read the cookie in ${showPath(file)} (${found}): give another file by --cookie-file`,
       error,
     );
   }

@@ -5,7 +5,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { BadArgumentError } from '../../runtime/errors.ts';
-import { showPath } from '../../runtime/transport/show-path.ts';
+import { showFileError } from '../../runtime/show-path.ts';
 import type { Discovery } from './discovery.ts';
 import type { QuorateOptions } from './quorate-options.ts';
 
@@ -88,8 +88,7 @@ export function readVariable(name: string, environment: NodeJS.ProcessEnv): stri
     if (!/[^\0]/.test(content)) throw new Error(`${file} is empty`);
     return content;
   } catch (error) {
-    const text = (error as Error).message.replace(`'${file}'`, () => `'${showPath(file)}'`);
-    throw new BadArgumentError(`${name}_FILE: ${text}`);
+    throw new BadArgumentError(`${name}_FILE: ${showFileError(error, file)}`);
   }
 }
 

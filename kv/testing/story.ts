@@ -1,6 +1,6 @@
 /** What happened in a simulated cluster, in words, and how it gets into the error of a test. */
 import { inspect } from 'node:util';
-import { hasCode } from '../../runtime/errors.ts';
+import { hasCode, messageOf } from '../../runtime/errors.ts';
 
 /** How much of what happened an error tells. */
 const TOLD_LINES = 30;
@@ -20,9 +20,7 @@ export const describeResult = (value: unknown): string =>
 /** The same error, so that runners show it as they do, with what helps to find out why. */
 export function explained(thrown: unknown, seed: number, story: readonly string[]): Error {
   const isOurs = thrown instanceof Error && !Object.isFrozen(thrown);
-  const error = isOurs
-    ? thrown
-    : new Error(thrown instanceof Error ? thrown.message : String(thrown), { cause: thrown });
+  const error = isOurs ? thrown : new Error(messageOf(thrown), { cause: thrown });
   const { message, stack = '' } = error;
   const told = story.slice(-TOLD_LINES);
   const left = story.length - told.length;

@@ -17,7 +17,7 @@ import {
   type TraceReport,
 } from '../channels.ts';
 import { writeLog, type Logger, type LogLevel } from '../log.ts';
-import { plainLines } from '../plain-text.ts';
+import { plainLines, plainText } from '../plain-text.ts';
 
 import type { Atom } from '../term/atom.ts';
 import { describeValue } from '../term/describe-value.ts';
@@ -142,7 +142,13 @@ export function describeCrash(report: CrashReport): string {
 /** Of an Error its name too; its stack is shown below. */
 function describeWhy({ error, reason }: CrashReport): string {
   const isError = error instanceof Error && error.name !== 'ProcessExit' && error.name !== 'ProcessError';
-  return isError ? `${error.name}: ${error.message}` : explainReason(reason).text;
+  return isError ? `${error.name}: ${error.message}` : showReason(reason);
+}
+
+/** Only the message of an Error may have several lines, as that of an assertion has. */
+function showReason(reason: unknown): string {
+  const { text, error } = explainReason(reason);
+  return error === undefined ? plainText(text, LINE_CHARACTERS_MAX) : text;
 }
 
 /** What a server handled, without what it came in. */
@@ -160,7 +166,7 @@ export function describeSupervisorReport({
 }: SupervisorReport): string {
   const who = `supervisor ${describeWho(supervisor, registeredName)}`;
   const which = `${nameOf(child.id)}${child.pid === undefined ? '' : ` ${child.pid.toString()}`}`;
-  const why = explainReason(reason).text;
+  const why = showReason(reason);
   switch (context) {
     case 'child_terminated':
       return `${who}: child ${which} terminated: ${why}`;

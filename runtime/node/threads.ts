@@ -275,7 +275,7 @@ export class Threads {
       ports.push([other, port1]);
       joins.push([other, port2]);
     }
-    const exits = (): void => void (this.#controlPorts.get(thread) === nearPort && pool.onClosed(thread));
+    const exits = (): void => void (this.#controlPorts.get(thread) === nearPort && pool.onEnding(thread));
     exposeControl({ ...this.#options.control, exits }, nearPort);
     this.#controls.set(thread, wrapControl<ThreadControl>(nearPort));
     this.#controlPorts.set(thread, nearPort);

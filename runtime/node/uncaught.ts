@@ -4,7 +4,9 @@
  */
 import { describeValue } from '../term/describe-value.ts';
 
-const FIELDS = ['name', 'message', 'stack', 'code'] as const;
+const FIELDS = ['name', 'message', 'stack', 'code', 'cause', 'errors'] as const;
+/** Of the causes of an error, and the `errors` of those that have several. */
+const WITHIN_MAX = 16;
 
 /** For this thread, from now on. Handlers and monitors of the program still get the error itself. */
 export function flattenUncaught(): void {
@@ -41,13 +43,19 @@ function endWith(thrown: unknown): never {
   throw Object(thrown) === thrown ? flatten(thrown) : thrown;
 }
 
-function flatten(thrown: unknown): Error {
+function flatten(thrown: unknown, seen: Set<unknown> = new Set()): Error {
+  seen.add(thrown);
   const flat = new Error(describeValue(thrown));
   flat.stack = flat.message;
+  const within = (inner: unknown): Error | string =>
+    inner instanceof Error && !seen.has(inner) && seen.size <= WITHIN_MAX ? flatten(inner, seen) : describeValue(inner);
   for (const field of FIELDS) {
     try {
       const value = (thrown as Readonly<Record<string, unknown>>)[field];
       if (typeof value === 'string') Object.assign(flat, { [field]: value });
+      else if (field === 'cause' && value !== undefined) flat.cause = within(value);
+      else if (field === 'errors' && Array.isArray(value))
+        Object.assign(flat, { errors: value.slice(0, WITHIN_MAX).map(within) });
     } catch {
       // a getter of the program
     }

@@ -87,7 +87,10 @@ export abstract class ProcessState extends Receiver {
   delayed: Set<number> | null = null;
   /** Has, or had, a relation to a process elsewhere. */
   tracked = false;
-  /** It ended with another reason than `normal`, or while it awaited a reply: what it began may never finish. */
+  /**
+   * What it began may never finish: it ended with another reason than `normal`, while it awaited a reply, or by a
+   * signal during a `receive`.
+   */
   isCutShort = false;
   /** Once it has ended: for the children whose spawn was still on its way. */
   exitReason: unknown = undefined;

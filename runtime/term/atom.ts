@@ -5,6 +5,7 @@
  * would with `Symbol.for`. Four names are JavaScript values already and never an Atom:
  * `true`, `false`, `undefined`, and `nil` (which is `null`).
  */
+import { plainText } from '../plain-text.ts';
 import { showAs } from './show.ts';
 import { BadArgumentError } from '../errors.ts';
 
@@ -118,7 +119,7 @@ export function isAtom(value: unknown): value is Atom {
 /** An atom as Erlang would print it: quoted when it has to be. */
 export function describeAtomName(name: string): string {
   if (/^[a-z][a-zA-Z0-9_@]*$/.test(name)) return name;
-  return `'${name.replace(/[\\']/g, (c) => `\\${c}`)}'`;
+  return `'${plainText(name.replace(/[\\']/g, '\\$&'), Infinity)}'`;
 }
 
 function refusalOf(name: string): string | null {

@@ -42,7 +42,9 @@ export interface ThreadPoolOptions {
 
 /** How long Node has to say why a thread has ended. */
 const WHY_MS = 3000;
-const UNTOLD = new Error('worker terminated while it waited for a file or the like, out of memory or by an exit');
+const UNTOLD = new Error(
+  'worker terminated by an exit or out of memory, and was held up by a file, an exit listener or the like',
+);
 
 interface Running {
   readonly abort: AbortController;
@@ -112,7 +114,7 @@ export class ThreadPool {
   }
 
   /** It exits, or its ports have closed. Node may tell that only when the system has done all it was asked for. */
-  onClosed(thread: number): void {
+  onEnding(thread: number): void {
     const running = this.#running.get(thread);
     if (running !== undefined) realEnv.setTimer(WHY_MS, () => running.abort.abort(UNTOLD), true);
   }

@@ -13,9 +13,9 @@ import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { connect, createSecureContext, createServer } from 'node:tls';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
-import { QuorateError } from '../errors.ts';
+import { messageOf, QuorateError } from '../errors.ts';
 import { addressOf } from './loopback.ts';
-import { showPath } from './show-path.ts';
+import { showPath } from '../show-path.ts';
 import { closeReason, listenOn, SocketConnection } from './tcp.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from './transport.ts';
 
@@ -47,7 +47,7 @@ export async function createTlsTransport(options: TlsOptions): Promise<Transport
   try {
     createSecureContext(secure);
   } catch (cause) {
-    const found = cause instanceof Error ? cause.message : String(cause);
+    const found = messageOf(cause);
     throw new QuorateError('bad_certificate', `cannot use the certificate and key of tls: ${found}`, { cause });
   }
   return {

@@ -171,3 +171,19 @@ test('founders that run a bucket with different partitions say so, and that ther
     await eventually(() => /partitions is 1 here, 2 on n2/.test(a.health().waits.join()));
     await eventually(() => cluster.log.findLast((line) => line.includes('[quorum:'))?.includes('quorum:no') === true);
   }));
+
+test('a bucket that too few of those who are left run is no quorum:yes', () =>
+  withInside(async (cluster) => {
+    const lines: string[] = [];
+    const buckets = ['PaxosKV', 'jobs'];
+    const [a, b, c] = await Promise.all([
+      cluster.start(1, { buckets, logger: (_level, text) => void lines.push(text) }),
+      cluster.start(2, { buckets }),
+      cluster.start(3),
+    ]);
+    await Promise.all([a.ready(), b.ready(), c.ready()]);
+    await eventually(() => a.status?.connected === 3);
+    await cluster.crash(b);
+    await eventually(() => lines.some((line) => line.endsWith(' left')));
+    assert.match(lines.find((line) => line.endsWith(' left')) ?? '', /\[quorum:no\] \[cluster:2\/3\]/);
+  }));

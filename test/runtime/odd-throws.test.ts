@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import { describeTerm, isDown, LocalNode, offload } from '../../runtime/index.ts';
 import { ODD } from '../fixtures/odd-throws.ts';
 
@@ -23,6 +24,24 @@ for (const kind of Object.keys(ODD))
       await assert.rejects(offload(odd, 'throwLater', [kind]), { code: 'thread_ended' });
     });
   });
+
+test('causes go along, and the errors of one that has several', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  t.after(() => node.stop());
+  const error = await node.run(() => offload(odd, 'throwLater', ['the errors of a cause']).catch((e: unknown) => e));
+  assert.match(inspect(error, { depth: 6 }), /AggregateError.?: all[^]*Error: refused/);
+});
+
+test('a handler that takes the error gets all of it, and its thread goes on', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    const [pid] = await self.spawnMonitor(odd, 'throwAndGoOn', [self.pid], { thread: 1 });
+    assert.equal(await self.receive(), true);
+    self.send(pid, 'again');
+    assert.equal(await self.receive(), true);
+  });
+});
 
 test('an exit is told while a worker of that thread is blocked', async (t) => {
   const node = await LocalNode.start({ threads: 1, logger: false });

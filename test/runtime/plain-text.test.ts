@@ -49,3 +49,14 @@ test('what console prints of the fields of a line has no control characters eith
   assert.match(printed, /reason: .*\[2J/);
   assert.doesNotMatch(printed.replaceAll('\n', ''), /\p{Cc}/u);
 });
+
+test('a newline in an atom, or in a text that is a reason, makes no line in a crash report', async (t) => {
+  const lines: string[] = [];
+  const node = await LocalNode.start({ threads: 0, logger: (_level, text) => void lines.push(text) });
+  t.after(() => node.stop());
+  class Idle extends GenServer<undefined> {}
+  for (const reason of [atom('a\nforged'), [atom('a\nforged')], 'a\nforged']) {
+    await GenServer.stop(await Idle.start(), reason);
+    assert.match(lines.pop() ?? '', /^.*crashed: .*a\\u000aforged/);
+  }
+});

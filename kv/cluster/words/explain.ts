@@ -266,15 +266,16 @@ function hasWhatWasDecided(state: ClusterState, own: Config, bucket: string, new
   );
 }
 
-/** What a bucket of this node waits for that may never come: members that left, or hold what others forgot. */
+/** What a bucket here waits for that may never come: members that left, do not run it, or hold what others forgot. */
 export function explainStuck(state: ClusterState): string | null {
   const own = newestOf(state.record.system);
   if (own === null) return null;
   for (const bucket of state.running.keys()) {
     const newest = newestOf(chainOf(state.record, bucket));
     if (newest === null) continue;
+    const hasFewRunners = bucketRunners(state, own, bucket).length < quorumSize(newest.seats);
     const isStuck = hasWhatWasDecided(state, own, bucket, newest)
-      ? deserters(state, own, bucket, newest).length > 0
+      ? deserters(state, own, bucket, newest).length > 0 || hasFewRunners
       : !everyStateIsGone(state, own, bucket);
     if (isStuck) return explainQuorum(state, own, bucket, newest);
   }

@@ -92,3 +92,7 @@ test('the command takes any cookie that the library takes, as the two lines of o
   refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /holds no cookie/);
   assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file }), /is empty/);
 });
+
+test('a cookie that is given in the place of its file is not shown', () => {
+  refuses(() => givenCookie({ cookie: undefined, cookieFile: 'k9Zq/41x' }, {}), /^(?!.*k9Zq).*ENOENT/);
+});
