@@ -16,7 +16,7 @@ import { foreignOf, INTENSITY, partitionSpecs, tripleOf } from './partition-tree
 import { hashOf } from './redis/client.ts';
 import { RedisMembers } from './redis/members.ts';
 import { RedisStorage } from './redis/storage.ts';
-import { readiness } from './routes.ts';
+import { layoutOf } from './routes.ts';
 import { seatSpec } from './seat-server.ts';
 import type { SweepTimes } from './table.ts';
 import { createPartition, type Partition, type BucketStorage } from './partition.ts';
@@ -158,7 +158,7 @@ export const Bucket: {
   },
   async destroy(given) {
     const { bucket } = checkBucketOptions({ bucket: given });
-    if ((await readiness(scheduler(), bucket)).isForeign === true)
+    if ((await layoutOf(scheduler(), bucket))?.isForeign === true)
       throw new QuorateError(
         'bucket_runs',
         `bucket ${bucket} is in Redis servers: stop it on all nodes, then delete the key ${hashOf(bucket)} on each server`,

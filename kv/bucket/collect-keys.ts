@@ -12,7 +12,7 @@ import type { Cell, Config, Entry, Incarnation, Key, NodeName } from '../paxos/m
 import { choice, quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
-import { isNoAnswer, readiness } from './routes.ts';
+import { isNoAnswer, layoutOf } from './routes.ts';
 import type { Selector } from './selector.ts';
 import type { Names } from './partition.ts';
 import { SHARDS, shardAt } from './memory/sealed-table.ts';
@@ -59,9 +59,10 @@ type Cells = (readonly [Key, Cell])[];
  * may turn out otherwise. Null, and nothing more, without a quorum.
  */
 async function* streamCells(at: Scheduler, bucket: string, selector: Selector | null): AsyncGenerator<Cells | null> {
-  const { partitions, isForeign } = await readiness(at, bucket);
-  if (isForeign === true) return yield* streamForeign(at, bucket, selector);
-  for (let partition = 0; partition < partitions; partition++) {
+  const layout = await layoutOf(at, bucket);
+  if (layout === null) return yield null;
+  if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector);
+  for (let partition = 0; partition < layout.partitions; partition++) {
     for (let from = 0; from < SHARDS;) {
       const asked = await askMembers(at, bucket, partition, selector, from);
       const parts = asked?.parts.flatMap(([, part]) => (part === null ? [] : [part])) ?? [];
@@ -115,8 +116,9 @@ export async function collectInstance(
   bucket: string,
   key: Key,
 ): Promise<Map<NodeName, Entry | null | undefined> | null> {
-  const { partitions } = await readiness(at, bucket);
-  const asked = await askMembers(at, bucket, partitionOf(key, partitions), { kind: 'key', key }, 0);
+  const layout = await layoutOf(at, bucket);
+  if (layout === null) return null;
+  const asked = await askMembers(at, bucket, partitionOf(key, layout.partitions), { kind: 'key', key }, 0);
   if (asked === null) return null;
   return new Map(asked.parts.map(([name, part]) => [name, part === null ? null : part.entries[0]?.[1]]));
 }

@@ -71,24 +71,29 @@ export function isNoAnswer(error: unknown): boolean {
   return error instanceof CallError || hasCode(error, 'exited');
 }
 
-/** How the bucket stands on this node: ready when all its partitions are. */
-export async function readiness(at: Scheduler, bucket: string): Promise<Readiness> {
+/** How the bucket stands on this node: ready when all its partitions are. Null: one of them does not answer. */
+export async function readiness(at: Scheduler, bucket: string): Promise<Readiness | null> {
   const first = await readinessOf(at, bucket, 0);
-  for (let partition = 1; partition < first.partitions; partition++) {
+  for (let partition = 1; first !== null && partition < first.partitions; partition++) {
     const one = await readinessOf(at, bucket, partition);
-    if (!one.isReady) return one;
+    if (one?.isReady !== true) return one;
   }
   return first;
 }
 
-async function readinessOf(at: Scheduler, bucket: string, partition: number): Promise<Readiness> {
+/** What does not change while the bucket runs. Null: that is not known now. */
+export function layoutOf(at: Scheduler, bucket: string): Promise<Pick<Readiness, 'partitions' | 'isForeign'> | null> {
+  return readinessOf(at, bucket, 0);
+}
+
+async function readinessOf(at: Scheduler, bucket: string, partition: number): Promise<Readiness | null> {
   const proposer = nameAtom(proposerName(bucket, partition));
   try {
     // not from the caller: it may be a process that waits for something else already
     return await runShielded(at, (self) => ProposerServer.call(proposer, { kind: 'ready' }, { self }));
   } catch (error) {
     if (!isNoAnswer(error)) throw error;
-    return { isReady: false, partitions: 1, waits: `this node does not run bucket ${bucket}` };
+    return null;
   }
 }
 

@@ -14,7 +14,13 @@ import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { isBucketHere, runElsewhere, type Cancel } from '../bucket/client.ts';
 import { localOf } from '../bucket/local.ts';
 import type { LocalProposer } from '../bucket/partition.ts';
-import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../bucket/requests.ts';
+import {
+  createOperationOf,
+  type LocalRequest,
+  type OperationRequest,
+  type Settle,
+  type Settled,
+} from '../bucket/requests.ts';
 import { aborted, noBucket, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { decodeKey } from '../key.ts';
 import type { CommonOptions } from './kv-options.ts';
@@ -85,7 +91,7 @@ function runUnseen<T>(bucket: string, request: OperationRequest, options: Common
       }
     };
     const engine = engineHere(at, bucket, request.key);
-    if (engine !== null) engine.run(createOperationOf(request, env, nowMs, settle));
+    if (engine !== null) engine.run(createOperationOf(request, env, nowMs, (settled) => inTurn(at, settled, settle)));
     else runElsewhere(at, bucket, request, false, settle);
   });
 }
@@ -109,7 +115,7 @@ export async function runHere<T>(
     const engine = engineHere(at, bucket, request.key);
     if (engine === null && !wasHere) return null;
     const settled =
-      engine && (await runOn(engine, env, { ...request, timeoutMs: deadline - env.now() }, options.signal));
+      engine && (await runOn(engine, at, { ...request, timeoutMs: deadline - env.now() }, options.signal));
     if (settled === null || settled.kind === 'ended') {
       await pauseBefore(deadline, RESTART_MS, env, options.signal, () => restarting(bucket));
       continue;
@@ -118,6 +124,15 @@ export async function runHere<T>(
     if (settled.kind !== 'no_quorum' || options.noQuorum !== 'retry') return finish(settled, bucket, options, style);
     await pauseBefore(deadline, RETRY_MS, env, options.signal, () => noQuorumInTime(bucket));
   }
+}
+
+/**
+ * An answer counts as a hand-over of the scheduler: it may need no I/O, and who asks in a loop would keep the thread
+ * for ever. Without a quorum it always waits a turn, since only I/O brings one back.
+ */
+function inTurn(at: Scheduler, settled: Settled, settle: Settle): void {
+  if (settled.kind !== 'no_quorum' && at.spendTurn()) settle(settled);
+  else at.env.yieldTurn(() => settle(settled));
 }
 
 function finish<T>(outcome: Finished, bucket: string, options: CommonOptions, { answer, refuse }: Style<T>): T {
@@ -226,7 +241,7 @@ function runOnce(
   signal: AbortSignal | undefined,
 ): Promise<Settled> {
   const engine = engineHere(at, bucket, request.key);
-  if (engine !== null) return runOn(engine, at.env, request, signal);
+  if (engine !== null) return runOn(engine, at, request, signal);
   return new Promise((resolve, reject) => {
     let cancel: Cancel | null = null;
     const unlisten = onAbort(signal, () => {
@@ -235,7 +250,7 @@ function runOnce(
     });
     const settle = (settled: Settled): void => {
       unlisten();
-      if (signal?.aborted !== true) return resolve(settled);
+      if (signal?.aborted !== true) return inTurn(at, settled, resolve);
       if (settled.kind === 'no_quorum' || settled.kind === 'ended') reject(aborted('not-applied'));
       else if (settled.kind === 'unknown' || settled.kind === 'lost') reject(aborted('unknown'));
       else resolve(settled);
@@ -246,14 +261,14 @@ function runOnce(
 
 function runOn(
   engine: LocalProposer,
-  env: Env,
+  at: Scheduler,
   request: LocalRequest,
   signal: AbortSignal | undefined,
 ): Promise<Settled> {
   return new Promise((resolve, reject) => {
-    const operation = createOperationOf(request, env, env.now(), (settled) => {
+    const operation = createOperationOf(request, at.env, at.env.now(), (settled) => {
       unlisten();
-      resolve(settled);
+      inTurn(at, settled, resolve);
     });
     const unlisten = onAbort(signal, () => {
       reject(aborted(operation.isExposed ? 'unknown' : 'not-applied'));

@@ -34,9 +34,10 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
     if (signal?.aborted === true) throw aborted('not-applied');
     const state = await readiness(at, name);
     const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(PROBE_MS, deadline - env.now());
-    if (state.isReady && (await isAnswered(name, state.partitions, probeMs, signal))) return;
+    if (state?.isReady === true && (await isAnswered(name, state.partitions, probeMs, signal))) return;
     if (env.now() >= deadline) {
-      const why = state.waits ?? 'no quorum of its members answers';
+      const why =
+        state === null ? `this node does not run bucket ${name}` : (state.waits ?? 'no quorum of its members answers');
       throw new StoreError('timeout', 'not-applied', `bucket ${name} was not up in time: ${why}`);
     }
     await pause(env, pauseMs, signal);

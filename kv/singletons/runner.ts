@@ -39,6 +39,9 @@ import { Tree } from './tree.ts';
 const OK: Atom = nameAtom('ok');
 const ERROR: Atom = nameAtom('error');
 const IGNORE: Atom = nameAtom('ignore');
+const WAITED: Atom = nameAtom('$waited');
+/** How much sooner than the runner itself others may know that it has the lock. */
+const GRANTED_WITHIN_MS = 1000;
 /** Whoever has a runner started asks it at once. */
 const ASKED_WITHIN_MS = 5000;
 /** How long a runner that was asked for tries to get the lock while there is no quorum. */
@@ -105,7 +108,8 @@ export class Runner {
     const self = this.#self;
     const key = lockKeyOf(this.#job.key);
     const wanted = { key, owner: self.pid, permits: 1, manner, isFenced: false, onLost: () => this.#endNow() };
-    return obtain('Paxtor.name', innerOf(self).scheduler, { timeoutMs }, { ...wanted, role: 'singleton' });
+    const taking = obtain('Paxtor.name', innerOf(self).scheduler, { timeoutMs }, { ...wanted, role: 'singleton' });
+    return manner === 'wait' ? turnAwayUntil(self, taking) : taking;
   }
 
   /** Starts it, serves until it has ended, and gives the lock back. Resolves to why it ended. */
@@ -213,6 +217,19 @@ export class Runner {
       'singletons of this node have lost their locks, and end without handing over',
     );
     innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
+  }
+}
+
+/** One that was read as the holder may wait again: it lost the lock before it knew. Who asks it has to look again. */
+async function turnAwayUntil<T>(self: Self, taking: Promise<T>): Promise<T> {
+  const isOver = (message: unknown): boolean => message === WAITED;
+  const tell = (): void => innerOf(self).scheduler.send(self.pid, self.pid, WAITED);
+  taking.then(tell, tell);
+  for (;;) {
+    const message = await self.receive((one) => isOver(one) || isQuestion(one));
+    self.send(self.pid, message);
+    if (isOver(await self.receive(isOver, { timeoutMs: GRANTED_WITHIN_MS, otherwise: null }))) return taking;
+    await answerAll(self, AGAIN);
   }
 }
 

@@ -22,10 +22,10 @@ import type { Fed, GapReason } from '../bucket/learner/learner.ts';
 import { LearnerServer } from '../bucket/learner/learner-server.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import { ProposerServer } from '../bucket/proposer/proposer-server.ts';
-import { readiness } from '../bucket/routes.ts';
+import { layoutOf } from '../bucket/routes.ts';
 import type { Selector } from '../bucket/selector.ts';
 import { learnerName, proposerName } from '../cluster/messages/view.ts';
-import { noBucket, StoreError } from '../errors.ts';
+import { aborted, noBucket, StoreError } from '../errors.ts';
 import { guard } from '../server/gate.ts';
 import { KeyMap } from '../key-map.ts';
 import { decodeKey, decodeValue } from '../key.ts';
@@ -244,31 +244,38 @@ export class Watcher {
       const cells = await collectCells(this.#at, bucket, selector);
       if (cells !== null) return this.#tracks.news(cells, isCalm);
       if (!isBucketHere(this.#at, bucket)) throw noBucket(bucket);
-      await pause(this.#at.env, 10 * AGAIN_MS, this.#self.signal);
+      await this.#pause(10 * AGAIN_MS);
     }
   }
 
-  /** Gets a feeder for every partition that may have a watched key. */
+  /** Throws `aborted` when the watch has ended: what it asks through helpers would go on without it. */
+  async #pause(ms: number): Promise<void> {
+    const { signal } = this.#self;
+    if (!signal.aborted) await pause(this.#at.env, ms, signal);
+    if (signal.aborted) throw aborted('not-applied');
+  }
+
   async #subscribe(): Promise<void> {
+    for (let tries = 1; !(await this.#findFeeders()); tries++) await this.#pause(AGAIN_MS * Math.min(tries, 10));
+  }
+
+  /** One for every partition that may have a watched key. False: some are missing. */
+  async #findFeeders(): Promise<boolean> {
     const { bucket, selector } = this.#plan;
-    for (let tries = 0; ; tries++) {
-      for (const { monitor } of this.#feeders) this.#self.demonitor(monitor, { flush: true });
-      this.#feeders = [];
-      this.#isAlone = false;
-      if (!isBucketHere(this.#at, bucket)) throw noBucket(bucket);
-      const { partitions, isForeign } = await readiness(this.#at, bucket);
-      // nobody there says what was chosen
-      if (isForeign === true) {
-        this.#isAlone = true;
-        return;
-      }
-      const all = selector.kind === 'key' ? [partitionOf(selector.key, partitions)] : [...Array(partitions).keys()];
-      const found: (Feeder | null)[] = [];
-      for (const partition of all) found.push(await this.#feederOf(partition));
-      this.#feeders = found.filter((feeder) => feeder !== null);
-      if (this.#feeders.length === all.length) return;
-      await pause(this.#at.env, AGAIN_MS * Math.min(tries + 1, 10), this.#self.signal);
-    }
+    for (const { monitor } of this.#feeders) this.#self.demonitor(monitor, { flush: true });
+    this.#feeders = [];
+    if (!isBucketHere(this.#at, bucket)) throw noBucket(bucket);
+    const layout = await layoutOf(this.#at, bucket);
+    if (layout === null) return false;
+    const { partitions, isForeign = false } = layout;
+    // nobody there says what was chosen
+    this.#isAlone = isForeign;
+    if (isForeign) return true;
+    const all = selector.kind === 'key' ? [partitionOf(selector.key, partitions)] : [...Array(partitions).keys()];
+    const found: (Feeder | null)[] = [];
+    for (const partition of all) found.push(await this.#feederOf(partition));
+    this.#feeders = found.filter((feeder) => feeder !== null);
+    return this.#feeders.length === all.length;
   }
 
   /** This node's learner if its acceptor votes, else that of a member; this node's all the same when there is none. */

@@ -62,6 +62,8 @@ export abstract class ByteReader {
   readonly skimsPatterns: boolean;
   /** @internal */
   isInFun = false;
+  /** @internal */
+  isInKey = false;
   /** How many there were of each length. */
   #longKeys: Map<number, number> | null = null;
   /** @internal */
@@ -89,6 +91,7 @@ export abstract class ByteReader {
   trust(isOwnNode: boolean): void {
     this.isOwnNode = isOwnNode;
     this.#longKeys = null;
+    this.isInKey = false;
     this.memoryLeft = isOwnNode ? Infinity : MEMORY_MAX;
     this.patternsLeft = isOwnNode ? Infinity : PATTERN_CHARACTERS_MAX;
   }

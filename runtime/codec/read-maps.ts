@@ -25,7 +25,7 @@ export function readMap(reader: ByteReader, left: number, asMap: boolean): objec
   const size = reader.count(2);
   reader.spend(KEY_COST * size);
   const map = readPairs(reader, size, left, asMap);
-  if (left < KEY_DEPTH_MAX && size > 1) reader.spend(INNER_MAP_COST * (reader.position - position));
+  if (reader.isInKey && size > 1) reader.spend(INNER_MAP_COST * (reader.position - position));
   return map;
 }
 
@@ -64,12 +64,14 @@ function readKey(reader: ByteReader, left: number): unknown {
     return reader.asKey(readKeyBinary(reader));
   }
   if (tag === Tag.NEW_FLOAT || tag === Tag.FLOAT_TEXT || isAtomTag(tag)) return reader.value(left);
-  const { keepFloats, position, memoryLeft } = reader;
+  const { keepFloats, isInKey, position, memoryLeft } = reader;
   reader.keepFloats = true;
+  reader.isInKey = true;
   const key = reader.value(Math.min(left, KEY_DEPTH_MAX));
   reader.keepFloats = keepFloats;
+  reader.isInKey = isInKey;
   const bytes = reader.position - position;
-  if (left < KEY_DEPTH_MAX) {
+  if (isInKey) {
     if (typeof key === 'object') reader.spend(INNER_KEY_COST * bytes);
   } else if (!reader.isOwnNode && bytes > LARGE_KEY_BYTES) {
     // no more than its bytes can weigh: the keys inside of it have paid for being compared

@@ -234,7 +234,7 @@ function takeName(body: Uint8Array, local: HandshakeLocal): HandshakeStep<Accept
   if (claim === null) return failed('bad_handshake', 'what came is no handshake of version 6');
   const refuse: readonly HandshakeEffect[] = [{ kind: 'send', body: encodeStatus('not_allowed') }];
   if ((claim.flags & NAME_ME) !== 0n) return failed('not_allowed', `a node on ${claim.name} asks for a name`, refuse);
-  if (!claim.validName) return failed('bad_name', 'what calls itself no proper node name');
+  if (!claim.validName) return failed('bad_name', 'the name that it gives is no proper node name');
   const missing = local.missingFlags(claim.flags);
   if (missing.length > 0) return failed('missing_flags', `${claim.name} lacks ${missing.join(', ')}`, refuse);
   if (isOtherVersion(claim)) return otherVersion(claim.name, refuse);

@@ -25,6 +25,8 @@ export function assertNodeName(name: string): NodeNameParts {
     throw new BadArgumentError(
       `'${name}' is not a node name: an IPv6 address stands without brackets, as in n1@fd00::1`,
     );
+  if (/^[^:]*:\d*$/.test(parts?.host ?? ''))
+    throw new BadArgumentError(`'${name}' is not a node name: leave the port out, and give it as listen: { port }`);
   if (parts !== null) return parts;
   throw new BadArgumentError(`'${name}' is not a node name: it must be name@host in ASCII, such as n1@127.0.0.1`);
 }

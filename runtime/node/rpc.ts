@@ -7,6 +7,7 @@
  * Source: OTP 25, erpc.erl and rpc.erl. Options about standard output (`send_stdout_to_caller`, group leaders) mean
  * nothing here.
  */
+import { SOMEBODY } from '../codec/byte-reader.ts';
 import { ProcessExit, reasonOf } from '../process/exit.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
@@ -116,10 +117,13 @@ function serveOld(self: Self, modules: ModuleTable, from: Pid, request: unknown)
   else serve(self, modules, request, (other, answer) => other.send(from, tuple2(REX, answer)));
 }
 
-/** Of `rpc:sbcast`. The message stays that of who asked: it gets no further than if he had sent it himself. */
+/**
+ * Of `rpc:sbcast`. The message counts as that of a stranger: the request has the shape of an answer, which any peer can
+ * have a server of a third node send here.
+ */
 function passOn(self: Self, from: Pid, name: unknown, message: unknown): void {
   const pid = isAtom(name) ? self.whereis(name) : undefined;
-  if (pid !== undefined) self.send(givenBy(from.nodeAtom, pid), message);
+  if (pid !== undefined) self.send(givenBy(SOMEBODY, pid), message);
   self.send(from, tuple3(REX, self.nodeAtom, pid === undefined ? tuple2(NONEXISTING_NAME, name) : self.nodeAtom));
 }
 

@@ -2,6 +2,7 @@
  * The node's side of the wire, on its system thread: hands each signal that comes from another node to the thread it is
  * for, and what the threads send to the connection it goes to.
  */
+import { flagBit } from '../codec/flags.ts';
 import { distChannel } from '../channels.ts';
 import { readForeign, type PendingSignal } from '../codec/control.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
@@ -63,7 +64,7 @@ export async function startNetwork(
       // Of a node of ours a whole float was a `Float`, since its plain numbers are integers when they are whole.
       decodes.set(peer.connectionId, { pid, keepFloats: keepFloats || isOurKind(peer), atoms: peer.atoms });
       if (reserved.has(peer.node)) reserved.set(peer.node, null);
-      thread.onConnected(peer.node);
+      thread.onConnected(peer.node, (peer.flags & flagBit('SPAWN')) !== 0n);
       thread.mesh.flush(); // who hears the event finds it in `nodes()`
       events.nodeUp(peer.node.name, peer.hidden, isOurKind(peer));
     },

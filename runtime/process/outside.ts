@@ -49,8 +49,8 @@ export interface Outside {
   /** Names of the nodes that are connected. */
   nodes(): readonly Atom[];
   /**
-   * Has `listener` called, in this thread, with each node that gets connected, until the function that this gives is
-   * called.
+   * Has `listener` called, in this thread, with each node that is or gets connected, until the function that this
+   * gives is called. Not with those that run no processes: a C node, as `erl_call`, takes any message for its answer.
    */
   onNodeUp(listener: (node: Atom) => void): () => void;
   /**

@@ -41,8 +41,7 @@ function ownFields(error: Readonly<Record<string, unknown>>): Record<string, unk
     if (NOT_OWN.has(name)) continue;
     const value = error[name];
     if (value === undefined || !new DataCheck().isData(value, DEPTH_MAX)) continue;
-    own ??= {};
-    own[name] = value;
+    setField((own ??= {}), name, value);
   }
   return own;
 }

@@ -50,7 +50,7 @@ export interface MeshEvents {
   onWatch(node: Atom): void;
   /** What came over a connection is no term. */
   onMalformed(connectionId: number, why: string): void;
-  onNodeUp(node: Atom): void;
+  onNodeUp(node: Atom, hasProcesses: boolean): void;
   onNodeLost(node: Atom, connectionId: number): void;
   onQuestion(question: unknown): Promise<unknown>;
   onAnswer(id: number, answer: unknown): void;
@@ -187,8 +187,8 @@ export class Mesh {
     return this.#write(thread, writeQuestion, id, question) > 0;
   }
 
-  tellUp(thread: number, node: Atom): void {
-    this.#write(thread, writeNode, Kind.NODE_UP, node);
+  tellUp(thread: number, node: Atom, hasProcesses: boolean): void {
+    this.#write(thread, writeNumbered, Kind.NODE_UP, node, Number(hasProcesses));
   }
 
   /** To every other thread. */
@@ -323,7 +323,7 @@ export class Mesh {
     else if (kind === Kind.ACCEPTED) this.#events.onAccepted(node, reader.u32(), false);
     else if (kind === Kind.ACCEPTED_LARGE) this.#events.onAccepted(node, reader.u32(), true);
     else if (kind === Kind.WATCH) this.#events.onWatch(node);
-    else if (kind === Kind.NODE_UP) this.#events.onNodeUp(node);
+    else if (kind === Kind.NODE_UP) this.#events.onNodeUp(node, reader.u32() === 1);
     else if (kind === Kind.LOSS_SEEN) this.#onLossSeen(source, node);
     else if (kind === Kind.NODE_LOST) {
       this.#write(source, writeNode, Kind.LOSS_SEEN, node);

@@ -65,7 +65,8 @@ export class NodeThread implements Outside {
   readonly #placer: Placer;
   /** Work that other threads have offloaded through this one. */
   readonly #offloaded = new Map<string, AbortController>();
-  readonly #nodes = new Set<Atom>();
+  /** With whether they run processes. */
+  readonly #nodes = new Map<Atom, boolean>();
   /** Those that the system thread was asked to reach, connected or not: they are lost with it. */
   readonly #wanted = new Set<Atom>();
   readonly #upListeners = new Set<(node: Atom) => void>();
@@ -117,7 +118,7 @@ export class NodeThread implements Outside {
         onAccepted: (node, bytes, large) => this.#window.accepted(node, bytes, large),
         onWatch: (node) => this.watchNode(node),
         onMalformed: (connectionId, why) => this.#onMalformed(connectionId, why),
-        onNodeUp: (node) => this.#addNode(node),
+        onNodeUp: (node, hasProcesses) => this.#addNode(node, hasProcesses),
         onNodeLost: (node, connectionId) => this.onNodeLost(node, connectionId),
         onQuestion: (question) => answerTo(question, this.#answers),
         onAnswer: (id, answer) => this.#questions.answer(id, answer),
@@ -210,17 +211,18 @@ export class NodeThread implements Outside {
   }
 
   nodes(): readonly Atom[] {
-    return [...this.#nodes];
+    return [...this.#nodes.keys()];
   }
 
   onNodeUp(listener: (node: Atom) => void): () => void {
     this.#upListeners.add(listener);
+    for (const [node, hasProcesses] of this.#nodes) if (hasProcesses) listener(node);
     return () => void this.#upListeners.delete(listener);
   }
 
-  #addNode(node: Atom): void {
-    this.#nodes.add(node);
-    for (const listener of this.#upListeners) listener(node);
+  #addNode(node: Atom, hasProcesses: boolean): void {
+    this.#nodes.set(node, hasProcesses);
+    if (hasProcesses) for (const listener of this.#upListeners) listener(node);
   }
 
   // Threads of isolated processes, and offloaded work
@@ -229,7 +231,7 @@ export class NodeThread implements Outside {
   attach(thread: number, port: MessagePort, table: SharedArrayBuffer): void {
     this.#views[thread] = new Float64Array(table);
     this.mesh.attach(thread, port);
-    if (this.#isSystem) for (const node of this.#nodes) this.mesh.tellUp(thread, node);
+    if (this.#isSystem) for (const [node, hasProcesses] of this.#nodes) this.mesh.tellUp(thread, node, hasProcesses);
   }
 
   isIsolated(pid: Pid): boolean {
@@ -313,9 +315,9 @@ export class NodeThread implements Outside {
     }
   }
 
-  onConnected(node: Atom): void {
-    this.#addNode(node);
-    if (this.#isSystem) for (const thread of this.mesh.threads) this.mesh.tellUp(thread, node);
+  onConnected(node: Atom, hasProcesses: boolean): void {
+    this.#addNode(node, hasProcesses);
+    if (this.#isSystem) for (const thread of this.mesh.threads) this.mesh.tellUp(thread, node, hasProcesses);
   }
 
   /** @param connectionId the connection that ended; 0 when there was none */
@@ -390,6 +392,6 @@ export class NodeThread implements Outside {
     if (thread === this.#options.systemThread) this.#window.lostAll();
     this.#questions.onThreadLost(thread);
     if (thread === this.#options.systemThread)
-      for (const node of new Set([...this.#nodes, ...this.#wanted])) this.onNodeLost(node);
+      for (const node of new Set([...this.nodes(), ...this.#wanted])) this.onNodeLost(node);
   }
 }

@@ -14,7 +14,8 @@
  *   each), the bytes of both;
  * - ACCEPTED and, for large messages, ACCEPTED_LARGE (from the system thread): node name, and how many bytes of what
  *   this thread forwarded to it its connection has taken (32 bits);
- * - WATCH (to the system thread), NODE_UP (from it): node name; NODE_LOST: node name and number of the connection that
+ * - WATCH (to the system thread): node name; NODE_UP (from it): node name, and 1 if it runs processes;
+ * - NODE_LOST: node name and number of the connection that
  *   ended (32 bits); LOSS_SEEN (the answer to that): node name;
  * - MALFORMED (to the system thread): number of the connection (32 bits), then why, as a term;
  * - QUESTION, ANSWER: number of the question (32 bits), then a term.

@@ -72,7 +72,6 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     const { scheduler } = innerOf(self);
     const stop = scheduler.outside.onNodeUp((node) => scheduler.send(self.pid, self.pid, tuple2(NODEUP, node)));
     self.signal.addEventListener('abort', stop);
-    for (const node of scheduler.outside.nodes()) this.#discover(node);
     return Next.ok({ scope: this.#scope });
   }
 

@@ -158,7 +158,8 @@ export class Registry {
   }
 
   /**
-   * Takes away the caller's entries under the key. Fine when there are none.
+   * Takes away the caller's entries under the key. Fine when there are none. It goes through those of the caller or
+   * those of the key, whichever are fewer.
    *
    * ```ts
    * await Registry.unregister('rooms', 'lobby');

@@ -206,7 +206,7 @@ export class GenServer<
 
   /**
    * The response to a request; undefined after `timeoutMs` (default: for ever), and the request is given up. A server
-   * that ends, or whose node is lost, is a response too.
+   * that ends, or whose node is lost, is a response too. Unlike `call` it looks through the whole mailbox.
    *
    * ```ts
    * const response = await GenServer.receiveResponse(id, { timeoutMs: 1000 });

@@ -105,7 +105,8 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * The result of a task of this process.
+   * The result of a task of this process. As in Elixir the whole mailbox is looked through: a server with thousands of
+   * messages waiting had better take results in `handleInfo`.
    *
    * ```ts
    * const price = await Task.await(task, { timeoutMs: 1000 });

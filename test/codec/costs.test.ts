@@ -334,3 +334,10 @@ test('texts that the engine hashes by their length pay for those of that length 
   assert.equal((decodeTerm(texts(1)) as Set<string>).size, 300);
   assert.throws(() => decodeTerm(texts(0)), isBad);
 });
+
+test('a map near the deepest level is not charged as one in a key', () => {
+  let chain: unknown = 'x'.repeat(2_000_000);
+  for (let i = 0; i < 1090; i++) chain = { i, next: chain };
+  const bytes = encodeTerm(chain);
+  assert.equal(Buffer.compare(encodeTerm(decodeTerm(bytes)), bytes), 0);
+});

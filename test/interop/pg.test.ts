@@ -1,6 +1,8 @@
 /** Process groups across our scopes and Erlang's `pg`, with our node hidden (the default) and visible. */
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { test } from 'node:test';
+import { promisify } from 'node:util';
 import { LocalNode, type Self } from '../../runtime/index.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { atom } from '../../runtime/term/atom.ts';
@@ -61,3 +63,15 @@ for (const hidden of [true, false]) {
     await erlang.printed(/^node gone: \[\] \[\]$/m);
   });
 }
+
+test('a scope says nothing to erl_call, which would take that for its answer', async (t) => {
+  if (!hasErlang(t)) return;
+  const port = await freePort();
+  const modules = { groups: { count: async () => (await Pg.getMembers('none')).length } };
+  const node = await LocalNode.start({ name: 'tc@127.0.0.1', cookie, threads: 1, modules, epmd: { port } });
+  t.after(() => node.stop());
+  await Pg.startLink();
+  const args = ['-h', 'c', '-name', node.name, '-c', cookie, '-a', 'groups count []'];
+  const env = { ...process.env, ERL_EPMD_PORT: String(port) };
+  assert.equal((await promisify(execFile)('erl_call', args, { env })).stdout, '0');
+});

@@ -187,3 +187,15 @@ test('a bucket that too few of those who are left run is no quorum:yes', () =>
     await eventually(() => lines.some((line) => line.endsWith(' left')));
     assert.match(lines.find((line) => line.endsWith(' left')) ?? '', /\[quorum:no\] \[cluster:2\/3\]/);
   }));
+
+test('a member that is back with another cookie is not advised to reset by force', () =>
+  withInside(async (cluster) => {
+    await cluster.crash((await startedThree(cluster))[0]);
+    const again = await cluster.start(1, { cookie: 'another' });
+    const waits = (): string => again.status?.waits.join('\n') ?? '';
+    await eventually(() => waits().match(/another cookie/g)?.length === 2);
+    assert.doesNotMatch(waits(), /force/);
+  }));
+
+test('a name with a port is refused', () =>
+  withInside((cluster) => assert.rejects(cluster.start(1, { name: 'n1@127.0.0.1:7001' }), /leave the port out/)));

@@ -333,11 +333,12 @@ for (const [what, argsOf] of Object.entries(STARTS_BY_NAME)) {
     }));
 }
 
-test('nor by having rex pass a message on to it', (t) =>
+test('nor by having rex pass a message on to it, which does not count as that of the node that asks', (t) =>
   withInside(async (cluster) => {
     const [{ node }, stranger] = [await startAlone(cluster), await cluster.stranger('x@127.0.0.1')];
     t.after(() => stranger.stop());
-    const guarded = node.spawn((self) => (guard(self, 'it'), self.receive()), { name: 'guarded' });
+    const messages = (_message: unknown, from: string): boolean => from === stranger.name;
+    const guarded = node.spawn((self) => (guard(self, 'it', { messages }), self.receive()), { name: 'guarded' });
     await stranger.run((self) => {
       self.send(tuple(a('rex'), node.nodeAtom), tuple(self.pid, tuple(a('sbcast'), a('guarded'), 1)));
       return self.receive({ timeoutMs: 20_000 });

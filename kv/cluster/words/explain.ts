@@ -79,6 +79,8 @@ function explainNoQuorum(state: ClusterState, own: Config, connected: readonly N
     return `${advice}, unless others have their seats now: this node learns that when it can save again`;
   const force = 'reset the cluster by force (quorate force-reset)';
   if (needsFolders) return `${advice}, or, if those are lost for good, ${force}`;
+  // they run, and `explainUnreachable` says what helps
+  if (missing.length > 0 && missing.every((name) => unreachableText(state, name) !== null)) return advice;
   return `${advice}; if they run, see what keeps them apart. Only if they are lost for good: ${force}`;
 }
 

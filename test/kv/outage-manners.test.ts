@@ -1,0 +1,95 @@
+/** While the store cannot answer, nothing is guessed, nothing goes on for nobody, and no caller keeps the thread. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { proposerName } from '../../kv/cluster/messages/view.ts';
+import { PaxosKV, Paxtor, Register, type Quorate } from '../../kv/index.ts';
+import { queueOf } from '../../kv/locks/queue.ts';
+import { AGAIN, encodedLockKeyOf, MOVE, WHERE } from '../../kv/singletons/messages.ts';
+import { askRunner } from '../../kv/singletons/runners.ts';
+import { simulate } from '../../kv/testing/index.ts';
+import { GenServer, Supervisor } from '../../supervisors/index.ts';
+import { eventually, PATIENT, withInside, type InsideCluster } from './kit/cluster-inside.ts';
+
+async function alone(cluster: InsideCluster, partitions = 1): Promise<Quorate> {
+  const quorate = await cluster.start(1, { ...PATIENT, clusterSize: 1, buckets: [{ bucket: 'PaxosKV', partitions }] });
+  await quorate.ready();
+  return quorate;
+}
+
+test('a bucket of which a partition is away is not taken for one without partitions', () =>
+  withInside(async (cluster) => {
+    const { node } = await alone(cluster, 4);
+    await node.run(async (self) => {
+      for (let key = 0; key < 40; key++) await Register.set(key, key);
+      const name = proposerName('PaxosKV', 2);
+      const proposer = self.whereis(name) ?? assert.fail();
+      node.scheduler.unregister(name);
+      const listed = await PaxosKV.keys({ strict: true });
+      node.scheduler.register(name, proposer);
+      assert.equal(listed.ok, false);
+    });
+  }));
+
+/** How often it was answered before the event loop had a turn. */
+async function answersInTurn(ask: () => Promise<unknown>): Promise<number> {
+  const turn = { isOver: false };
+  setImmediate(() => (turn.isOver = true));
+  let count = 0;
+  for (; !turn.isOver && count < 20_000; count++) await ask().catch(() => undefined);
+  return count;
+}
+
+const ASKS = [
+  () => PaxosKV.put('k', 1),
+  () => PaxosKV.get('k', { noQuorum: 'retry', timeoutMs: 20 }),
+  () => Register.change('r', () => 1),
+];
+
+test('who asks again at once without a quorum leaves a turn each time', () =>
+  withInside(async (cluster) => {
+    const { node } = await cluster.start(1);
+    for (const ask of ASKS) assert.equal(await node.run(() => answersInTurn(ask)), 1, String(ask));
+  }));
+
+test('answers that need no other node leave a turn now and then', () =>
+  withInside(async (cluster) => {
+    const { node } = await alone(cluster);
+    for (const ask of [...ASKS, () => PaxosKV.get('k', { bucket: 'none' })])
+      assert.ok((await node.run(() => answersInTurn(ask))) < 10_000, String(ask));
+  }));
+
+test('the watch of a prefix that is aborted without a quorum asks no more', () =>
+  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    cluster.crash('n2');
+    cluster.crash('n3');
+    await cluster.advance(10_000);
+    const { exits } = n1.quorate.node.scheduler;
+    const helpersInMinute = async (): Promise<number> => {
+      const before = exits.clean;
+      await cluster.advance(60_000);
+      return exits.clean - before;
+    };
+    const idle = await helpersInMinute();
+    const stop = new AbortController();
+    const watching = n1.run(async () => {
+      for await (const event of PaxosKV.watch({ prefix: 'a' }, { signal: stop.signal })) assert.fail(event.kind);
+    });
+    await cluster.advance(1000);
+    await n1.run(() => stop.abort());
+    await watching;
+    assert.ok((await helpersInMinute()) < idle + 20);
+  }));
+
+test('who stands by for a singleton, and is taken for its runner, says to look again', () =>
+  withInside(async (cluster) => {
+    class Idle extends GenServer<undefined> {}
+    const { node } = await alone(cluster);
+    await node.run(async (self) => {
+      for (let i = 0; i < 2; i++) await Supervisor.startLink({ children: [Paxtor.childSpec('one', Idle.childSpec())] });
+      const queue = (): ReturnType<typeof queueOf> => queueOf(encodedLockKeyOf('test', 'one'), 10_000);
+      await eventually(async () => (await queue()).length === 2);
+      const { pid } = (await queue())[1] ?? assert.fail();
+      for (const question of [WHERE, MOVE]) assert.equal(await askRunner(self, pid, question, 20_000), AGAIN);
+    });
+  }));
