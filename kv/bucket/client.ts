@@ -58,10 +58,11 @@ export function runElsewhere(
   let client: StoreClient | null = null;
   let id = 0;
   let isCancelled = false;
-  withRoute(scheduler, bucket, request.key, (route) => {
+  withRoute(scheduler, bucket, request.key, Math.max(0, request.timeoutMs + GRACE_MS), (route, waitedMs = 0) => {
     if (route === null || isCancelled) return settle(ABSENT);
     client = clientOf(scheduler, bucket, route);
-    id = client.run(request, isCancellable, settle);
+    const rest = waitedMs === 0 ? request : { ...request, timeoutMs: Math.max(0, request.timeoutMs - waitedMs) };
+    id = client.run(rest, isCancellable, settle);
   });
   if (!isCancellable) return NEVER;
   return () => {

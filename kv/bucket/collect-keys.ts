@@ -21,6 +21,9 @@ import { runShielded } from '../server/gate.ts';
 
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;
+const VOTES_MS = 10_000;
+const AGAIN_MS_MIN = 5;
+const AGAIN_MS_MAX = 500;
 
 /**
  * The live keys, decoded, a part at a time; null, and nothing more, when fewer than a quorum of the members answer, of
@@ -64,13 +67,26 @@ async function* streamCells(at: Scheduler, bucket: string, selector: Selector | 
   if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector);
   for (let partition = 0; partition < layout.partitions; partition++) {
     for (let from = 0; from < SHARDS;) {
-      const asked = await askMembers(at, bucket, partition, selector, from);
-      const parts = asked?.parts.flatMap(([, part]) => (part === null ? [] : [part])) ?? [];
-      if (asked === null || parts.length < quorumSize(asked.config.seats)) return yield null;
+      const parts = await askQuorum(at, () => askMembers(at, bucket, partition, selector, from));
+      if (parts === null) return yield null;
       const next = Math.min(...parts.map((part) => part.next));
       yield agreedCells(parts, next);
       from = next;
     }
+  }
+}
+
+/** Those who are there are waited for, as by a read: after each change of the members none votes for a moment. */
+async function askQuorum({ env }: Scheduler, askAll: () => Promise<Asked | null>): Promise<KeysPart[] | null> {
+  const deadlineMs = env.now() + VOTES_MS;
+  for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
+    const asked = await askAll();
+    if (asked === null) return null;
+    const parts = asked.parts.flatMap(([, part]) => (part === null ? [] : [part]));
+    const quorum = quorumSize(asked.config.seats);
+    if (parts.length >= quorum) return parts;
+    if (parts.length + asked.idleCount < quorum || env.now() >= deadlineMs) return null;
+    await new Promise<void>((resolve) => env.setTimer(waitMs, resolve));
   }
 }
 
@@ -125,8 +141,10 @@ export async function collectInstance(
 
 interface Asked {
   readonly config: Config;
-  /** Null: it is not connected, or does not answer. */
+  /** Null: it is not connected, does not answer, or does not vote. */
   readonly parts: readonly (readonly [NodeName, KeysPart | null])[];
+  /** How many have said that they do not vote. */
+  readonly idleCount: number;
 }
 
 async function askMembers(
@@ -140,19 +158,25 @@ async function askMembers(
   const view = await ask(at, (self) => ProposerServer.call(proposer, { kind: 'view' }, { self }));
   const config = view?.configs.at(-1);
   if (!view || config === undefined) return null;
+  let idleCount = 0;
   const askMember = async (member: Incarnation): Promise<readonly [NodeName, KeysPart | null]> => {
     const { name } = member;
     if (!view.present.some((p) => sameIncarnation(p, member))) return [name, null];
     const acceptor = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(name));
-    const answer = await ask(at, (self) => {
-      if (view.isForeign !== true || selector?.kind !== 'key')
-        return AcceptorServer.call(acceptor, { kind: 'keys', selector, from }, { self, timeoutMs: PART_MS });
+    const answer = await ask(at, async (self) => {
+      if (view.isForeign !== true || selector?.kind !== 'key') {
+        const wish = { kind: 'keys', selector, from, epoch: config.epoch } as const;
+        const part = await AcceptorServer.call(acceptor, wish, { self, timeoutMs: PART_MS });
+        if (part === null) idleCount += 1;
+        return part;
+      }
       const request = { kind: 'held', member: name, key: selector.key } as const;
       return ProposerServer.call(proposer, request, { self, timeoutMs: FOREIGN_MS });
     });
     return [name, answer === null ? null : readPart(answer)];
   };
-  return { config, parts: await Promise.all(config.members.map(askMember)) };
+  const parts = await Promise.all(config.members.map(askMember));
+  return { config, parts, idleCount };
 }
 
 /** From a process of its own: a process waits for one answer at a time. Null: there is none. */

@@ -29,15 +29,29 @@ const known: WeakMap<Scheduler, Map<string, Known>> = new WeakMap();
 
 /**
  * Calls `take` with the way to the key's proposer, or null when this node does not run it; at once except for a
- * thread's first time.
+ * thread's first time. Null also when that takes longer than `timeoutMs`.
  */
-export function withRoute(at: Scheduler, bucket: string, key: Key, take: (route: Route | null) => void): void {
+export function withRoute(
+  at: Scheduler,
+  bucket: string,
+  key: Key,
+  timeoutMs: number,
+  take: (route: Route | null, waitedMs?: number) => void,
+): void {
   const first = at.whereis(proposerName(bucket));
   if (first === undefined) return take(null);
   const about = knownOf(at, bucket, first);
   if (about.partitions > 0) return take(routeTo(at, bucket, key, about));
   about.asking ??= ask(at, about);
-  void about.asking.then(() => take(about.partitions > 0 ? routeTo(at, bucket, key, about) : null));
+  const sinceMs = at.env.now();
+  let isTaken = false;
+  const end = (): void => {
+    timer.cancel();
+    if (!isTaken) take(about.partitions > 0 ? routeTo(at, bucket, key, about) : null, at.env.now() - sinceMs);
+    isTaken = true;
+  };
+  const timer = at.env.setTimer(timeoutMs, end, true);
+  void about.asking.then(end);
 }
 
 function routeTo(at: Scheduler, bucket: string, key: Key, { first, partitions }: Known): Route | null {

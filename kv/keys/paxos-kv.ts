@@ -136,7 +136,7 @@ function node<D = never>(
 }
 
 /**
- * The keys of a bucket, asked of all its members that are connected; with `prefix` those that begin so, as for `watch`,
+ * The keys of a bucket, asked of all its members that vote; with `prefix` those that begin so, as for `watch`,
  * with `limit` so many at most. Empty also without a quorum or such a bucket, unless `strict`: the result says so.
  * Wrong options reject with `invalid_value`, and more keys than are listed within `timeoutMs`, if that is given, with
  * `timeout`; with `strict` these are the result. Of very many keys use `scan`.
@@ -198,14 +198,13 @@ function scan(options: ScanOptions = {}): AsyncGenerator<unknown, void> {
 }
 
 async function* scanFrom(at: Scheduler, bucket: string, options: ScanOptions): AsyncGenerator<unknown, void> {
-  const assertWanted = (): void => {
-    if (options.signal?.aborted === true) throw aborted('not-applied');
-  };
-  for await (const part of partsOf(at, options)) {
-    assertWanted();
+  for (const parts = partsOf(at, options); ;) {
+    const next = await within(parts.next(), at.env, Infinity, options.signal);
+    if (next?.done === true) return;
+    const part = next?.value ?? null;
     if (part === null) throw isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket);
     for (const key of part) {
-      assertWanted();
+      if (options.signal?.aborted === true) throw aborted('not-applied');
       yield key;
     }
   }

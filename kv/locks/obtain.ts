@@ -3,6 +3,7 @@ import { onAbort } from '../../runtime/on-abort.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { StoreError } from '../errors.ts';
+import { refuseNextTurn } from '../operations/in-turn.ts';
 import { asOperation } from '../operations/run-request.ts';
 import type { TicketHold } from './hold.ts';
 import { askForLock, type Asked, type Wanted } from './lock-client.ts';
@@ -20,7 +21,8 @@ export function obtain(
   wanted: Wanted,
   ask = (): Asked => askForLock(of, at, wanted),
 ): Promise<TicketHold | null> {
-  return asOperation(LOCK_BUCKET, 'lock', wanted.key, () => waitFor(of, at, wait, wanted.key, ask));
+  const hold = asOperation(LOCK_BUCKET, 'lock', wanted.key, () => waitFor(of, at, wait, wanted.key, ask));
+  return wanted.manner === 'ifAvailable' ? hold.catch((error: unknown) => refuseNextTurn(at.env, error)) : hold;
 }
 
 /** Waits no longer than that for what was asked for. Rejects with `timeout` and `aborted`. */

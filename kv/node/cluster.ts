@@ -140,7 +140,7 @@ async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
     }
     throw new QuorateError(
       'no_cluster',
-      'no cluster service runs on this node: start it with startQuorate, or Cluster.childSpec in a supervisor',
+      'no cluster service runs on this node: start it with startQuorate, or Cluster.childSpec in a supervisor; if that was done, it is being restarted',
     );
   }
 }

@@ -1,4 +1,5 @@
 /** Waiting until a node does all that it is there for: what a rolling restart waits for before the next node. */
+import { hasCode } from '../../runtime/errors.ts';
 import { Cluster } from './cluster.ts';
 import { isSettled, mergingNodes } from './health.ts';
 import { StoreError } from '../errors.ts';
@@ -26,7 +27,11 @@ export async function whenReady(buckets: readonly string[], options: WaitOptions
       const timeoutMs = Math.max(leastMs, deadline - env.now());
       await waitForBucket(bucket, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
     }
-    const status = await Cluster.status();
+    // its thread may stand still for longer than a call waits
+    const status = await Cluster.status().catch((error: unknown) => {
+      if (!hasCode(error, 'timeout') || env.now() >= deadline) throw error;
+    });
+    if (status === undefined) continue;
     const merging = mergingNodes(status).map(({ name }) => name);
     if (isSettled(status) && !merging.includes(status.node))
       return { role: status.members.includes(status.node) ? 'member' : 'client' };

@@ -7,22 +7,17 @@
 import { describeCopies } from '../../runtime/copies.ts';
 import type { Env } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
-import { scheduler } from '../../runtime/node/default.ts';
+import { presentEnv, scheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { isBucketHere, runElsewhere, type Cancel } from '../bucket/client.ts';
 import { localOf } from '../bucket/local.ts';
 import type { LocalProposer } from '../bucket/partition.ts';
-import {
-  createOperationOf,
-  type LocalRequest,
-  type OperationRequest,
-  type Settle,
-  type Settled,
-} from '../bucket/requests.ts';
+import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../bucket/requests.ts';
 import { aborted, noBucket, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { decodeKey } from '../key.ts';
+import { inTurn, refuseNextTurn } from './in-turn.ts';
 import type { CommonOptions } from './kv-options.ts';
 import type { Key } from '../paxos/messages.ts';
 import { failureOf, isDone, type Style } from './results.ts';
@@ -69,7 +64,7 @@ function runUnseen<T>(bucket: string, request: OperationRequest, options: Common
   try {
     at = presentScheduler();
   } catch (error) {
-    return inStyle(Promise.reject(error as Error), style, options);
+    return inStyle(refuseNextTurn(presentEnv(), error), style, options);
   }
   if (options.noQuorum === 'retry' || options.signal !== undefined)
     return inStyle(runPatiently(at, bucket, request, options, style), style, options);
@@ -124,15 +119,6 @@ export async function runHere<T>(
     if (settled.kind !== 'no_quorum' || options.noQuorum !== 'retry') return finish(settled, bucket, options, style);
     await pauseBefore(deadline, RETRY_MS, env, options.signal, () => noQuorumInTime(bucket));
   }
-}
-
-/**
- * An answer counts as a hand-over of the scheduler: it may need no I/O, and who asks in a loop would keep the thread
- * for ever. Without a quorum it always waits a turn, since only I/O brings one back.
- */
-function inTurn(at: Scheduler, settled: Settled, settle: Settle): void {
-  if (settled.kind !== 'no_quorum' && at.spendTurn()) settle(settled);
-  else at.env.yieldTurn(() => settle(settled));
 }
 
 function finish<T>(outcome: Finished, bucket: string, options: CommonOptions, { answer, refuse }: Style<T>): T {
@@ -213,7 +199,10 @@ async function runPatiently<T>(
     const settled = await runOnce(at, bucket, { ...request, timeoutMs: deadline - env.now() }, signal);
     if (settled.kind === 'ended') {
       wasHere ||= settled.wasHere;
-      if (!isBucketHere(at, bucket)) throw wasHere ? stopped(bucket, 'not-applied') : noBucket(bucket);
+      if (!isBucketHere(at, bucket)) {
+        if (wasHere) throw stopped(bucket, 'not-applied');
+        return refuseNextTurn(env, noBucket(bucket));
+      }
       await pauseBefore(deadline, RESTART_MS, env, signal, () => restarting(bucket));
     } else if (settled.kind === 'lost') return explainLoss(at, bucket);
     else if (settled.kind === 'no_quorum' && options.noQuorum === 'retry') {
@@ -230,7 +219,7 @@ async function pauseBefore(
   signal: AbortSignal | undefined,
   tooLate: () => StoreError,
 ): Promise<void> {
-  if (env.now() + ms > deadline) throw tooLate();
+  if (env.now() + ms > deadline) return refuseNextTurn(env, tooLate());
   await pause(env, ms, signal);
 }
 
@@ -250,7 +239,7 @@ function runOnce(
     });
     const settle = (settled: Settled): void => {
       unlisten();
-      if (signal?.aborted !== true) return inTurn(at, settled, resolve);
+      if (signal?.aborted !== true) return resolve(settled);
       if (settled.kind === 'no_quorum' || settled.kind === 'ended') reject(aborted('not-applied'));
       else if (settled.kind === 'unknown' || settled.kind === 'lost') reject(aborted('unknown'));
       else resolve(settled);
@@ -279,7 +268,7 @@ function runOn(
 }
 
 function restarting(bucket: string): StoreError {
-  const message = `bucket ${bucket}: its proposer on this node ended and was not back in time; nothing was done`;
+  const message = `bucket ${bucket}: its proposer on this node ended or stands still, and was not back in time; nothing was done`;
   return new StoreError('timeout', 'not-applied', message);
 }
 

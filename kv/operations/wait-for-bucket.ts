@@ -1,14 +1,18 @@
 /** Waiting until a bucket of this node works. */
 import { hasStopped } from '../../runtime/node/default.ts';
 import type { Atom } from '../../runtime/term/atom.ts';
+import { isBucketHere } from '../bucket/client.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { probeKeys, readiness } from '../bucket/routes.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
 import type { Style } from './results.ts';
 import { pause, presentScheduler, RETRY_MS, runRequest } from './run-request.ts';
+import { within } from './within.ts';
 
 const PROBE_MS = 500;
+/** So long the thread of the bucket has to say what it waits for, however short the time is. */
+const ANSWER_MS = 1000;
 const FIRST_PAUSE_MS = 2;
 const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
 
@@ -32,12 +36,14 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
   const deadline = env.now() + timeoutMs;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(RETRY_MS, 1.5 * pauseMs)) {
     if (signal?.aborted === true) throw aborted('not-applied');
-    const state = await readiness(at, name);
+    const state = await within(readiness(at, name), env, Math.max(ANSWER_MS, deadline - env.now()), signal);
     const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(PROBE_MS, deadline - env.now());
     if (state?.isReady === true && (await isAnswered(name, state.partitions, probeMs, signal))) return;
     if (env.now() >= deadline) {
-      const why =
-        state === null ? `this node does not run bucket ${name}` : (state.waits ?? 'no quorum of its members answers');
+      const silent = isBucketHere(at, name)
+        ? 'it is being restarted here, or its thread stands still'
+        : `this node does not run bucket ${name}`;
+      const why = state === null ? silent : (state.waits ?? 'no quorum of its members answers');
       throw new StoreError('timeout', 'not-applied', `bucket ${name} was not up in time: ${why}`);
     }
     await pause(env, pauseMs, signal);

@@ -155,8 +155,8 @@ export function lookup(given: ViaName): Promise<Pid | undefined> {
  * const pid = await Paxtor.move(Paxtor.name('visits', Counter));
  * ```
  *
- * Resolves to the present process when no other node can run it (for an eager one: stands by), and starts one when
- * there is none. Rejects as a use of the name does.
+ * Resolves to the present process when no other node says within a second that it can run it (for an eager one: stands
+ * by), and starts one when there is none. Rejects as a use of the name does.
  */
 export function move(given: ViaName): Promise<Pid> {
   const named = namedOf('Paxtor.move', given);

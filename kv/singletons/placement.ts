@@ -14,6 +14,7 @@ import type { Job } from './spec.ts';
 /**
  * `local`: where it is first used. `hash`: the same node for a key as long as the same nodes can run it. A function
  * chooses among the names of these nodes. Default: of two nodes drawn at random the one that runs fewer singletons.
+ * A node that does not answer within a second is left out.
  */
 export type SingletonPlacement =
   'local' | 'hash' | ((nodes: readonly string[], key: unknown) => string | Promise<string>);

@@ -76,7 +76,8 @@ function register(of: string, exported: string, server: RunnableClass): void {
   if (known !== undefined && known !== server) {
     // a program that is reloaded without ending, as by Next.js, has its classes again: the newest counts
     const isReloaded = ['development', 'test'].includes(process.env['NODE_ENV'] ?? '') && !former.has(server);
-    const text = `${of}: there are two classes ${exported === '' ? 'without a name' : `called ${exported}`}: give one of them another name, static exported = '...'`;
+    const which = exported === '' ? 'without a name' : `called ${exported}`;
+    const text = `${of}: there are two classes ${which}: give one of them another name, static exported = '...'`;
     if (!isReloaded) throw new StoreError('invalid_value', 'not-applied', text);
     former.add(known);
   }

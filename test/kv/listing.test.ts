@@ -5,10 +5,11 @@ import fc from 'fast-check';
 import { Feed, Learned } from '../../kv/bucket/learner/learner.ts';
 import { Lister, PART_MS, readPart } from '../../kv/bucket/listing.ts';
 import { Prefixes, selectsOf, type Selector } from '../../kv/bucket/selector.ts';
-import { PaxosKV } from '../../kv/index.ts';
+import { PaxosKV, Register } from '../../kv/index.ts';
 import { encodeKey } from '../../kv/key.ts';
 import { NOTHING_HELD } from '../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../kv/paxos/messages.ts';
+import { simulate } from '../../kv/testing/index.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { atom, tuple } from '../../runtime/index.ts';
 import { GEN_CALL } from '../../runtime/process/message.ts';
@@ -115,3 +116,28 @@ test('a thousand watches of a prefix each get what is there', () =>
       assert.deepEqual(new Set(events.map(({ value }) => value?.kind)), new Set(['value']));
     });
   }));
+
+for (const nodes of [3, 5])
+  test(`while one of ${nodes} members after the other merges, every list has all keys and no ended one`, () =>
+    simulate({ nodes, seeds: 3, latencyMs: [1, 20] }, async (cluster) => {
+      const [n1, ...others] = cluster.nodes;
+      const keys = Array.from({ length: 10 }, (_, i) => `k${i}`);
+      await n1.run(() => Promise.all(keys.map((key, i) => (i < 5 ? PaxosKV.put(key, 1) : Register.set(key, 1)))));
+      await n1.run(() => Register.set('ended', 1).then(() => Register.delete('ended')));
+      const seen = new Set<string>();
+      const stop = new AbortController();
+      const listing = n1.run(async (self) => {
+        while (!stop.signal.aborted) {
+          seen.add((await PaxosKV.keys()).sort().join());
+          await self.receive({ timeoutMs: 1, otherwise: null });
+        }
+      });
+      for (const other of others) {
+        if (cluster.random() < 0.5) cluster.crash(other);
+        else await cluster.stop(other);
+        await cluster.restart(other);
+      }
+      stop.abort();
+      await listing;
+      assert.deepEqual([...seen], [keys.join()]);
+    }));

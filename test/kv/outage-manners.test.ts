@@ -2,12 +2,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { proposerName } from '../../kv/cluster/messages/view.ts';
-import { PaxosKV, Paxtor, Register, type Quorate } from '../../kv/index.ts';
+import { PaxosKV, Paxtor, Register, startQuorate, waitForBucket, type Quorate } from '../../kv/index.ts';
 import { queueOf } from '../../kv/locks/queue.ts';
+import { within } from '../../kv/operations/within.ts';
 import { AGAIN, encodedLockKeyOf, MOVE, WHERE } from '../../kv/singletons/messages.ts';
 import { askRunner } from '../../kv/singletons/runners.ts';
 import { simulate } from '../../kv/testing/index.ts';
-import { GenServer, Supervisor } from '../../supervisors/index.ts';
+import { realEnv } from '../../runtime/env.ts';
+import { GenServer, resume, Supervisor, suspend } from '../../supervisors/index.ts';
+import { freePort } from '../kit/ports.ts';
 import { eventually, PATIENT, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 
 async function alone(cluster: InsideCluster, partitions = 1): Promise<Quorate> {
@@ -48,15 +51,56 @@ const ASKS = [
 test('who asks again at once without a quorum leaves a turn each time', () =>
   withInside(async (cluster) => {
     const { node } = await cluster.start(1);
-    for (const ask of ASKS) assert.equal(await node.run(() => answersInTurn(ask)), 1, String(ask));
+    const refused = [
+      () => Paxtor.withLock('l', { ifAvailable: true }, () => 1),
+      () => PaxosKV.get('k', { bucket: 'none' }),
+    ];
+    for (const ask of [...ASKS, ...refused]) assert.equal(await node.run(() => answersInTurn(ask)), 1, String(ask));
+    await cluster.end();
+    assert.equal(await answersInTurn(() => PaxosKV.put('k', 1)), 1);
   }));
 
 test('answers that need no other node leave a turn now and then', () =>
   withInside(async (cluster) => {
     const { node } = await alone(cluster);
-    for (const ask of [...ASKS, () => PaxosKV.get('k', { bucket: 'none' })])
-      assert.ok((await node.run(() => answersInTurn(ask))) < 10_000, String(ask));
+    for (const ask of ASKS) assert.ok((await node.run(() => answersInTurn(ask))) < 10_000, String(ask));
   }));
+
+test('an answer that waits for the next turn is not overtaken', () =>
+  withInside(async (cluster) => {
+    const { node } = await alone(cluster);
+    let last = 0;
+    const count = async (isPausing: boolean): Promise<void> => {
+      while (last < 20_000) {
+        assert.equal(await Register.change<number>('n', (n) => (n ?? 0) + 1), ++last);
+        if (isPausing) await new Promise(setImmediate);
+      }
+    };
+    await node.run(() => Promise.all([true, false, false].map(count)));
+  }));
+
+test('timeouts and signals hold while the thread of the store stands still', async (t) => {
+  const epmd = { port: await freePort() };
+  const own = { clusterSize: 1, stateDir: null, bootstrap: 'new', threads: 1, logger: false } as const;
+  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'still', epmd, ...own });
+  t.after(() => quorate.stop());
+  await quorate.node.run(async (self) => {
+    // not yet asked from this thread, which has to learn the number of partitions first
+    const proposer = self.whereis(proposerName('PaxosKV')) ?? assert.fail();
+    await suspend(proposer);
+    const signal = AbortSignal.timeout(50);
+    const all = Promise.all([
+      PaxosKV.put('k', 1, { timeoutMs: 50 }).then((result) => assert.equal(!result.ok && result.error, 'timeout')),
+      assert.rejects(waitForBucket('PaxosKV', { timeoutMs: 50 }), /stands still/),
+      assert.rejects(waitForBucket('PaxosKV', { signal }), { code: 'aborted' }),
+      assert.rejects(PaxosKV.scan({ signal }).next(), { code: 'aborted' }),
+    ]);
+    // sooner than a call gives up
+    const inTime = await within(all, realEnv, 4500);
+    await resume(proposer);
+    assert.notEqual(inTime, null);
+  });
+});
 
 test('the watch of a prefix that is aborted without a quorum asks no more', () =>
   simulate({ nodes: 3, seeds: 1 }, async (cluster) => {

@@ -20,7 +20,7 @@ import {
 } from '../../../supervisors/index.ts';
 import { noteClosing } from '../disk/closing.ts';
 import type { Taken } from '../../server/gate.ts';
-import { isCount, orNull, union, type Shape } from '../../server/shape.ts';
+import { isCount, optional, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { AcceptorEngine } from './acceptor-engine.ts';
 import { Attachment } from '../attach.ts';
@@ -51,11 +51,12 @@ const PART_ENTRIES = 2000;
 
 /**
  * What this acceptor holds, without values: a part of it (`from`: the first shard) with the number of the next shard in
- * front, or the one key that is selected.
+ * front, or the one key that is selected. A part is as a vote: null unless the member votes (in `epoch`, if
+ * given), since one that merges has only some of what was chosen.
  */
 export type AcceptorCall = Call<
-  { readonly kind: 'keys'; readonly selector: Selector | null; readonly from: number },
-  Uint8Array
+  { readonly kind: 'keys'; readonly selector: Selector | null; readonly from: number; readonly epoch?: number },
+  Uint8Array | null
 >;
 
 /**
@@ -72,7 +73,7 @@ function dropTable(shared: Needs<'bucket' | 'partition' | 'boot' | 'table'>, sel
   throw new QuorateError('table_lost', `bucket ${shared.bucket}: the table of partition ${shared.partition} is lost`);
 }
 
-const isCall: Shape = union({ keys: { selector: orNull(isSelector), from: isCount } });
+const isCall: Shape = union({ keys: { selector: orNull(isSelector), from: isCount, epoch: optional(isCount) } });
 
 export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Partition> {
   protected override readonly asks: Shape = isCall;
@@ -137,19 +138,25 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     self.spawn(catchUp(this.#shared, config, { keys: keys as KeyTable, isOver, fetch }));
   }
 
-  protected override onCall({ selector, from }: RequestOf<AcceptorCall>, asker: From): CallResult<null, Uint8Array> {
-    const keys = this.#engine.core.keys as KeyTable;
+  protected override onCall(
+    { selector, from, epoch }: RequestOf<AcceptorCall>,
+    asker: From,
+  ): CallResult<null, Uint8Array | null> {
+    const { core } = this.#engine;
     if (selector?.kind === 'key') {
-      const entry = keys.get(selector.key);
+      const entry = core.keys.get(selector.key);
       const entries = entry === undefined ? [] : [[selector.key, entry] as const];
       return Next.reply(writePart({ next: SHARDS, entries }, selector), null);
     }
     const { self } = this;
+    const asked = epoch ?? core.epoch;
+    const votes = (): boolean => core.active && core.epoch === asked;
+    if (!votes()) return Next.reply(null, null);
     this.#lister
       .ask(
         from,
         selector?.prefix ?? null,
-        (part) => void (self.signal.aborted || GenServer.reply(asker, part, { self })),
+        (part) => void (self.signal.aborted || GenServer.reply(asker, votes() ? part : null, { self })),
       )
       // as if it had been thrown here
       .catch((error: unknown) => void (self.signal.aborted || self.exit(self.pid, error)));

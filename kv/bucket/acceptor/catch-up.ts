@@ -64,6 +64,7 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
     for (let from = 0; from < SHARDS && !missing.isOver();) {
       const request = { kind: 'keys', selector: null, from } as const;
       const answer = await GenServer.call(acceptor, request, { self, timeoutMs: ANSWER_MS });
+      if (answer === null) return false;
       const { next, entries } = readPart(answer);
       for (const [i, [key, theirs]] of entries.entries()) {
         if ((i + 1) % ENTRIES_A_TURN === 0) await self.receive({ timeoutMs: 1, otherwise: null });

@@ -3,6 +3,7 @@
  * it surely is, and not when their time is up.
  */
 import { KeyMap } from '../../key-map.ts';
+import { hasQuorum } from '../../paxos/attempt.ts';
 import { isLower } from '../../paxos/ballot.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { Operation } from '../../paxos/operation.ts';
@@ -33,7 +34,7 @@ export class Overtaken {
   /** The one that can ask again now; it is no longer here then. */
   take(key: Key): Operation | null {
     const operation = this.#operations.get(key);
-    if (operation === undefined || !this.#isDecided(operation)) return null;
+    if (operation === undefined || !hasQuorum(this.#core) || !this.#isDecided(operation)) return null;
     this.#operations.delete(key);
     this.#woken.add(operation);
     return operation.phase === 'waiting' ? operation : null;

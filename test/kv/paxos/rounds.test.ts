@@ -111,7 +111,7 @@ describe('the tutorial cases', () => {
     assert.equal(resultOf(cluster.outcomeOf(y)), 'y');
   });
 
-  it('the loser is not woken early without a quorum: it would back off and be woken without end', () => {
+  it('the loser is not woken early without a quorum, nor twice: it would back off and be woken without end', () => {
     const cluster = new SmallCluster(3);
     const x = cluster.start(0, createPut('k', 'x', null));
     cluster.drop(to(0, 1, 2));
@@ -123,6 +123,8 @@ describe('the tutorial cases', () => {
     assert.equal(overtaken.take('k'), null);
     proposer.connected = 0b011;
     assert.equal(overtaken.take('k'), x);
+    overtaken.add(x);
+    assert.equal(overtaken.take('k'), null);
   });
 });
 
