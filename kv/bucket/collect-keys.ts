@@ -1,4 +1,5 @@
 /** The live keys of a bucket, merged from what its connected members hold. */
+import type { TimerHandle } from '../../runtime/env.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -11,17 +12,21 @@ import { joined } from '../paxos/entries.ts';
 import type { Cell, Config, Entry, Incarnation, Key, NodeName } from '../paxos/messages.ts';
 import { choice, quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
+import { runElsewhere } from './client.ts';
+import type { Settled } from './requests.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import { isNoAnswer, layoutOf } from './routes.ts';
 import type { Selector } from './selector.ts';
 import type { Names } from './partition.ts';
 import { SHARDS, shardAt } from './memory/sealed-table.ts';
-import { PART_MS, readPart, type KeysPart } from './listing.ts';
+import { headOf, isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { runShielded } from '../server/gate.ts';
 
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;
 const VOTES_MS = 10_000;
+const READS_AT_ONCE = 64;
+const SLOWEST_MS = 100;
 const AGAIN_MS_MIN = 5;
 const AGAIN_MS_MAX = 500;
 
@@ -55,11 +60,19 @@ export async function collectCells(
 }
 
 type Cells = (readonly [Key, Cell])[];
+/** Null: it is disputed. */
+type Newest = (readonly [Key, Cell | null])[];
+
+/** By a quorum, at least. */
+interface Told {
+  readonly config: Config;
+  readonly parts: readonly KeysPart[];
+}
 
 /**
  * The cells of the selected keys (null: of all) as far as a quorum of the members agrees on them now, without values,
- * of their lifetimes only the queues of locks, and of their histories only the newest change. What is not settled yet
- * may turn out otherwise. Null, and nothing more, without a quorum.
+ * of their lifetimes only the queues of locks, and of their histories only the newest change. Where they differ on
+ * whether a key is live it is read; the rest may turn out otherwise. Null, and nothing more, without a quorum.
  */
 async function* streamCells(at: Scheduler, bucket: string, selector: Selector | null): AsyncGenerator<Cells | null> {
   const layout = await layoutOf(at, bucket);
@@ -67,24 +80,26 @@ async function* streamCells(at: Scheduler, bucket: string, selector: Selector | 
   if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector);
   for (let partition = 0; partition < layout.partitions; partition++) {
     for (let from = 0; from < SHARDS;) {
-      const parts = await askQuorum(at, () => askMembers(at, bucket, partition, selector, from));
-      if (parts === null) return yield null;
-      const next = Math.min(...parts.map((part) => part.next));
-      yield agreedCells(parts, next);
+      const told = await askQuorum(at, () => askMembers(at, bucket, partition, selector, from));
+      if (told === null) return yield null;
+      const next = Math.min(...told.parts.map((part) => part.next));
+      const cells = await settle(at, bucket, newestCells(told, next));
+      if (cells === null) return yield null;
+      yield cells;
       from = next;
     }
   }
 }
 
 /** Those who are there are waited for, as by a read: after each change of the members none votes for a moment. */
-async function askQuorum({ env }: Scheduler, askAll: () => Promise<Asked | null>): Promise<KeysPart[] | null> {
+async function askQuorum({ env }: Scheduler, askAll: () => Promise<Asked | null>): Promise<Told | null> {
   const deadlineMs = env.now() + VOTES_MS;
   for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
     const asked = await askAll();
     if (asked === null) return null;
     const parts = asked.parts.flatMap(([, part]) => (part === null ? [] : [part]));
     const quorum = quorumSize(asked.config.seats);
-    if (parts.length >= quorum) return parts;
+    if (parts.length >= quorum) return { config: asked.config, parts };
     if (parts.length + asked.idleCount < quorum || env.now() >= deadlineMs) return null;
     await new Promise<void>((resolve) => env.setTimer(waitMs, resolve));
   }
@@ -109,18 +124,37 @@ async function* streamForeign(at: Scheduler, bucket: string, selector: Selector 
     if (keys.length === 0) continue;
     const agreed = await agreedOn(keys);
     if (agreed === null) return yield null;
-    yield readPart(agreed).entries.map(([key, { cell }]) => [key, cell as Cell]);
+    const newest = readPart(agreed).entries.map(([key, { cell, chosen }]) => [key, chosen ? cell : null] as const);
+    const cells = await settle(at, bucket, newest);
+    if (cells === null) return yield null;
+    yield cells;
   }
 }
 
 /** Of what the members told: those below the shard from which not all have. */
-function agreedCells(parts: readonly KeysPart[], end: number): Cells {
-  const found: Cells = [];
+function newestCells({ parts, config }: Told, end: number): Newest {
+  const found: Newest = [];
   for (const [key, held] of joined(parts.map(({ entries }) => entries))) {
-    const chosen = held !== null && shardAt(key) < end ? choice(held) : null;
-    if (chosen !== null) found.push([key, chosen.cell]);
+    if (held === null || shardAt(key) >= end) continue;
+    const newest = choice(held);
+    if (newest !== null) found.push([key, isDisputed(newest, held, config) ? null : newest.cell]);
   }
   return found;
+}
+
+/** Reads those that are disputed, which decides them. Null: there is no quorum for that. */
+async function settle(at: Scheduler, bucket: string, newest: Newest): Promise<Cells | null> {
+  const cells = newest.filter((one): one is Cells[number] => one[1] !== null);
+  const disputed = newest.filter(([, cell]) => cell === null).map(([key]) => key);
+  const read = async (key: Key): Promise<boolean> => {
+    const request = { kind: 'get', key, timeoutMs: VOTES_MS } as const;
+    const settled = await new Promise<Settled>((resolve) => runElsewhere(at, bucket, request, false, resolve));
+    if (settled.kind === 'ok' && settled.cell !== null) cells.push([key, headOf(settled.cell)]);
+    return settled.kind === 'ok';
+  };
+  while (disputed.length > 0)
+    if ((await Promise.all(disputed.splice(-READS_AT_ONCE).map(read))).includes(false)) return null;
+  return cells;
 }
 
 /**
@@ -139,10 +173,12 @@ export async function collectInstance(
   return new Map(asked.parts.map(([name, part]) => [name, part === null ? null : part.entries[0]?.[1]]));
 }
 
+/** Null: it is not connected, does not answer, or does not vote. */
+type Said = readonly [NodeName, KeysPart | null];
+
 interface Asked {
   readonly config: Config;
-  /** Null: it is not connected, does not answer, or does not vote. */
-  readonly parts: readonly (readonly [NodeName, KeysPart | null])[];
+  readonly parts: readonly Said[];
   /** How many have said that they do not vote. */
   readonly idleCount: number;
 }
@@ -159,7 +195,7 @@ async function askMembers(
   const config = view?.configs.at(-1);
   if (!view || config === undefined) return null;
   let idleCount = 0;
-  const askMember = async (member: Incarnation): Promise<readonly [NodeName, KeysPart | null]> => {
+  const askMember = async (member: Incarnation): Promise<Said> => {
     const { name } = member;
     if (!view.present.some((p) => sameIncarnation(p, member))) return [name, null];
     const acceptor = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(name));
@@ -175,8 +211,24 @@ async function askMembers(
     });
     return [name, answer === null ? null : readPart(answer)];
   };
-  const parts = await Promise.all(config.members.map(askMember));
+  const enough = selector?.kind === 'key' ? Infinity : quorumSize(config.seats);
+  const parts = await allOrEnough(at, config.members.map(askMember), enough);
   return { config, parts, idleCount };
+}
+
+/** A member that stands still must not take up the time of who has a quorum without it. */
+function allOrEnough({ env }: Scheduler, asked: readonly Promise<Said>[], enough: number): Promise<readonly Said[]> {
+  return new Promise((resolve, reject) => {
+    const said: Said[] = [];
+    let timer: TimerHandle | undefined;
+    const note = (one: Said): Said => {
+      if (one[1] !== null && said.push(one) === enough) timer = env.setTimer(SLOWEST_MS, () => resolve([...said]));
+      return one;
+    };
+    Promise.all(asked.map((one) => one.then(note)))
+      .finally(() => timer?.cancel())
+      .then(resolve, reject);
+  });
 }
 
 /** From a process of its own: a process waits for one answer at a time. Null: there is none. */

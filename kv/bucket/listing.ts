@@ -1,6 +1,7 @@
 /** What a member says of its keys to whoever lists them: everything but the values. */
 import type { Env } from '../../runtime/env.ts';
-import type { Cell, Key, KeyedEntry } from '../paxos/messages.ts';
+import type { Cell, Config, Holding, Key, KeyedEntry } from '../paxos/messages.ts';
+import { knownChosen, type Choice } from '../paxos/quorum.ts';
 import { readEntries, writeEntry } from './entry-fields.ts';
 import { fieldsOf, readAll, readCount, writeCount } from './fields.ts';
 import { bodyOf, commonPart, selectsOf, type Selector } from './selector.ts';
@@ -22,6 +23,11 @@ export function writePart({ next, entries }: KeysPart, selector: Selector | null
       writeEntry(writer, key, { promised, acceptedAt, fast, cell: headOf(cell), chosen, acceptedEpoch, floorBefore });
     }
   });
+}
+
+/** Whether the key is there. The newest acceptance may be that of a single member, and never be chosen. */
+export function isDisputed(newest: Choice, held: readonly Holding[], config: Config): boolean {
+  return held.some(({ cell }) => (cell?.live === true) !== newest.cell.live) && !knownChosen(newest, held, config);
 }
 
 /** A part of a large table is thousands of entries: so many of them are looked at in one turn. */
@@ -131,7 +137,7 @@ function bytesOf(selector: Selector | null): number {
 }
 
 /** Spelt out, as above: on Node 20 the spreads took longer than all the rest. */
-function headOf({ live, once, created, bind, history, historyCut, guard }: Cell): Cell {
+export function headOf({ live, once, created, bind, history, historyCut, guard }: Cell): Cell {
   const queue = bind?.tickets === undefined ? null : bind;
   const head = { live, once, value: null, created, bind: queue, history: history.slice(0, 1), historyCut };
   return guard === undefined ? head : { ...head, guard };

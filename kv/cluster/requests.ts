@@ -111,7 +111,7 @@ function isGoodbye({ isStopping, peers, settings }: ClusterState, { request }: O
 
 /** The next step for the oldest request of an operator; null when there is none, or it cannot be taken now. */
 export function requestedStep(state: ClusterState, own: Config): ConfigStep | null {
-  const open = state.requests.find(({ request }) => request.kind !== 'leave');
+  const open = state.requests.find(({ request }) => request.kind !== 'leave' && !isSeated(own, request));
   if (open === undefined || !haveFollowed(state, own)) return null;
   const { request } = open;
   if (request.kind === 'resize') return resizeStep(state, own, request.clusterSize);
@@ -146,6 +146,12 @@ function replaceStep(
   return vacantSeats(own) > 0 ? { kind: 'fill', member } : null;
 }
 
+/** A replacement that needs no further step. */
+function isSeated(own: Config, request: Request): boolean {
+  if (request.kind !== 'replaceMember') return false;
+  return memberNamed(own, request.joining) !== undefined && memberNamed(own, request.leaving) === undefined;
+}
+
 /** Null: it is still under way. */
 function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null {
   const own = newestOf(state.record.system);
@@ -168,8 +174,8 @@ function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null
     }
     case 'replaceMember': {
       const { leaving, joining } = request;
-      if (memberNamed(own, joining) !== undefined && memberNamed(own, leaving) === undefined)
-        return haveFollowed(state, own, [joining]) ? DONE : null;
+      if (isSeated(own, request))
+        return haveFollowed(state, own, [joining]) && votesInAll(state, own, joining) ? DONE : null;
       if (memberNamed(own, joining) !== undefined)
         return refusal('member_already', `cannot replace ${leaving} by ${joining}: ${joining} has a seat of its own`);
       if (memberNamed(own, leaving) === undefined && vacantSeats(own) === 0)
@@ -199,6 +205,16 @@ function haveFollowed(state: ClusterState, own: Config, awaited: readonly NodeNa
     const isLeftOut = ({ name, unwritable }: Merging): boolean => !awaited.includes(name) && unwritable === true;
     return isAlike && isComplete(state, bucket) && mergingMembers(state, own, bucket).every(isLeftOut);
   });
+}
+
+/** One that is away holds up no step, but has not taken anybody's place. */
+function votesInAll(state: ClusterState, own: Config, name: NodeName): boolean {
+  const votesIn = (bucket: string): boolean => {
+    const newest = newestOf(chainOf(state.record, bucket));
+    if (newest === null || memberNamed(newest, name) === undefined) return true;
+    return votingMembers(state, bucket, newest).some((member) => member.name === name);
+  };
+  return reachableMembers(state, own).includes(name) && [...state.running.keys()].every(votesIn);
 }
 
 function newlySeated({ members, prev }: Config): readonly NodeName[] {
@@ -268,6 +284,7 @@ export function explainRequest(state: ClusterState, request: Request): string {
     const hello = helloOf(state, request.joining);
     if (hello === null) return `${what} waits for ${request.joining}: start it with a node of the cluster to join`;
     if (cannotWrite(hello)) return `${what} waits for ${request.joining}, which cannot write to its disk: see its log`;
+    if (isSeated(own, request)) return `${what} waits until ${request.joining} votes`;
     return `${what} waits for ${request.joining}, which had a seat before: it can take one again when everything has followed`;
   }
   if (request.kind !== 'resize' || own.seats === request.clusterSize) return `${what} waits for other members`;
@@ -279,7 +296,8 @@ export function explainRequest(state: ClusterState, request: Request): string {
 
 function explainGrowth(own: Config, reachable: readonly NodeName[], what: string): string {
   const q = quorumSize(own.seats + 1);
-  if (own.members.length >= q && reachable.length < q) {
+  if (own.members.length >= q) {
+    if (reachable.length >= q) return `${what} waits for the votes of the members: see whether they can write to disk`;
     const missing = own.members.map((m) => m.name).filter((name) => !reachable.includes(name));
     return `${what} waits for members: ${reachable.length} are connected, ${own.seats + 1} seats need ${q}; start ${missing.join(', ')}`;
   }

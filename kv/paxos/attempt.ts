@@ -96,8 +96,7 @@ function nextBallot(proposer: Proposer, config: Config, attempts: number): Ballo
 
 /** Takes it out: a ballot is used once, whether its attempt succeeds or not. */
 function takePrepared(proposer: Proposer, key: Key): Prepared | null {
-  const prepared = proposer.cache.get(key);
-  if (prepared === undefined) return null;
+  const prepared = proposer.cache.get(key) ?? null;
   proposer.cache.delete(key);
   return prepared;
 }
@@ -239,9 +238,10 @@ export function onRefused(
   nowMs: number,
   out: ProposerEffects,
 ): void {
-  if (isNack && proposer.limits.deliversOnce && (operation.refused & bit) === 0) operation.nackCount += 1;
+  if (proposer.limits.deliversOnce && (operation.refused & bit) === 0) operation.nackCount += 1;
   operation.refused |= bit;
-  if (isNack && operation.isPrepared && operation.phase === 'accepting') onOvertaken(proposer, operation, nowMs, out);
+  const isLost = isNack || !hasQuorum(proposer, operation.refused);
+  if (isLost && operation.isPrepared && operation.phase === 'accepting') onOvertaken(proposer, operation, nowMs, out);
   else onFewer(proposer, operation, nowMs, out);
 }
 
@@ -265,7 +265,7 @@ export function onFewer(proposer: Proposer, operation: Operation, nowMs: number,
   if (reachable < quorumSize((operation.config as Config).seats)) {
     // when the others refuse a fast cell too, it can be forgotten (`keepOffer`)
     const { fastCell, refused, answered } = operation;
-    const mayBeDead = fastCell !== null && refused !== 0 && answered === 0 && expectedCount(proposer, operation) > 0;
+    const mayBeDead = fastCell !== null && refused !== 0 && answered === 0 && reachable > 0;
     if (mayBeDead) operation.wakeAtMs = Math.min(operation.wakeAtMs, nowMs + proposer.limits.slowMsMax);
     else backOff(proposer, operation, nowMs, out);
   } else if (phase === 'preparing') decideWhenDue(proposer, operation, nowMs, out);

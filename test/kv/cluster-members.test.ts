@@ -261,7 +261,7 @@ for (const chain of ['$c', BUCKET]) {
     world.run(2000);
     world.ask('n1', { kind: 'replaceMember', leaving: 'n3', joining: 'n4' });
     world.run(4000);
-    assert.deepEqual(world.answers, ['ok', 'ok']);
+    assert.deepEqual(world.answers, ['ok'], 'the first is not done, and does not hold up the second');
     const hasMerged = (): boolean | undefined =>
       chain === BUCKET ? world.sites.get('n5')?.acceptor.active : world.nodes.get('n5')?.state?.record.active;
     assert.equal(hasMerged(), false, 'it has its seat and has not merged');

@@ -141,3 +141,25 @@ for (const nodes of [3, 5])
       await listing;
       assert.deepEqual([...seen], [keys.join()]);
     }));
+
+test('a member that says nothing does not hold up a list', () =>
+  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    await n1.run(() => PaxosKV.put('k', 1));
+    cluster.cut('n3');
+    assert.deepEqual(await n1.run(() => PaxosKV.keys({ timeoutMs: 500 })), ['k']);
+  }));
+
+test('a delete that one member has accepted hides no key that is still read afterwards', () =>
+  simulate({ nodes: 4, clusterSize: 3, seeds: 3 }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    await n1.run(() => Register.set('k', 1));
+    for (const other of ['n2', 'n3']) cluster.cut(n1, other);
+    await assert.rejects(
+      n1.run(() => Register.delete('k', { timeoutMs: 1000 })),
+      { code: 'unknown' },
+    );
+    const listed = await cluster.node('n4').run(() => PaxosKV.keys({ strict: true }));
+    cluster.crash(n1);
+    assert.deepEqual(listed, { ok: true, value: (await n2.run(() => Register.get('k'))) === null ? [] : ['k'] });
+  }));

@@ -2,7 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { proposerName } from '../../kv/cluster/messages/view.ts';
-import { PaxosKV, Paxtor, Register, startQuorate, waitForBucket, type Quorate } from '../../kv/index.ts';
+import {
+  Cluster,
+  PaxosKV,
+  Paxtor,
+  Register,
+  startQuorate,
+  waitForBucket,
+  type BucketStatus,
+  type Quorate,
+} from '../../kv/index.ts';
 import { queueOf } from '../../kv/locks/queue.ts';
 import { within } from '../../kv/operations/within.ts';
 import { AGAIN, encodedLockKeyOf, MOVE, WHERE } from '../../kv/singletons/messages.ts';
@@ -136,4 +145,19 @@ test('who stands by for a singleton, and is taken for its runner, says to look a
       const { pid } = (await queue())[1] ?? assert.fail();
       for (const question of [WHERE, MOVE]) assert.equal(await askRunner(self, pid, question, 20_000), AGAIN);
     });
+  }));
+
+test('a replacement is not done when the newcomer is lost before it votes', () =>
+  simulate({ nodes: 4, clusterSize: 3, seeds: 3, latencyMs: [5, 20] }, async (cluster) => {
+    const [n1, , n3] = cluster.nodes;
+    const { name } = cluster.node('n4').quorate.node;
+    const replace = (): Promise<void> =>
+      n1.run(() => Cluster.replaceMember(n3.quorate.node.name, name, { timeoutMs: 10_000 }));
+    const refused = assert.rejects(replace(), { code: 'timeout', message: /waits for n4/ });
+    const hasSeat = ({ members }: BucketStatus): boolean => members.some((member) => member.name === name);
+    await cluster.until(() => n1.quorate.status?.buckets.every(hasSeat) === true);
+    cluster.crash('n4');
+    await refused;
+    await cluster.restart('n4');
+    await replace();
   }));

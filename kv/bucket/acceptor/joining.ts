@@ -67,7 +67,7 @@ export class Joining {
       .sort((a, b) => b - a)
       .slice(0, Math.max(0, this.need - this.states.length));
     const sum = parts.reduce((all, part) => all + part, this.states.length);
-    return Math.floor((100 * sum) / Math.max(1, this.need));
+    return Math.floor(100 * Math.min(1, sum / Math.max(1, this.need)));
   }
 
   /** Asks reachable members of which nothing is under way; `isRepeat`: those too that have not answered at all. */

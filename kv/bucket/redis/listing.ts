@@ -8,7 +8,7 @@ import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Config, Key, KeyedEntry } from '../../paxos/messages.ts';
 import { countBits } from '../../paxos/operation.ts';
 import { choice, quorumSize } from '../../paxos/quorum.ts';
-import { writePart } from '../listing.ts';
+import { isDisputed, writePart } from '../listing.ts';
 import { commonPart, selectsOf, type Selector } from '../selector.ts';
 import type { Names } from '../partition.ts';
 import type { RedisServer, Reply } from './client.ts';
@@ -46,7 +46,7 @@ export async function namesAfter(
 }
 
 /**
- * What a quorum agrees on, as `writePart` has it, without what is not settled yet. Null: too few servers answer.
+ * What a quorum agrees on, as `writePart` has it, `chosen` unless it is disputed. Null: too few servers answer.
  * `hasEnded` is asked of keys that are bound to a time: nobody may have met them since that came.
  */
 export async function agreedOn(
@@ -68,10 +68,11 @@ export async function agreedOn(
   if (answers.length < quorum) return null;
   const entries = keys.map(async (key, i): Promise<KeyedEntry[]> => {
     const heads = answers.map((answer) => (answer[1] as readonly string[])[i] as string);
-    const chosen = choice(heads.map(readHeadText));
+    const held = heads.map(readHeadText);
+    const chosen = choice(held);
     const until = Math.min(...heads.map(readUntilText));
     if (chosen === null || (chosen.cell.live && until < Infinity && (await hasEnded(key, until)))) return [];
-    return [[key, { ...NOTHING_HELD, ...chosen, promised: ZERO, seen: [] }]];
+    return [[key, { ...NOTHING_HELD, ...chosen, chosen: !isDisputed(chosen, held, config), promised: ZERO, seen: [] }]];
   });
   return writePart({ next: SHARDS, entries: (await Promise.all(entries)).flat() }, null);
 }

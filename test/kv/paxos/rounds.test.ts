@@ -325,3 +325,16 @@ describe('operations that meet trouble', () => {
     assert.ok(again.cell.created.round > put.cell.created.round);
   });
 });
+
+for (const idle of [0, 1, 2])
+  it(`a change that two refuse, and on which member ${idle} does not vote, is known not to be made`, () => {
+    const cluster = new SmallCluster(3);
+    cluster.finish(0, createChange('k', add));
+    cluster.finish(
+      1,
+      createChange('k', () => ({ draft: TOMBSTONE, result: null })),
+    );
+    cluster.finish(1, createCollect('k'));
+    (cluster.acceptors[idle] as Acceptor).active = false;
+    assert.equal(resultOf(cluster.finish(0, createChange('k', add))), 1);
+  });
