@@ -12,20 +12,18 @@ import { joined } from '../paxos/entries.ts';
 import type { Cell, Config, Entry, Incarnation, Key, NodeName } from '../paxos/messages.ts';
 import { choice, quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
-import { runElsewhere } from './client.ts';
-import type { Settled } from './requests.ts';
+import { settleDisputes, type Cells, type Newest } from './disputes.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import { isNoAnswer, layoutOf } from './routes.ts';
 import type { Selector } from './selector.ts';
 import type { Names } from './partition.ts';
 import { SHARDS, shardAt } from './memory/sealed-table.ts';
-import { headOf, isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
+import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { runShielded } from '../server/gate.ts';
 
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;
 const VOTES_MS = 10_000;
-const READS_AT_ONCE = 64;
 const SLOWEST_MS = 100;
 const AGAIN_MS_MIN = 5;
 const AGAIN_MS_MAX = 500;
@@ -59,20 +57,16 @@ export async function collectCells(
   return all;
 }
 
-type Cells = (readonly [Key, Cell])[];
-/** Null: it is disputed. */
-type Newest = (readonly [Key, Cell | null])[];
-
 /** By a quorum, at least. */
 interface Told {
-  readonly config: Config;
-  readonly parts: readonly KeysPart[];
+  readonly newest: Newest;
+  readonly next: number;
 }
 
 /**
  * The cells of the selected keys (null: of all) as far as a quorum of the members agrees on them now, without values,
  * of their lifetimes only the queues of locks, and of their histories only the newest change. Where they differ on
- * whether a key is live it is read; the rest may turn out otherwise. Null, and nothing more, without a quorum.
+ * whether a key is live that is settled; the rest may turn out otherwise. Null, and nothing more, without a quorum.
  */
 async function* streamCells(at: Scheduler, bucket: string, selector: Selector | null): AsyncGenerator<Cells | null> {
   const layout = await layoutOf(at, bucket);
@@ -80,13 +74,14 @@ async function* streamCells(at: Scheduler, bucket: string, selector: Selector | 
   if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector);
   for (let partition = 0; partition < layout.partitions; partition++) {
     for (let from = 0; from < SHARDS;) {
-      const told = await askQuorum(at, () => askMembers(at, bucket, partition, selector, from));
+      const askPart = (): Promise<Told | null> =>
+        askQuorum(at, () => askMembers(at, bucket, partition, selector, from));
+      const told = await askPart();
       if (told === null) return yield null;
-      const next = Math.min(...told.parts.map((part) => part.next));
-      const cells = await settle(at, bucket, newestCells(told, next));
+      const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart())?.newest ?? null);
       if (cells === null) return yield null;
       yield cells;
-      from = next;
+      from = told.next;
     }
   }
 }
@@ -99,7 +94,7 @@ async function askQuorum({ env }: Scheduler, askAll: () => Promise<Asked | null>
     if (asked === null) return null;
     const parts = asked.parts.flatMap(([, part]) => (part === null ? [] : [part]));
     const quorum = quorumSize(asked.config.seats);
-    if (parts.length >= quorum) return { config: asked.config, parts };
+    if (parts.length >= quorum) return joinParts(parts, asked.config);
     if (parts.length + asked.idleCount < quorum || env.now() >= deadlineMs) return null;
     await new Promise<void>((resolve) => env.setTimer(waitMs, resolve));
   }
@@ -122,39 +117,28 @@ async function* streamForeign(at: Scheduler, bucket: string, selector: Selector 
     after = names.next;
     const keys = names.keys.filter((key) => !known.has(key) && known.set(key, true));
     if (keys.length === 0) continue;
-    const agreed = await agreedOn(keys);
-    if (agreed === null) return yield null;
-    const newest = readPart(agreed).entries.map(([key, { cell, chosen }]) => [key, chosen ? cell : null] as const);
-    const cells = await settle(at, bucket, newest);
+    const newestOf = async (some: readonly Key[]): Promise<Newest | null> => {
+      const agreed = await agreedOn(some);
+      if (agreed === null) return null;
+      return readPart(agreed).entries.map(([key, one]) => [key, one.cell as Cell, one.chosen ? null : one.acceptedAt]);
+    };
+    const newest = await newestOf(keys);
+    const cells = newest && (await settleDisputes(at, bucket, newest, newestOf));
     if (cells === null) return yield null;
     yield cells;
   }
 }
 
 /** Of what the members told: those below the shard from which not all have. */
-function newestCells({ parts, config }: Told, end: number): Newest {
+function joinParts(parts: readonly KeysPart[], config: Config): Told {
+  const next = Math.min(...parts.map((part) => part.next));
   const found: Newest = [];
   for (const [key, held] of joined(parts.map(({ entries }) => entries))) {
-    if (held === null || shardAt(key) >= end) continue;
+    if (held === null || shardAt(key) >= next) continue;
     const newest = choice(held);
-    if (newest !== null) found.push([key, isDisputed(newest, held, config) ? null : newest.cell]);
+    if (newest !== null) found.push([key, newest.cell, isDisputed(newest, held, config) ? newest.acceptedAt : null]);
   }
-  return found;
-}
-
-/** Reads those that are disputed, which decides them. Null: there is no quorum for that. */
-async function settle(at: Scheduler, bucket: string, newest: Newest): Promise<Cells | null> {
-  const cells = newest.filter((one): one is Cells[number] => one[1] !== null);
-  const disputed = newest.filter(([, cell]) => cell === null).map(([key]) => key);
-  const read = async (key: Key): Promise<boolean> => {
-    const request = { kind: 'get', key, timeoutMs: VOTES_MS } as const;
-    const settled = await new Promise<Settled>((resolve) => runElsewhere(at, bucket, request, false, resolve));
-    if (settled.kind === 'ok' && settled.cell !== null) cells.push([key, headOf(settled.cell)]);
-    return settled.kind === 'ok';
-  };
-  while (disputed.length > 0)
-    if ((await Promise.all(disputed.splice(-READS_AT_ONCE).map(read))).includes(false)) return null;
-  return cells;
+  return { newest: found, next };
 }
 
 /**

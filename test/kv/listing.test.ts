@@ -4,10 +4,11 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { Feed, Learned } from '../../kv/bucket/learner/learner.ts';
 import { Lister, PART_MS, readPart } from '../../kv/bucket/listing.ts';
+import { entryText, readHeadText } from '../../kv/bucket/redis/texts.ts';
 import { Prefixes, selectsOf, type Selector } from '../../kv/bucket/selector.ts';
 import { PaxosKV, Register } from '../../kv/index.ts';
 import { encodeKey } from '../../kv/key.ts';
-import { NOTHING_HELD } from '../../kv/paxos/change.ts';
+import { makeCell, NOTHING_HELD, TOMBSTONE } from '../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../kv/paxos/messages.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { realEnv } from '../../runtime/env.ts';
@@ -163,3 +164,29 @@ test('a delete that one member has accepted hides no key that is still read afte
     cluster.crash(n1);
     assert.deepEqual(listed, { ok: true, value: (await n2.run(() => Register.get('k'))) === null ? [] : ['k'] });
   }));
+
+test('a list does not take part in writes that are under way', () =>
+  simulate({ nodes: 3, seeds: 1, latencyMs: [1, 15] }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    const stop = new AbortController();
+    const flip = async (_: unknown, key: number): Promise<void> => {
+      while (!stop.signal.aborted)
+        await Register.set(key, 1)
+          .then(() => Register.delete(key))
+          .catch(() => undefined);
+    };
+    const writers = [n1, n2].map((node) => node.run(() => Promise.all(Array.from({ length: 10 }, flip))));
+    const sinceMs = cluster.now.getTime();
+    for (let i = 0; i < 30; i++) await n3.run(() => PaxosKV.keys());
+    const eachMs = (cluster.now.getTime() - sinceMs) / 30;
+    stop.abort();
+    await Promise.all(writers);
+    assert.ok(eachMs < 150, `${eachMs} ms`);
+  }));
+
+test('what a Redis server lists says that it is chosen, so that it need not be read', () => {
+  const acceptedAt = { epoch: 2, round: 3, proposer: 4 };
+  const entry = { ...NOTHING_HELD, promised: acceptedAt, acceptedAt, cell: makeCell(TOMBSTONE, null, acceptedAt) };
+  const { chosen, acceptedEpoch } = readHeadText(entryText({ ...entry, chosen: true, acceptedEpoch: 2, seen: [] }));
+  assert.deepEqual([chosen, acceptedEpoch], [true, 2]);
+});

@@ -83,7 +83,7 @@ export function readEntryText(text: string): Entry {
 export function readHeadText(text: string): Holding {
   if (text.length <= CELL) return NOTHING_HELD;
   const cell = readCellHead(Buffer.from(text.slice(CELL), 'latin1'));
-  return { ...NOTHING_HELD, acceptedAt: readBallotText(text, BALLOT), fast: text.charAt(FLAGS) === '1', cell };
+  return { ...readEntryText(text.slice(0, CELL)), cell };
 }
 
 /** The time that an entry is bound to; Infinity: none. */
