@@ -158,14 +158,16 @@ test(
   options,
   async (t) => {
     const { js, erl, startJs } = await pair(t);
+    // erl lists a node only after it has sent the end of the handshake
+    const isListed = async (): Promise<boolean> => (await erl.eval('nodes(hidden)')) === `['${JS}']`;
     await js.dist.connect(ERL);
-    assert.equal(await erl.eval('nodes(hidden)'), `['${JS}']`);
+    await until(isListed, 'erl to list the node');
     // The first node goes on: for erl it is an old connection not yet known to be dead.
     const fresh = await startJs({ directory: addressBook(await portOf(erl)) });
     assert.equal(await fresh.dist.connect(ERL), true);
     await until(() => js.events.length === 2, 'the old connection to end');
     assert.match(js.events[1] ?? '', /^down /);
-    assert.equal(await erl.eval('nodes(hidden)'), `['${JS}']`);
+    await until(isListed, 'erl to list the node');
   },
 );
 
