@@ -149,6 +149,36 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     seedsMax: 20,
     replacements: [{ module: 'kv/cluster/view-of', from: 'hasBucketMerged(state, own, bucket, newest) &&', to: '' }],
   },
+  {
+    name: 'idle-members-list',
+    rule: 'only a member that votes tells its keys',
+    scenario: 'cluster/onlookers',
+    seedsMax: 60,
+    replacements: [
+      { module: 'kv/bucket/acceptor/acceptor-server', from: 'core.active && core.epoch === asked', to: 'true' },
+    ],
+  },
+  {
+    name: 'disputes-stand',
+    rule: 'a list reads a key on which the members differ',
+    scenario: 'cluster/onlookers',
+    seedsMax: 1000,
+    replacements: [{ module: 'kv/bucket/disputes', from: 'if (disputedAt === null)', to: 'if (true)' }],
+  },
+  {
+    name: 'gaps-hidden',
+    rule: 'a watch tells a gap where it has missed a change',
+    scenario: 'cluster/onlookers',
+    seedsMax: 60,
+    replacements: [{ module: 'kv/watch/tracks', from: '!track.isOpen && isMissing(track, cell)', to: 'false' }],
+  },
+  {
+    name: 'watches-never-look',
+    rule: 'a watch looks now and then for what it was not fed',
+    scenario: 'cluster/onlookers',
+    seedsMax: 60,
+    replacements: [{ module: 'kv/watch/watcher', from: "await this.#look('calm');", to: '' }],
+  },
   ...LOCK_CONTROLS,
   ...REDIS_CONTROLS,
 ];

@@ -25,6 +25,8 @@ export interface Parameters {
   readonly faultMsMax: number;
   /** Somebody answers in the name of members all the while. */
   readonly isForged: boolean;
+  /** Further keys are written, listed and watched all the while. */
+  readonly hasOnlookers: boolean;
   /** Machines lose their memory whether or not the others can give it back. */
   readonly isReckless: boolean;
   readonly latencyMs: readonly [least: number, most: number];
@@ -82,6 +84,7 @@ export interface Spec {
   /** Faults last no longer. */
   readonly faultMsMax?: number;
   readonly isForged?: true;
+  readonly hasOnlookers?: true;
   readonly isReckless?: true;
   readonly isOnDisk?: true;
   readonly locks?: LockSpec;
@@ -126,6 +129,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
     saveMs: random.pick(spec.saveMs ?? SAVE_MS),
     faultMsMax: spec.faultMsMax ?? Infinity,
     isForged: spec.isForged ?? false,
+    hasOnlookers: spec.hasOnlookers ?? false,
     isReckless: spec.isReckless ?? false,
     storage: spec.isOnDisk === true ? 'disk' : 'memory',
     netTicktimeMs: random.pick([1000, 2000, 4000]),

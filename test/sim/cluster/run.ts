@@ -12,6 +12,7 @@ import { Checks } from './checks.ts';
 import { Faults } from './faults.ts';
 import { Forger } from './forger.ts';
 import { LockWork } from './lock-work.ts';
+import { Onlookers } from './onlookers.ts';
 import { Operators } from './operators.ts';
 import { describeParameters, type Spec } from './parameters.ts';
 import { drawPlan, type Plan } from './plan.ts';
@@ -33,6 +34,7 @@ class Run {
   readonly faults: Faults;
   readonly forger: Forger;
   readonly locks: LockWork | null;
+  readonly onlookers: Onlookers | null;
   readonly #plan: Plan;
 
   constructor(system: System, seed: number, plan: Plan, print: ((line: string) => void) | null) {
@@ -50,11 +52,13 @@ class Run {
     this.forger = new Forger(world);
     const { locks } = plan.parameters;
     this.locks = locks === null ? null : new LockWork(world, locks, plan.faults.length === 0);
+    this.onlookers = plan.parameters.hasOnlookers ? new Onlookers(world) : null;
     world.hooks = {
       onSaved: (site, record) => this.checks.onSaved(site, record),
       onEnded: (site, life) => {
         this.workload.onLifeOver(site, life);
         this.locks?.onLifeOver(life);
+        this.onlookers?.onLifeOver(life);
       },
       onLost: (site, other) => this.workload.onLost(site, other),
     };
@@ -70,12 +74,14 @@ class Run {
     for (const operation of operations) workload.plan(operation);
     for (const ask of asks) this.locks?.plan(ask);
     if (parameters.isForged) this.forger.forge(world.nowMs + parameters.busyMs);
+    this.onlookers?.begin(world.nowMs + parameters.busyMs);
     await world.run(world.nowMs + parameters.busyMs, () => this.#check());
     this.faults.heal();
     await this.#answers();
     await this.#settle('healing');
     workload.endOwners();
     workload.readEverything();
+    this.onlookers?.readEverything();
     await this.#answers();
     await this.#until(
       () => this.#leftBehind().length === 0,
@@ -83,6 +89,7 @@ class Run {
     );
     this.history.finish();
     this.locks?.finish();
+    await this.onlookers?.finish();
     await this.#stop();
   }
 
@@ -95,7 +102,7 @@ class Run {
 
   #answers(): Promise<void> {
     return this.#until(
-      () => this.workload.openCount + this.operators.openCount + (this.locks?.openCount ?? 0) === 0,
+      () => [this.workload, this.operators, this.locks, this.onlookers].every((part) => !part?.openCount),
       () =>
         `without an end: ${this.workload.describeOpen()}${this.locks?.describeOpen() ?? ''}, ` +
         `${this.operators.openCount} requests\n${this.checks.describeUnsettled()}`,
@@ -168,7 +175,7 @@ export async function runCluster(
   } catch (error) {
     violation = violationOf(error);
   }
-  const { world, workload, faults, forger, checks, operators, locks } = run;
+  const { world, workload, faults, forger, checks, operators, locks, onlookers } = run;
   world.end();
   const { events, digest } = world.journal;
   const counts = {
@@ -177,6 +184,7 @@ export async function runCluster(
     ...forger.counts,
     ...checks.counts,
     ...operators.counts,
+    ...onlookers?.counts,
     ...locks?.counts,
     ...locks?.writes.counts,
   };

@@ -7,6 +7,7 @@ import { OWN } from '../../../kv/bucket/redis/scripts.ts';
 import { streamOf } from '../../../kv/testing/random.ts';
 import { Checks } from '../cluster/checks.ts';
 import { Faults } from '../cluster/faults.ts';
+import { Onlookers } from '../cluster/onlookers.ts';
 import { Operators } from '../cluster/operators.ts';
 import { describeParameters, type Spec } from '../cluster/parameters.ts';
 import { drawPlan, knobsOf, type Plan } from '../cluster/plan.ts';
@@ -56,6 +57,7 @@ class Run {
   readonly members: Members;
   readonly faults: Faults;
   readonly blows: Blows;
+  readonly onlookers: Onlookers | null;
   readonly #plan: RedisPlan;
   readonly #mayStop: boolean;
 
@@ -71,7 +73,11 @@ class Run {
     const checks = new Checks(world, () => undefined);
     this.faults = new Faults(world, checks, new Operators(world, checks), (site) => this.workload.onSkewed(site));
     this.blows = new Blows(world, this.members, mayStop);
-    world.hooks = { ...world.hooks, onEnded: (site, life) => this.workload.onLifeOver(site, life) };
+    this.onlookers = plan.parameters.hasOnlookers ? new Onlookers(world) : null;
+    world.hooks.onEnded = (site, life) => {
+      this.workload.onLifeOver(site, life);
+      this.onlookers?.onLifeOver(life);
+    };
   }
 
   async go(): Promise<void> {
@@ -81,6 +87,7 @@ class Run {
     for (const blow of blows) this.blows.plan(blow);
     for (const fault of faults) this.faults.plan(fault);
     for (const operation of operations) workload.plan(operation);
+    this.onlookers?.begin(parameters.busyMs);
     await world.run(parameters.busyMs);
     this.blows.heal();
     this.faults.heal();
@@ -92,8 +99,10 @@ class Run {
     if (advice !== undefined && !blows.some(({ kind }) => kind === 'replace' || kind === 'misname') && !this.#mayStop)
       throw new Violation(`all name the right servers, and the log says: ${advice}`);
     workload.readEverything();
+    this.onlookers?.readEverything();
     await this.#answers();
     this.history.finish();
+    await this.onlookers?.finish();
     await this.#until(() => this.#isSettled() && this.#leftBehind().length === 0, 'not erased and forgotten');
     const before = members.counts.configurations;
     await world.run(world.nowMs + STILL_MS);
@@ -107,7 +116,7 @@ class Run {
   }
 
   #answers(): Promise<void> {
-    return this.#until(() => this.workload.openCount === 0, 'operations have no end');
+    return this.#until(() => this.workload.openCount === 0 && !this.onlookers?.openCount, 'operations have no end');
   }
 
   async #until(isOver: () => boolean, what: string): Promise<void> {
@@ -146,9 +155,10 @@ export async function runRedis(
   } catch (error) {
     violation = violationOf(error);
   }
-  const { world, workload, members, blows } = run;
+  const { world, workload, members, blows, onlookers } = run;
   world.end();
   const parameters = `${describeParameters(plan.parameters)}; blows: ${plan.blows.map(({ kind }) => kind).join(', ')}`;
   const { events, digest } = world.journal;
-  return { violation, parameters, counts: { ...workload.counts, ...blows.counts, ...members.counts }, events, digest };
+  const counts = { ...workload.counts, ...blows.counts, ...members.counts, ...onlookers?.counts };
+  return { violation, parameters, counts, events, digest };
 }

@@ -39,6 +39,18 @@ export const REDIS_SCENARIOS: readonly Scenario[] = [
   createScenario('rollouts', 'clients that name a new Redis server in the place of another, or a wrong one', {
     kinds: ['replace', 'replace', 'misname', 'misname', 'flush', 'restart', 'restart', 'restart', ...WAYS],
   }),
+  createScenario(
+    'onlookers',
+    'clients that list and watch keys, while Redis servers are late, restart and are emptied',
+    {
+      hasOnlookers: true,
+      sizes: [3],
+      operations: [0, 0],
+      busyMs: [2000, 4000],
+      kinds: ['restart', 'flush', ...WAYS],
+      faults: { kill: [0, 2] },
+    },
+  ),
   createScenario('ruin', 'Redis servers of which too many are emptied, or all: the bucket stops or begins anew', {
     kinds: ['flushAll', 'flushAll', 'flush', 'lose', 'restart', 'restart', 'replace', 'misname', ...WAYS],
     faults: { freeze: [0, 2] },

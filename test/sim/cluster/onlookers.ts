@@ -1,0 +1,156 @@
+/**
+ * Registers that are set and deleted, by one node after the other, while every node lists and watches them. What these
+ * are told is judged in `onlooker-checks.ts`.
+ */
+import type { Life } from '../../../kv/testing/life.ts';
+import { Violation } from '../invariants.ts';
+import { assertListed, assertTold, isUpToDate, type Step, type Watch } from './onlooker-checks.ts';
+import type { Site, World } from './world.ts';
+
+const prefix = 'seen ';
+/** With the longest pause between two writes: some are always busy, others are forgotten meanwhile. */
+const KEYS = [20, 150, 600, 3000].map((pauseMs, i) => ({ key: `${prefix}${i}`, pauseMs }));
+/** Is put once, in a fast round. */
+const LASTING = `${prefix}always`;
+const LIST_PAUSE_MS = 60;
+const PATIENCE_MS = 30_000;
+
+export class Onlookers {
+  readonly counts = { lists: 0, told: 0, gaps: 0 };
+  readonly #world: World;
+  readonly #steps: Step[] = [];
+  readonly #watches: Map<Watch, Life> = new Map();
+  /** What follows each call that is under way. */
+  readonly #open: Map<() => void, Life> = new Map();
+  #stamp = 0;
+  #lastsSince = Infinity;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  get openCount(): number {
+    return this.#open.size;
+  }
+
+  begin(untilMs: number): void {
+    this.#run(async () => {
+      const put = await this.#world.system.PaxosKV.put(LASTING, [0]).catch(() => null);
+      if (put?.ok === true) this.#lastsSince = ++this.#stamp;
+    });
+    for (const { key, pauseMs } of KEYS) this.#repeat(pauseMs, untilMs, (site) => this.#use(site, key));
+    for (const _ of this.#world.sites) this.#repeat(LIST_PAUSE_MS, untilMs, (site) => this.#list(site));
+  }
+
+  onLifeOver(life: Life): void {
+    for (const [next, of] of this.#open) if (of === life) next();
+  }
+
+  readEverything(): void {
+    for (const { key } of KEYS) this.#run((site) => this.#step(site, key, 'get', 10_000));
+  }
+
+  /** After `readEverything`: the watches that go on come to tell the same. */
+  async finish(): Promise<void> {
+    const findBehind = (): Watch | undefined =>
+      [...this.#watches].find(
+        ([watch, life]) => !life.isOver && !watch.hasEnded && !isUpToDate(watch, this.#steps),
+      )?.[0];
+    await this.#world.run(this.#world.nowMs + PATIENCE_MS, () => findBehind() === undefined);
+    const behind = findBehind();
+    if (behind !== undefined) throw new Violation(`${behind.name} stays behind`);
+    for (const { key } of KEYS) {
+      const steps = this.#steps.filter((step) => step.key === key && !step.isRefused);
+      assertListed(key, steps);
+      for (const watch of this.#watches.keys()) if (watch.keys.includes(key)) assertTold(watch, key, steps);
+    }
+  }
+
+  #repeat(pauseMs: number, untilMs: number, call: (site: Site) => Promise<void>): void {
+    const world = this.#world;
+    world.clockwork.after(world.random.between(0, pauseMs), () => {
+      if (world.nowMs < untilMs) this.#run(call, () => this.#repeat(pauseMs, untilMs, call));
+    });
+  }
+
+  /** On any machine. */
+  #run(call: (site: Site) => Promise<void>, then?: () => void): void {
+    const site = this.#world.random.pick(this.#world.sites);
+    const { life, quorate } = site;
+    if (life === null || quorate === null || life.isFrozen) return then?.();
+    const next = (): void => void (this.#open.delete(next) && then?.());
+    this.#open.set(next, life);
+    quorate.node.spawn(() => call(site).then(next, (error: unknown) => this.#fail(life, error)));
+    if (![...this.#watches.values()].includes(life))
+      for (const one of [null, this.#world.random.pick(KEYS).key]) quorate.node.spawn(() => this.#watch(life, one));
+  }
+
+  #use(site: Site, key: string): Promise<void> {
+    const { random, parameters } = this.#world;
+    // some give up half way
+    const timeoutMs = random.chance(0.3) ? random.between(1, 1 + 4 * parameters.latencyMs[1]) : 500;
+    return this.#step(site, key, random.pick(['set', 'set', 'set', 'delete', 'delete', 'get'] as const), timeoutMs);
+  }
+
+  async #step({ place }: Site, key: string, kind: 'set' | 'delete' | 'get', timeoutMs: number): Promise<void> {
+    const { Register } = this.#world.system;
+    const step: Step = { key, kind, calledAt: ++this.#stamp, answeredAt: Infinity, endedAt: Infinity };
+    // that of a program that has ended
+    for (const lost of this.#steps) if (lost.key === key) lost.endedAt = Math.min(lost.endedAt, step.calledAt);
+    this.#steps.push(step);
+    this.#world.note(place, `${kind} ${step.calledAt}`, key);
+    try {
+      if (kind === 'set') await Register.set(key, [step.calledAt], { timeoutMs });
+      else if (kind === 'delete') step.wasThere = await Register.delete(key, { timeoutMs });
+      else step.read = (await Register.get<number[]>(key, { timeoutMs }))?.[0] ?? null;
+      step.answeredAt = ++this.#stamp;
+    } catch (error) {
+      const { outcome } = error as { readonly outcome?: string };
+      if (outcome === undefined) throw error;
+      step.isRefused = outcome === 'not-applied';
+    }
+    step.endedAt = ++this.#stamp;
+    this.#world.note(place, `end of ${step.calledAt}`, JSON.stringify(step));
+  }
+
+  async #list({ place }: Site): Promise<void> {
+    const calledAt = ++this.#stamp;
+    const list = await this.#world.system.PaxosKV.keys({ prefix, strict: true });
+    if (!list.ok) return;
+    if (this.#lastsSince < calledAt && !list.value.includes(LASTING)) throw new Error(`a list without ${LASTING}`);
+    this.counts.lists += 1;
+    this.#world.note(place, `list ${calledAt}`, list.value.join(', '));
+    const endedAt = ++this.#stamp;
+    for (const { key } of KEYS)
+      this.#steps.push({
+        key,
+        kind: 'list',
+        calledAt,
+        answeredAt: endedAt,
+        endedAt,
+        wasThere: list.value.includes(key),
+      });
+  }
+
+  /** Of one key, or of all. */
+  async #watch(life: Life, one: string | null): Promise<void> {
+    const keys = one === null ? KEYS.map(({ key }) => key) : [one];
+    const name = `the watch of ${one ?? 'all'} on ${life.machine.name}`;
+    const watch: Watch = { name, keys, events: [], hasEnded: false };
+    this.#watches.set(watch, life);
+    try {
+      for await (const event of this.#world.system.PaxosKV.watch<number[]>(one ?? { prefix })) {
+        watch.events.push(event);
+        this.counts[event.kind === 'gap' ? 'gaps' : 'told'] += 1;
+        this.#world.note(life.machine.place, name, JSON.stringify(event));
+      }
+    } catch (error) {
+      if ((error as { readonly code?: string }).code !== 'no_bucket') this.#fail(life, error);
+    }
+    watch.hasEnded = true;
+  }
+
+  #fail(life: Life, error: unknown): void {
+    if (!life.isOver) this.#world.fail(new Violation(`an onlooker on ${life.machine.name} got ${String(error)}`));
+  }
+}
