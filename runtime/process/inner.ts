@@ -51,6 +51,12 @@ export function hurryTo(self: Self, pid: Pid): void {
   if (scheduler.locate(pid) !== scheduler.thread) scheduler.outside.hurry(pid.nodeAtom);
 }
 
+/** For what needs no message, and may be done in a loop: at once, or when the turn is used up in the next one. */
+export function givingWay<T>(self: Self, fn: () => T | Promise<T>): T | Promise<T> {
+  const { scheduler } = innerOf(self);
+  return scheduler.spendTurn() ? fn() : new Promise<void>((resolve) => scheduler.env.yieldTurn(resolve)).then(fn);
+}
+
 /** Before a behaviour calls the application: JavaScript goes on in a process that was ended, its callbacks do not. */
 export function assertAlive(self: Self): void {
   if (!innerOf(self).alive) throw new ProcessExit(Exit.killed);

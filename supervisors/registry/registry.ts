@@ -40,6 +40,7 @@ import {
   type RegistryOptions,
 } from './registry-server.ts';
 import type { StartOptions } from '../start/start.ts';
+import { givingWay } from '../../runtime/process/inner.ts';
 import { stopServer } from '../server/system.ts';
 
 /** A registry by its name on this node. */
@@ -220,12 +221,10 @@ export class Registry {
     options?: CallerOptions,
   ): Promise<Value | undefined> {
     const self = requireCaller(options, 'Registry.updateValue');
-    if (isTagged(await callServer(self, registry, ['whereis', key]), ERROR, 2)) throw notUnique('update a value');
-    const [entry] = await Registry.lookup(registry, key, { self });
-    if (entry?.pid.equals(self.pid) !== true) return undefined;
-    const value = change(entry.value as Value);
-    if (isTagged(await callServer(self, registry, ['update', key, value]), ERROR, 2)) throw tooDeep('updateValue');
-    return value;
+    const next = (): Promise<Value | undefined> => update(self, registry, key, change);
+    const updated = lastUpdates.get(self)?.then(next, next) ?? next();
+    lastUpdates.set(self, updated);
+    return updated;
   }
 
   /**
@@ -262,6 +261,23 @@ export class Registry {
   }
 }
 
+/** Those of one process go one after the other: each reads what the one before wrote. */
+const lastUpdates: WeakMap<Self, Promise<unknown>> = new WeakMap();
+
+async function update<Value>(
+  self: Self,
+  registry: RegistryRef,
+  key: unknown,
+  change: (value: Value) => Value,
+): Promise<Value | undefined> {
+  if (isTagged(await callServer(self, registry, ['whereis', key]), ERROR, 2)) throw notUnique('update a value');
+  const [entry] = await Registry.lookup(registry, key, { self });
+  if (entry?.pid.equals(self.pid) !== true) return undefined;
+  const value = change(entry.value as Value);
+  if (isTagged(await callServer(self, registry, ['update', key, value]), ERROR, 2)) throw tooDeep('updateValue');
+  return value;
+}
+
 function tooDeep(what: string): BadArgumentError {
   return new BadArgumentError(`Registry.${what}: the key or the value is nested too deeply to be given back`);
 }
@@ -279,7 +295,10 @@ function read<T>(
 ): Promise<T> {
   return inProcess(options, 'Registry', CALLER_OPTIONS, async (self: Self) => {
     const server = RegistryServer.onThisThread(self.whereis(registry));
-    if (server !== undefined && direct !== undefined) return copyTerm(direct(server)) as T;
+    if (server !== undefined && direct !== undefined) {
+      const found = copyTerm(direct(server)) as T;
+      return givingWay(self, () => found);
+    }
     if (typeof registry !== 'string' && !isAtom(registry)) {
       throw new BadArgumentError('a registry is known by its name on this node');
     }

@@ -160,7 +160,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
    * ```
    *
    * @throws CallError (rejects): `noproc`; `timeout`: it will stop when it gets there; `exit`: it ended with another
-   * reason
+   * reason; `calling_self`: a server ends itself by what its callback returns
    */
   static stop(server: ServerRef, reason?: unknown, options?: CallOptions): Promise<void> {
     return inProcess(options, 'GenServer.stop', CALL_OPTIONS, (self) =>

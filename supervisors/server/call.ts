@@ -9,7 +9,7 @@
 import type { Env } from '../../runtime/env.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { follower } from '../../runtime/process/follower.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { givingWay, innerOf } from '../../runtime/process/inner.ts';
 import { isAnswerTo } from '../../runtime/process/message.ts';
 import { OF_REQUEST } from '../../runtime/process/process-state.ts';
 import type { MailMark } from '../../runtime/process/receiver.ts';
@@ -44,7 +44,7 @@ export const CALL_TIMEOUT_MS = 5000;
 const TRIES_MAX = 5;
 
 const ALIAS_HEAD: readonly unknown[] = [ALIAS];
-const CALLING_SELF: Atom = nameAtom('calling_self');
+export const CALLING_SELF: Atom = nameAtom('calling_self');
 const MODULE: Atom = nameAtom('gen_server');
 const CALL: Atom = nameAtom('call');
 
@@ -177,7 +177,8 @@ function askTarget(
   fail: Fail,
 ): Promise<unknown> {
   try {
-    if (target === undefined) throw fail({ code: 'noproc', why: Exit.noproc });
+    if (target === undefined)
+      return givingWay<never>(self, () => Promise.reject(fail({ code: 'noproc', why: Exit.noproc })));
     if (isPid(target) && samePid(target, self.pid)) throw fail({ code: 'calling_self', why: CALLING_SELF });
     const mark = innerOf(self).expectReply();
     const ref = sendRequestTo(self, target, label, request, true);

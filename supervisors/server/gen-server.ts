@@ -59,6 +59,7 @@ import type { ServerName } from '../start/names.ts';
 import { abcastFrom, multiCallFrom, receiveResponseIn, sendRequestFrom, waitResponseIn } from './request.ts';
 import type { MultiCallResult, RequestId, Response } from './request.ts';
 import { runServer } from './server-process.ts';
+import { givingWay } from '../../runtime/process/inner.ts';
 import type { Starter } from '../start/start.ts';
 
 export type AnyServer = GenServer<unknown, AnyCall, unknown, unknown, unknown>;
@@ -154,7 +155,7 @@ export class GenServer<
   static whereis(server: ServerRef, options?: CallerOptions): Promise<Pid | undefined> {
     return inProcess(options, 'GenServer.whereis', CALLER_OPTIONS, async (self) => {
       const found = await resolveServer(self, server);
-      return isPid(found) ? found : undefined;
+      return givingWay(self, () => (isPid(found) ? found : undefined));
     });
   }
 

@@ -11,7 +11,7 @@ import { traceChannel, type TraceReport } from '../../runtime/channels.ts';
 import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
 import { endReasonOf, ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
-import { assertAlive, hurryTo, innerOf } from '../../runtime/process/inner.ts';
+import { assertAlive, givingWay, hurryTo, innerOf } from '../../runtime/process/inner.ts';
 import { isCast, isFrom } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -142,8 +142,10 @@ class ServerProcess implements ServerFace, SystemTarget {
     if (first !== undefined) this.#follow(first);
     for (let inRow = 0; ;) {
       while (this.#continuation !== NONE) {
-        assertAlive(this.self);
-        const pending = this.#continue();
+        const pending = givingWay<void | null>(this.self, () => {
+          assertAlive(this.self);
+          return this.#continue();
+        });
         if (pending !== null) await pending;
       }
       const queued = inRow < CALLS_IN_ROW && !this.isSuspended ? innerOf(this.self).takeNext(isCall) : null;

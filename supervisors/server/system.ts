@@ -21,6 +21,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { ERROR, OK, SYSTEM } from '../atoms.ts';
 import {
+  CALLING_SELF,
   createCallError,
   createExitError,
   describeServer,
@@ -228,7 +229,7 @@ export async function stopServer(
     innerOf(own).duty = innerOf(self).sender;
     // of a process that other nodes cannot end
     if (innerOf(self).gate !== null) innerOf(own).gate = onlyAsked(innerOf(own));
-    return askToStop(own, server, reason);
+    return askToStop(own, self.pid, server, reason);
   });
   const down = await innerOf(self).receiveReply(mark, [monitor], isDown(monitor), timeoutMs);
   if (down === null) {
@@ -240,25 +241,26 @@ export async function stopServer(
   }
   if (equalTerms(down.reason, reason)) return;
   if (isLargeReason(reason) && equalTerms(down.reason, shortReason(reason))) return;
-  if (isNoproc(down.reason)) throw stopError('noproc', Exit.noproc, server, timeoutMs);
-  throw stopError('exit', down.reason, server, timeoutMs);
+  if (isRefusal(down.reason, Exit.noproc)) throw stopError('noproc', Exit.noproc, server, timeoutMs);
+  throw stopError(isRefusal(down.reason, CALLING_SELF) ? 'calling_self' : 'exit', down.reason, server, timeoutMs);
 }
 
-async function askToStop(self: Self, server: ServerRef, reason: unknown): Promise<void> {
+async function askToStop(self: Self, caller: Pid, server: ServerRef, reason: unknown): Promise<void> {
   const args = [serverTerm(server), reason, timeoutTerm(Infinity)];
   const fail = (failed: FailedRequest): CallError =>
     createCallError(failed, server, { module: SYS, fn: TERMINATE, args }, Infinity);
   const target = await resolveServer(self, server);
   if (target === undefined) throw fail({ code: 'noproc', why: Exit.noproc });
+  if (caller.equals(target)) throw fail({ code: 'calling_self', why: CALLING_SELF });
   const monitor = self.monitor(target);
   await requestReply(self, target, SYSTEM, tuple2(TERMINATE, reason), Infinity, fail);
   const down = await self.receive(isDown(monitor));
   self.exit(down.reason);
 }
 
-/** `{noproc, {sys, terminate, _}}`: there was nobody to stop. */
-function isNoproc(reason: unknown): boolean {
-  return isTagged(reason, Exit.noproc, 2) && isTagged(reason[1], SYS, 3) && reason[1][1] === TERMINATE;
+/** `{Why, {sys, terminate, _}}`: nobody was asked to stop. */
+function isRefusal(reason: unknown, why: Atom): boolean {
+  return isTagged(reason, why, 2) && isTagged(reason[1], SYS, 3) && reason[1][1] === TERMINATE;
 }
 
 function stopError(code: CallErrorCode, reason: unknown, server: ServerRef, timeoutMs: number): CallError {

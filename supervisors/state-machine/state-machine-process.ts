@@ -12,7 +12,7 @@ import { canonicalId } from '../start/canonical-id.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { ProcessError } from '../../runtime/process/exit.ts';
 import { isThenable } from '../../runtime/process/context.ts';
-import { assertAlive } from '../../runtime/process/inner.ts';
+import { assertAlive, givingWay } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
@@ -159,11 +159,15 @@ export class StateMachineProcess implements ServerCallbacks {
     return this.#repeat(null, () => {
       const event = this.#events.pop() ?? this.#nextLate();
       if (event === undefined) return Next.noreply(this.#makePair());
-      assertAlive(this.#self);
-      this.#cancel('eventTimeout');
-      const step = settle(() => this.#machine.onEvent(event, this.#state, this.#data));
-      return this.#then(step, (found) => this.#apply(event, found));
+      return givingWay(this.#self, () => this.#take(event));
     });
+  }
+
+  #take(event: AnyEvent): MaybeLater<Outcome | null> {
+    assertAlive(this.#self);
+    this.#cancel('eventTimeout');
+    const step = settle(() => this.#machine.onEvent(event, this.#state, this.#data));
+    return this.#then(step, (found) => this.#apply(event, found));
   }
 
   /** Calls `once` as long as that gives `again`; without a promise where no callback makes one. */

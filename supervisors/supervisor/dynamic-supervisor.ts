@@ -115,7 +115,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
     args?: ArgsOf<InstanceType<T>>,
     options: ChildOptions = {},
   ): ChildSpec {
-    return classChild(this, args, { type: 'supervisor', ...options });
+    return classChild(this, args, { ...options, type: options.type ?? 'supervisor' });
   }
 
   /**

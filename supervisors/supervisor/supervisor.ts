@@ -128,7 +128,7 @@ export class Supervisor<Args = SupervisorInit> {
     args: ArgsOf<InstanceType<T>>,
     options: ChildOptions = {},
   ): ChildSpec {
-    return classChild(this, args, { type: 'supervisor', ...options });
+    return classChild(this, args, { ...options, type: options.type ?? 'supervisor' });
   }
 
   /**

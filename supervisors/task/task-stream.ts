@@ -175,7 +175,13 @@ class Stream<Item, Result> {
 
   stop(): void {
     this.#stopped = true;
+    // first: it must not take the ends of its tasks for failures
     this.#wake();
+    if (!this.#over) this.#killTasks();
+  }
+
+  #killTasks(): void {
+    for (const { task } of this.#running.values()) this.#process?.exit(task.pid, Exit.kill);
   }
 
   #wake(): void {
@@ -198,7 +204,7 @@ class Stream<Item, Result> {
     } catch (error) {
       this.#fail(error);
     } finally {
-      for (const { task } of this.#running.values()) self.exit(task.pid, Exit.kill);
+      this.#killTasks();
       await this.#close();
     }
   }
@@ -211,7 +217,7 @@ class Stream<Item, Result> {
 
   /** Pulls items while there is room; of a slow source one at a time, without waiting for it. */
   async #startMore(self: Self): Promise<void> {
-    while (!this.#exhausted && this.#failure === null && this.#hasRoom) {
+    while (!this.#stopped && !this.#exhausted && this.#failure === null && this.#hasRoom) {
       if (this.#items.length === 0) this.#pull();
       if (this.#items.length === 0) return;
       const item = this.#items.shift() as Item;

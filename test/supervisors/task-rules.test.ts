@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, Exit, isDown, type Pid, type Self } from '../../runtime/index.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
-import { Agent, Pg, Task, TaskSupervisor } from '../../supervisors/index.ts';
+import { Agent, Pg, Registry, Task, TaskSupervisor } from '../../supervisors/index.ts';
 import { loadExport, loadFunction } from '../../supervisors/start/load.ts';
 import { packName } from '../../supervisors/start/names.ts';
 import { createTestNode } from './kit.ts';
@@ -98,3 +98,36 @@ test('a stream works in the context of a process that has ended, and rejects whe
   await assert.rejects(meanwhile, { code: 'noproc' });
   assert.deepEqual((await afterwards).value, { kind: 'ok', value: 'done' });
 });
+
+test('the tasks of a stream have ended when its loop is left', () =>
+  node.run(async (self) => {
+    const pids: Pid[] = [];
+    const work = (i: number, own: Self): unknown => {
+      pids.push(own.pid);
+      return own.receive({ timeoutMs: i === 0 ? 5 : Infinity, otherwise: null });
+    };
+    for await (const _ of Task.asyncStream([0, 1], work, { maxConcurrency: 2 })) break;
+    assert.deepEqual(
+      pids.map((pid) => self.isAlive(pid)),
+      [false, false],
+    );
+    assert.equal(await self.receive({ timeoutMs: 1, otherwise: 'unharmed' }), 'unharmed');
+  }));
+
+test('a server that waits for its own stop is told so', () =>
+  node.run(async () => {
+    const agent = await Agent.startLink(() => 0);
+    const stop = (): Promise<unknown> => Agent.stop(agent).catch((error: { code: string }) => error.code);
+    assert.equal(await Agent.get(agent, stop), 'calling_self');
+  }));
+
+test('updates of an entry that one process makes side by side all count, also after one that throws', () =>
+  node.run(async () => {
+    await Registry.startLink({ name: 'counted', keys: 'unique' });
+    await Registry.register('counted', 'k', 0);
+    const add = (n: number): number => n + 1;
+    const updates = [add, () => assert.fail(), add].map((fn) =>
+      Registry.updateValue('counted', 'k', fn).catch(() => null),
+    );
+    assert.deepEqual(await Promise.all(updates), [1, null, 2]);
+  }));
