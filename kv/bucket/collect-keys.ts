@@ -74,11 +74,11 @@ async function* streamCells(at: Scheduler, bucket: string, selector: Selector | 
   if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector);
   for (let partition = 0; partition < layout.partitions; partition++) {
     for (let from = 0; from < SHARDS;) {
-      const askPart = (): Promise<Told | null> =>
-        askQuorum(at, () => askMembers(at, bucket, partition, selector, from));
-      const told = await askPart();
+      const askPart = (isAgain: boolean): Promise<Told | null> =>
+        askQuorum(at, isAgain, () => askMembers(at, bucket, partition, selector, from));
+      const told = await askPart(false);
       if (told === null) return yield null;
-      const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart())?.newest ?? null);
+      const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart(true))?.newest ?? null);
       if (cells === null) return yield null;
       yield cells;
       from = told.next;
@@ -87,14 +87,18 @@ async function* streamCells(at: Scheduler, bucket: string, selector: Selector | 
 }
 
 /** Those who are there are waited for, as by a read: after each change of the members none votes for a moment. */
-async function askQuorum({ env }: Scheduler, askAll: () => Promise<Asked | null>): Promise<Told | null> {
+async function askQuorum(
+  { env }: Scheduler,
+  isAgain: boolean,
+  askAll: () => Promise<Asked | null>,
+): Promise<Told | null> {
   const deadlineMs = env.now() + VOTES_MS;
   for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
     const asked = await askAll();
     if (asked === null) return null;
     const parts = asked.parts.flatMap(([, part]) => (part === null ? [] : [part]));
     const quorum = quorumSize(asked.config.seats);
-    if (parts.length >= quorum) return joinParts(parts, asked.config);
+    if (parts.length >= quorum) return joinParts(parts, asked.config, isAgain);
     if (parts.length + asked.idleCount < quorum || env.now() >= deadlineMs) return null;
     await new Promise<void>((resolve) => env.setTimer(waitMs, resolve));
   }
@@ -107,8 +111,10 @@ async function* streamForeign(at: Scheduler, bucket: string, selector: Selector 
     ask(at, (self) =>
       ProposerServer.call(proposer, { kind: 'names', selector, after }, { self, timeoutMs: FOREIGN_MS }),
     );
-  const agreedOn = (keys: readonly Key[]): Promise<Uint8Array | null> =>
-    ask(at, (self) => ProposerServer.call(proposer, { kind: 'agreedOn', keys }, { self, timeoutMs: FOREIGN_MS }));
+  const agreedOn = (keys: readonly Key[], isAgain: boolean): Promise<Uint8Array | null> =>
+    ask(at, (self) =>
+      ProposerServer.call(proposer, { kind: 'agreedOn', keys, isAgain }, { self, timeoutMs: FOREIGN_MS }),
+    );
   const known = new KeyMap<true>();
   let after: string | null = '';
   while (after !== null) {
@@ -117,26 +123,27 @@ async function* streamForeign(at: Scheduler, bucket: string, selector: Selector 
     after = names.next;
     const keys = names.keys.filter((key) => !known.has(key) && known.set(key, true));
     if (keys.length === 0) continue;
-    const newestOf = async (some: readonly Key[]): Promise<Newest | null> => {
-      const agreed = await agreedOn(some);
+    const newestOf = async (some: readonly Key[], isAgain: boolean): Promise<Newest | null> => {
+      const agreed = await agreedOn(some, isAgain);
       if (agreed === null) return null;
       return readPart(agreed).entries.map(([key, one]) => [key, one.cell as Cell, one.chosen ? null : one.acceptedAt]);
     };
-    const newest = await newestOf(keys);
-    const cells = newest && (await settleDisputes(at, bucket, newest, newestOf));
+    const newest = await newestOf(keys, false);
+    const cells = newest && (await settleDisputes(at, bucket, newest, (open) => newestOf(open, true)));
     if (cells === null) return yield null;
     yield cells;
   }
 }
 
 /** Of what the members told: those below the shard from which not all have. */
-function joinParts(parts: readonly KeysPart[], config: Config): Told {
+function joinParts(parts: readonly KeysPart[], config: Config, isAgain: boolean): Told {
   const next = Math.min(...parts.map((part) => part.next));
   const found: Newest = [];
   for (const [key, held] of joined(parts.map(({ entries }) => entries))) {
     if (held === null || shardAt(key) >= next) continue;
     const newest = choice(held);
-    if (newest !== null) found.push([key, newest.cell, isDisputed(newest, held, config) ? newest.acceptedAt : null]);
+    if (newest !== null)
+      found.push([key, newest.cell, isDisputed(newest, held, config, isAgain) ? newest.acceptedAt : null]);
   }
   return { newest: found, next };
 }

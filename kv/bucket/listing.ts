@@ -1,7 +1,7 @@
 /** What a member says of its keys to whoever lists them: everything but the values. */
 import type { Env } from '../../runtime/env.ts';
 import type { Cell, Config, Holding, Key, KeyedEntry } from '../paxos/messages.ts';
-import { knownChosen, type Choice } from '../paxos/quorum.ts';
+import { knownChosen, quorumSize, type Choice } from '../paxos/quorum.ts';
 import { readEntries, writeEntry } from './entry-fields.ts';
 import { fieldsOf, readAll, readCount, writeCount } from './fields.ts';
 import { bodyOf, commonPart, selectsOf, type Selector } from './selector.ts';
@@ -25,9 +25,15 @@ export function writePart({ next, entries }: KeysPart, selector: Selector | null
   });
 }
 
-/** Whether the key is there. The newest acceptance may be that of a single member, and never be chosen. */
-export function isDisputed(newest: Choice, held: readonly Holding[], config: Config): boolean {
-  return held.some(({ cell }) => (cell?.live === true) !== newest.cell.live) && !knownChosen(newest, held, config);
+/**
+ * Whether the key is there. The newest acceptance may be that of too few, and never be chosen. One that was chosen may
+ * have been erased before the list began, and forgotten by who answered later (`paxos/read.ts`): but not if it is seen
+ * again after that.
+ */
+export function isDisputed(newest: Choice, held: readonly Holding[], config: Config, isAgain: boolean): boolean {
+  const alike = held.filter(({ cell }) => (cell?.live === true) === newest.cell.live).length;
+  if (alike === held.length && !newest.fast) return false;
+  return !knownChosen(newest, held, config) || (!isAgain && alike < quorumSize(config.seats));
 }
 
 /** A part of a large table is thousands of entries: so many of them are looked at in one turn. */

@@ -79,7 +79,7 @@ export interface ForeignMembers {
    */
   names(selector: Selector | null, after: string): Promise<Names | null>;
   /** The cells of these keys that a quorum agrees on, as `writePart` has them. Null: too few members answer. */
-  agreedOn(keys: readonly Key[]): Promise<Uint8Array | null>;
+  agreedOn(keys: readonly Key[], isAgain: boolean): Promise<Uint8Array | null>;
   close(): void;
 }
 

@@ -16,6 +16,8 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
     const status = await statusAt(asking);
     if (command.json) printJson(status);
     else printLines(describeStatus(status));
+    if (command.command === 'force-reset' && !command.json)
+      printLines(['only those that were named have seats now: give others theirs with quorate resize <seats>']);
     return EXIT_CODES.ok.code;
   } finally {
     await asking.stop();

@@ -1,6 +1,7 @@
 /** `quorate reset`: removes what stopped local nodes remember of their cluster, and says what that gives up. */
+import { join } from 'node:path';
 import { hasCode } from '../../runtime/errors.ts';
-import { hasValues, removeRecord, resetCommandFor } from '../cluster/record/record-file.ts';
+import { hasValues, ownerOf, removeRecord, resetCommandFor } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { nodeFolder, rememberedNodes, stateFolder } from './local-state.ts';
@@ -36,6 +37,13 @@ export async function runResetCommand(command: ResetCommand): Promise<number> {
       'A node that is forgotten comes back as a new one. Where a majority of the founders is, another cluster may be founded.',
     ]);
   } else if (running.length + spared.length === 0) printLines([`nothing to forget in ${folder}`]);
+  // not with the folder above, which may be that of anything
+  for (const own of rememberedNodes(folder)
+    .filter((name) => !below.includes(name))
+    .map((name) => join(folder, name))) {
+    const owner = await ownerOf(own);
+    if (owner !== null) printLines([`${owner} has a folder of its own there: ${resetCommandFor(own)} forgets it`]);
+  }
   const left = running.length === 0 ? [] : [`still running: ${running.sort().join(', ')}; stop them first`];
   if (spared.length > 0) {
     left.push(

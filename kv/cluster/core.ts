@@ -249,6 +249,8 @@ function learn(state: ClusterState, chain: string, configs: readonly Config[], e
       state.snapshots.clear();
       state.snapshotsAskedAt = 0;
       refuseStrangers(state, effects);
+      const difference = config.forced && config === configs.at(-1) ? sizeDifference(next, state.settings) : null;
+      if (difference !== null && known !== null) effects.push({ kind: 'log', level: 'error', text: difference });
       for (const member of config.members) knowPeer(state, member.name);
     } else if (config.forced) {
       effects.push({ kind: 'log', level: 'error', text: forcedText(config) });

@@ -111,7 +111,9 @@ function isGoodbye({ isStopping, peers, settings }: ClusterState, { request }: O
 
 /** The next step for the oldest request of an operator; null when there is none, or it cannot be taken now. */
 export function requestedStep(state: ClusterState, own: Config): ConfigStep | null {
-  const open = state.requests.find(({ request }) => request.kind !== 'leave' && !isSeated(own, request));
+  const open = state.requests.find(
+    ({ request, wasSeated }) => request.kind !== 'leave' && wasSeated !== true && !isSeated(own, request),
+  );
   if (open === undefined || !haveFollowed(state, own)) return null;
   const { request } = open;
   if (request.kind === 'resize') return resizeStep(state, own, request.clusterSize);
@@ -174,8 +176,10 @@ function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null
     }
     case 'replaceMember': {
       const { leaving, joining } = request;
-      if (isSeated(own, request))
-        return haveFollowed(state, own, [joining]) && votesInAll(state, own, joining) ? DONE : null;
+      open.wasSeated ||= isSeated(own, request);
+      if (open.wasSeated && memberNamed(own, joining) === undefined)
+        return refusal('no_member', `${joining} got the seat of ${leaving}, and has lost it before it voted`);
+      if (open.wasSeated) return haveFollowed(state, own, [joining]) && votesInAll(state, own, joining) ? DONE : null;
       if (memberNamed(own, joining) !== undefined)
         return refusal('member_already', `cannot replace ${leaving} by ${joining}: ${joining} has a seat of its own`);
       if (memberNamed(own, leaving) === undefined && vacantSeats(own) === 0)
@@ -198,12 +202,22 @@ function haveFollowed(state: ClusterState, own: Config, awaited: readonly NodeNa
   const isMerging = (name: NodeName): boolean =>
     name === state.record.name ? !state.record.active : helloOf(state, name)?.active !== true;
   if (reachableMembers(state, own).some(isMerging)) return false;
+  if (!awaited.every((name) => votesInFurther(state, name))) return false;
   return [...state.running.keys()].every((bucket) => {
     const newest = newestOf(chainOf(state.record, bucket));
     if (newest === null) return true;
     const isAlike = newest.seats === own.seats && newest.members.every((m) => own.members.some((o) => o.id === m.id));
     const isLeftOut = ({ name, unwritable }: Merging): boolean => !awaited.includes(name) && unwritable === true;
     return isAlike && isComplete(state, bucket) && mergingMembers(state, own, bucket).every(isLeftOut);
+  });
+}
+
+/** In the buckets that it runs, and this node does not. */
+function votesInFurther(state: ClusterState, name: NodeName): boolean {
+  return Object.entries(helloOf(state, name)?.buckets ?? {}).every(([bucket, { running, leaving }]) => {
+    const newest = newestOf(chainOf(state.record, bucket));
+    if (!running || leaving || newest === null || state.running.has(bucket)) return true;
+    return votingMembers(state, bucket, newest).some((member) => member.name === name);
   });
 }
 

@@ -54,6 +54,8 @@ export interface OpenRequest {
   progress?: string;
   /** Seats that were seen last: another resize may move them away. */
   seats: number | null;
+  /** Of a replacement: its step is not taken a second time, which would undo a later one. */
+  wasSeated?: boolean;
 }
 
 export type RequestAnswer =

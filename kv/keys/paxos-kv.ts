@@ -138,7 +138,7 @@ function node<D = never>(
 /**
  * The keys of a bucket, asked of all its members that vote; with `prefix` those that begin so, as for `watch`,
  * with `limit` so many at most. Empty also without a quorum or such a bucket, unless `strict`: the result says so.
- * Wrong options reject with `invalid_value`, and more keys than are listed within `timeoutMs`, if that is given, with
+ * Wrong options reject with `invalid_value`, and a list that is not whole within `timeoutMs`, if that is given, with
  * `timeout`; with `strict` these are the result. Of very many keys use `scan`.
  *
  * ```ts
@@ -159,14 +159,14 @@ async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions)
   const at = presentScheduler();
   const all = await collectKeys(at, options, timeoutMs);
   if (all === 'late') {
-    const text = `keys: bucket ${bucket} has more than are listed in ${timeoutMs} ms: give it more time, or use scan`;
+    const text = `keys: bucket ${bucket} was not listed in ${timeoutMs} ms: give it more time, or use scan`;
     throw new StoreError('timeout', 'not-applied', text);
   }
   if (all !== null || !isStrict(options)) return all ?? [];
   throw isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket);
 }
 
-/** Null: too few members answer. `late`: they do, and the time is up; unless it was given, each part has all of it. */
+/** Null: too few members answer. `late`: the time is up; unless it was given, each part has all of it. */
 async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: number): Promise<unknown[] | null | 'late'> {
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   if (options.signal?.aborted === true) throw aborted('not-applied');
@@ -175,7 +175,7 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
   for (let isFirst = true; ; isFirst = false) {
     const leftMs = Math.max(0, Math.min(timeoutMs, deadlineMs - at.env.now()));
     const next = await within(parts.next(), at.env, leftMs, options.signal);
-    if (next === null) return isFirst ? null : 'late';
+    if (next === null) return isFirst && options.timeoutMs === undefined ? null : 'late';
     if (next.done === true) return all;
     if (next.value === null) return null;
     for (const key of next.value) all.push(key);

@@ -181,7 +181,8 @@ export const Cluster: {
    * votes, in the cluster and in every bucket, and the promise resolves when it does. `leaving` may be up, and is a
    * client from then on, or be gone for good. If `leaving` is a founder that never took its seat, a vacant one is given
    * away. Rejects as `resizeCluster`, with `member_already` when `joining` has a seat, `no_member` when `leaving` has
-   * none; but where both hold, it counts as done, so that it can be asked again.
+   * none; but where both hold, it counts as done, so that it can be asked again. `no_member` also when `joining` loses
+   * the seat before it votes.
    *
    * ```ts
    * await Cluster.replaceMember('n3@old.example', 'n4@new.example');

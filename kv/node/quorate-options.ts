@@ -139,8 +139,8 @@ export function nodeBuckets(
   given: readonly (string | Atom | NodeBucket)[],
   storage: BucketStorage = 'memory',
 ): NodeBuckets {
-  const named = given.map((one) => (typeof one === 'string' || isAtom(one) ? { bucket: one } : one));
-  const all = named.map((one) => checkBucketOptions({ storage, ...one }));
+  const named = given.map((one) => (typeof one === 'string' || isAtom(one) ? { bucket: one, storage } : one));
+  const all = named.map((one) => checkBucketOptions({ ...one, storage: one.storage ?? storage }));
   const twice = all.find(({ bucket }, i) => all.findIndex((other) => other.bucket === bucket) !== i);
   if (twice?.bucket === LOCK_BUCKET)
     throw new BadArgumentError(

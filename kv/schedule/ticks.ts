@@ -70,7 +70,7 @@ function firstTicks(timing: Timing, fromMs: number, toMs: number, countMax: numb
  */
 export function faultOf(when: string, timeZone: string, nowMs: number): string | null {
   try {
-    new Intl.DateTimeFormat('en', { timeZone });
+    offsetOf(timeZone, nowMs);
   } catch {
     return `there is no time zone ${timeZone}: give one such as 'Europe/Berlin'`;
   }

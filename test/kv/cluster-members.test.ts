@@ -328,3 +328,50 @@ test('a member that cannot save its record does not keep another one from being 
   world.run(3000);
   assert.equal(world.sites.get('n4')?.acceptor.keys.size, 20);
 });
+
+test('a replacement whose newcomer was replaced in turn is not made again', () => {
+  const world = withHeir();
+  world.ask('n1', { kind: 'replaceMember', leaving: 'n3', joining: 'n4' });
+  while (world.config('n1', BUCKET)?.members.some(({ name }) => name === 'n4') !== true) world.run(10);
+  world.crash('n4');
+  world.ask('n1', { kind: 'replaceMember', leaving: 'n4', joining: 'n3' });
+  world.run(8000);
+  world.startNode('n4');
+  world.run(8000);
+  assert.deepEqual(world.answers, ['no_member', 'ok']);
+  assert.deepEqual(
+    world.config('n1')?.members.map(({ name }) => name),
+    ['n1', 'n2', 'n3'],
+  );
+});
+
+for (const request of [
+  { kind: 'replaceMember', leaving: 'n3', joining: 'n4' },
+  { kind: 'resize', clusterSize: 4 },
+] as const)
+  test(`a newcomer is waited for also in a bucket that the asked node does not run: ${request.kind}`, () => {
+    const world = withHeir();
+    stopBucket(world, 'n1');
+    world.run(1000);
+    world.ask('n1', request);
+    while (world.answers.length === 0) world.run(10);
+    assert.deepEqual([world.answers, world.sites.get('n4')?.acceptor.active], [['ok'], true]);
+  });
+
+test('a reset by force that leaves fewer seats than the node was started with says so', () => {
+  const world = withHeir();
+  for (const name of ['n2', 'n3', 'n4']) world.crash(name);
+  world.ask('n1', { kind: 'force', cluster: world.config('n1')?.cluster ?? '', members: ['n1'] });
+  assert.match(JSON.stringify(world.nodes.get('n1')?.log), /has agreed on 1.*quorate resize 3/);
+});
+
+test('where members have founded another cluster in empty folders, the advice is to give them their former ones', () => {
+  const world = withHeir();
+  for (const name of NAMES) world.crash(name);
+  for (const name of ['n2', 'n3']) world.nodes.delete(name);
+  for (const name of ['n2', 'n3', 'n1']) {
+    world.startNode(name);
+    world.run(3000);
+  }
+  assert.match(JSON.stringify(world.nodes.get('n2')?.log), /another cluster.*give them the former one/);
+});

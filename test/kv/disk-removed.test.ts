@@ -6,6 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { checkClusterOptions } from '../../kv/cluster/options.ts';
 import { removeRecord } from '../../kv/cluster/record/record-file.ts';
 import { until } from '../kit/wait.ts';
+import { nodeBuckets } from '../../kv/node/quorate-options.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
 
 const PATIENCE_MS = 60_000;
@@ -132,4 +133,36 @@ test('a node whose folder is moved away says so, and goes on when it is back', a
 
 test('a relative stateDir stays where it was at the start', () => {
   assert.equal(checkClusterOptions('n1@h', { stateDir: 'state' }).stateDir, join(process.cwd(), 'state'));
+});
+
+for (const numbers of [[1], [1, 2, 3]])
+  test(`a backup that comes after the bucket began empty is not deleted, and counts with its record: ${numbers.length}`, async (t) => {
+    const cluster = await clusterOf(t, numbers.length === 1 ? ALONE : {});
+    const run = async (work: (node: NodeProgram) => Promise<unknown>): Promise<void> => {
+      const nodes = await startReady(cluster, ...numbers);
+      await work(nodes[0] as NodeProgram);
+      await Promise.all(nodes.map((node) => node.stop()));
+    };
+    const copy = (from: string, to: string): void => {
+      rmSync(join(cluster.folder, to), { recursive: true, force: true });
+      cpSync(join(cluster.folder, from), join(cluster.folder, to), { recursive: true });
+    };
+    await run(fill);
+    for (const n of numbers) {
+      copy(`${n}`, `backup${n}`);
+      rmSync(join(cluster.folder, `${n}/buckets/PaxosKV`), { recursive: true });
+    }
+    await run((node) => node.ask('put', 'since', 1));
+    copy('backup1/buckets/PaxosKV', '1/buckets/PaxosKV');
+    await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /from before the bucket began anew/ });
+    for (const n of numbers) copy(`backup${n}`, `${n}`);
+    await run(async (node) => assert.deepEqual(await node.ask('missing', 'k', KEYS), NONE_MISSING));
+  });
+
+test('a bucket whose storage is undefined has that of its node', () => {
+  const { own } = nodeBuckets([{ bucket: 'jobs', storage: undefined as never }], 'disk');
+  assert.deepEqual(
+    own.map(({ storage }) => storage),
+    ['disk', 'disk'],
+  );
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { Feed, Learned } from '../../kv/bucket/learner/learner.ts';
-import { Lister, PART_MS, readPart } from '../../kv/bucket/listing.ts';
+import { isDisputed, Lister, PART_MS, readPart } from '../../kv/bucket/listing.ts';
 import { entryText, readHeadText } from '../../kv/bucket/redis/texts.ts';
 import { Prefixes, selectsOf, type Selector } from '../../kv/bucket/selector.ts';
 import { PaxosKV, Register } from '../../kv/index.ts';
@@ -16,6 +16,7 @@ import { atom, tuple } from '../../runtime/index.ts';
 import { GEN_CALL } from '../../runtime/process/message.ts';
 import { GenServer } from '../../supervisors/index.ts';
 import { assertLinearFar } from '../supervisors/linear.ts';
+import { configOf } from './paxos/small-cluster.ts';
 import { PATIENT, withInside } from './kit/cluster-inside.ts';
 
 /** All ask before the first part is there, and that takes so long. */
@@ -189,4 +190,24 @@ test('what a Redis server lists says that it is chosen, so that it need not be r
   const entry = { ...NOTHING_HELD, promised: acceptedAt, acceptedAt, cell: makeCell(TOMBSTONE, null, acceptedAt) };
   const { chosen, acceptedEpoch } = readHeadText(entryText({ ...entry, chosen: true, acceptedEpoch: 2, seen: [] }));
   assert.deepEqual([chosen, acceptedEpoch], [true, 2]);
+});
+
+test('a list that is given too little time is not empty', () =>
+  simulate({ nodes: 3, seeds: 1, latencyMs: [10, 20] }, async ({ nodes: [n1] }) => {
+    await assert.rejects(
+      n1.run(() => PaxosKV.keys({ timeoutMs: 5 })),
+      { code: 'timeout' },
+    );
+  }));
+
+test('a list believes neither a fast value that not all have, nor at first sight one that another may have forgotten', () => {
+  const config = configOf(3);
+  const fast = { ...NOTHING_HELD, fast: true, acceptedAt: BALLOT, acceptedEpoch: 1, cell: CELL };
+  const chosen = { ...fast, fast: false, chosen: true };
+  const looks = (newest: typeof fast, ...others: (typeof NOTHING_HELD)[]): boolean[] =>
+    [false, true].map((isAgain) => isDisputed(newest, [newest, ...others], config, isAgain));
+  assert.deepEqual(looks(fast, fast), [true, true]);
+  assert.deepEqual(looks(fast, fast, fast), [false, false]);
+  assert.deepEqual(looks(chosen, NOTHING_HELD), [true, false]);
+  assert.deepEqual(looks(chosen, chosen, NOTHING_HELD), [false, false]);
 });

@@ -97,7 +97,7 @@ function sayer(self: Self, bucket: string): Say {
 /**
  * The boot that all partitions have. Null: a new one is needed, which gives up what is there; so all that speaks
  * against that is looked at before. Rejects with `partitions_differ`, and with `state_damaged` when nobody else has the
- * values, or they are of another record, whose boots have the same numbers.
+ * values, also in a backup that comes too late, or they are of another record, whose boots have the same numbers.
  */
 async function bootOf(findings: readonly Finding[], home: StateDir, asking: Asking): Promise<number | null> {
   const { stateDir } = home;
@@ -118,6 +118,12 @@ async function bootOf(findings: readonly Finding[], home: StateDir, asking: Aski
   if (odd < 0) return boot;
   await home.assertThere(); // it may have gone while it was read
   const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
+  const isPutBack = findings.some(({ member, hasKeys }) => hasKeys && (member?.boot ?? 0) < (boot ?? 0));
+  if (isPutBack && (isAlone || config?.fresh === true || config?.prev?.fresh === true))
+    throw refusal(
+      `${place} is from before the bucket began anew, and would be deleted: put back all of ${stateDir} as it was then, ` +
+        "on every member while all are stopped, or move the bucket's folder away",
+    );
   // what is left of an earlier boot was given up then
   const counts = ({ member, hasKeys, isOfOtherBucket }: Finding): boolean =>
     isOfOtherBucket || (hasKeys && (member?.boot ?? 0) >= (boot ?? 0));

@@ -18,7 +18,7 @@ import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { takeOrDrop, tellTrouble } from '../../server/cast.ts';
 import type { Taken } from '../../server/gate.ts';
-import { isText, listOf, orNull, union, type Shape } from '../../server/shape.ts';
+import { isFlag, isText, listOf, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { Attachment } from '../attach.ts';
 import { KeyTable } from '../memory/key-table.ts';
@@ -57,7 +57,7 @@ export type ProposerCall =
   /** To members that are no nodes, as `ForeignMembers` has it. */
   | Call<{ readonly kind: 'held'; readonly member: string; readonly key: Key }, Uint8Array | null>
   | Call<{ readonly kind: 'names'; readonly selector: Selector | null; readonly after: string }, Names | null>
-  | Call<{ readonly kind: 'agreedOn'; readonly keys: readonly Key[] }, Uint8Array | null>;
+  | Call<{ readonly kind: 'agreedOn'; readonly keys: readonly Key[]; readonly isAgain: boolean }, Uint8Array | null>;
 
 export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Partition> {
   protected override readonly asks: Shape = union({
@@ -66,7 +66,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
     metrics: {},
     held: { member: isText, key: isText },
     names: { selector: orNull(isSelector), after: isText },
-    agreedOn: { keys: listOf(isText) },
+    agreedOn: { keys: listOf(isText), isAgain: isFlag },
   });
   protected override readonly tells: Shape = isViewCast;
   protected override readonly taken: Taken = { messages: isReplyTerm };
@@ -125,7 +125,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
       case 'names':
         return this.#answerLater(from, foreign?.names(request.selector, request.after));
       case 'agreedOn':
-        return this.#answerLater(from, foreign?.agreedOn(request.keys));
+        return this.#answerLater(from, foreign?.agreedOn(request.keys, request.isAgain));
     }
   }
 

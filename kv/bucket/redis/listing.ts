@@ -53,6 +53,7 @@ export async function agreedOn(
   config: Config,
   holders: Holders,
   keys: readonly Key[],
+  isAgain: boolean,
   hasEnded: (key: Key, until: number) => Promise<boolean>,
 ): Promise<Uint8Array | null> {
   const fields = JSON.stringify(keys.map((key) => `k${key}`));
@@ -72,7 +73,8 @@ export async function agreedOn(
     const chosen = choice(held);
     const until = Math.min(...heads.map(readUntilText));
     if (chosen === null || (chosen.cell.live && until < Infinity && (await hasEnded(key, until)))) return [];
-    return [[key, { ...NOTHING_HELD, ...chosen, chosen: !isDisputed(chosen, held, config), promised: ZERO, seen: [] }]];
+    const isSure = !isDisputed(chosen, held, config, isAgain);
+    return [[key, { ...NOTHING_HELD, ...chosen, chosen: isSure, promised: ZERO, seen: [] }]];
   });
   return writePart({ next: SHARDS, entries: (await Promise.all(entries)).flat() }, null);
 }

@@ -122,8 +122,8 @@ export class RedisMembers implements ForeignMembers {
     return this.#list((config, holders) => namesAfter(config, holders, selector, after));
   }
 
-  agreedOn(keys: readonly Key[]): Promise<Uint8Array | null> {
-    return this.#list((config, holders) => agreedOn(config, holders, keys, this.#hasEnded));
+  agreedOn(keys: readonly Key[], isAgain: boolean): Promise<Uint8Array | null> {
+    return this.#list((config, holders) => agreedOn(config, holders, keys, isAgain, this.#hasEnded));
   }
 
   /** Servers that have gone on to another configuration answer when this client has followed them. */

@@ -182,9 +182,13 @@ export function helloRefusal(record: BootRecord, settings: Settings, peer: Hello
     if (own.cluster === peer.cluster) return null;
     const newest = peer.configs.at(-1);
     const theirs = newest === undefined ? `epoch ${peer.epoch}` : describeConfig(newest);
+    const isInBoth = own.members.some(({ name }) => newest?.members.some((m) => m.name === name));
+    const advice = isInBoth
+      ? 'if nodes were started with a wrong or empty state folder, give them the former one; else reset those of one cluster'
+      : 'give one of them another cookie, or reset it';
     return (
       `${peer.name} belongs to another cluster: this node to ${own.cluster} (${describeConfig(own)}), ` +
-      `${peer.name} to ${peer.cluster} (${theirs}); give one of them another cookie, or reset it`
+      `${peer.name} to ${peer.cluster} (${theirs}); ${advice}, which deletes the values there`
     );
   }
   if (own !== null || peer.cluster !== null) return null;

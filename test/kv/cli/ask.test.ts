@@ -83,7 +83,7 @@ test(
     assert.match(wrong.stderr, /not another; say the right one/);
     const forced = await force(stuck.cluster ?? '');
     assert.equal(forced.status, 0, forced.stderr);
-    assert.match(forced.stdout, /reset by force to n1@127\.0\.0\.1/);
+    assert.match(forced.stdout, /reset by force to n1@127\.0\.0\.1.*quorate resize/s);
     const after = await untilStatus(machine, 1, ({ waits }) => waits.length === 0);
     assert.deepEqual([after.hasQuorum, after.clusterSize, after.resets.length], [true, 1, 1]);
     const got = await machine.run(['node', '9', '--join', 'n1@127.0.0.1', '--eval', 'await get("apple")']);

@@ -1,7 +1,7 @@
 /** Each foreseeable failure of the command: one line that names the remedy, and its exit code. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, renameSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -160,6 +160,9 @@ test("reset forgets a program's own folder, by the option or the variable, and n
     const { stdout } = await inShell(machine, line);
     assert.equal(stdout.split('\n')[0], `the node in ${own} is forgotten`);
   }
+  await start('--state-dir', folder);
+  renameSync(own, join(folder, 'first'));
+  assert.match((await machine.run(['reset', '--state-dir', folder])).stdout, /--state-dir \S+first forgets it/);
   assert.match((await machine.run(['reset'])).stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
 });
 
