@@ -3,7 +3,7 @@
  * it; until that is known all uses of the thread wait for the same answer, in their order. Then it is remembered until
  * the process ends.
  */
-import { isDown, type Down } from '../../runtime/process/message.ts';
+import { GEN_CALL, isAnswerTo, isDown, type Down } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -12,8 +12,9 @@ import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged } from '../../runtime/term/tuple.ts';
+import { isTagged, isTuple } from '../../runtime/term/tuple.ts';
 import { StartError } from '../../supervisors/index.ts';
+import { sendRequestTo } from '../../supervisors/server/call.ts';
 import { KeyMap } from '../key-map.ts';
 import { StoreError } from '../errors.ts';
 import { STOPPING } from '../locks/messages.ts';
@@ -199,13 +200,22 @@ async function findOrStart(self: Self, named: Named): Promise<{ readonly pid: Pi
   for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
     const leftMs = Math.max(0, deadline - env.now());
     const runner = (await runnerOf(named.lockKey, leftMs)) ?? (await startRunner(self, named, leftMs));
-    const answer = runner === null ? null : await askRunner(self, runner, WHERE, leftMs);
+    const answer = runner === null ? null : await askWhere(self, runner, leftMs);
     const pid = pidIn(answer);
     if (runner !== null && pid !== undefined) return { pid, runner };
     if (isTagged(answer, ERROR, 2)) throw new StartError(describeValue(named.key), answer[1], answer[1] === IGNORE);
     if (env.now() + waitMs >= deadline) throw late(named);
     await pause(env, waitMs);
   }
+}
+
+/** As `askRunner`; null also at the news of another runner, as one that is cut off says nothing for long. */
+async function askWhere(self: Self, runner: Pid, timeoutMs: number): Promise<unknown> {
+  const ref = sendRequestTo(self, runner, GEN_CALL, WHERE);
+  const isNews = (message: unknown): boolean => isAnswerTo(ref, message) || isTakenFrom(runner, message);
+  const news = await self.receive(isNews, { timeoutMs, otherwise: null });
+  self.demonitor(ref, { flush: true });
+  return isAnswerTo(ref, news) && isTuple(news) && news.length === 2 ? news[1] : null;
 }
 
 async function startRunner(self: Self, named: Named, timeoutMs: number): Promise<Pid | null> {

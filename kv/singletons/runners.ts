@@ -1,6 +1,7 @@
 /** Runners as others see them: whom the lock of a name knows, what they are asked, and how other nodes start them. */
 import { hasCode } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Atom } from '../../runtime/term/atom.ts';
 import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
@@ -8,7 +9,6 @@ import { tuple2 } from '../../runtime/term/tuple.ts';
 import { CallError, callServer, type ServerRef } from '../../supervisors/index.ts';
 import { queueOf } from '../locks/queue.ts';
 import type { Key } from '../paxos/messages.ts';
-import { pause } from '../operations/run-request.ts';
 import { encodedLockKeyOf, NAMES_SERVER, type SentStart, type StartRequest } from './messages.ts';
 import { otherNodeFor } from './placement.ts';
 import type { Job } from './spec.ts';
@@ -75,14 +75,15 @@ export async function canMove(self: Self, job: Job, isStandingBy: boolean): Prom
   return isStandingBy || (await otherNodeFor(self, job)) !== null;
 }
 
-/** Resolves to the first who waits then; null: not in time. Rejects with `timeout` without a quorum. */
+/** Resolves to the first who waits then; null: it has ended, or is late. Rejects with `timeout` without a quorum. */
 async function untilQueued(self: Self, key: Key, runner: Pid): Promise<Pid | null> {
   const { env } = innerOf(self).scheduler;
   const deadline = env.now() + QUEUE_MS;
+  const isGone = isDown(self.monitor(runner));
   for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
     const queue = await queueOf(key, Math.max(0, deadline - env.now()));
     if (queue.some(({ pid }) => samePid(pid, runner))) return queue.find(({ token }) => token === null)?.pid ?? runner;
     if (env.now() + waitMs >= deadline) return null;
-    await pause(env, waitMs);
+    if ((await self.receive(isGone, { timeoutMs: waitMs, otherwise: null })) !== null) return null;
   }
 }

@@ -1,0 +1,40 @@
+/** Nobody waits for a runner that is known to be of no use any more. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Paxtor } from '../../kv/index.ts';
+import { simulate } from '../../kv/testing/index.ts';
+import { GenServer, Next, type CallResult, type InitResult } from '../../supervisors/index.ts';
+
+class Where extends GenServer<null> {
+  override init(): InitResult<null> {
+    return Next.ok(null);
+  }
+  override handleCall(): CallResult<null, string> {
+    return Next.reply(this.self.node, null);
+  }
+}
+
+const where = (key: string): Promise<unknown> =>
+  GenServer.call(Paxtor.name(key, Where, { placement: 'local' }), null, { timeoutMs: 3000 });
+
+test('who looks for a singleton on a node that is cut off finds the one that takes over', () =>
+  simulate({ nodes: 3, seeds: 2 }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    await n1.run(() => where('s'));
+    await n2.run(() => Paxtor.name('s', Where, { eager: true }));
+    await cluster.advance(500);
+    cluster.cut(n1);
+    assert.match(String(await n3.run(() => where('s'))), /^n2/);
+  }));
+
+test('a singleton does not wait to move to a node that has stopped meanwhile', async () => {
+  for (let afterMs = 10; afterMs <= 50; afterMs += 4)
+    await simulate({ nodes: 3, seed: 1 }, async (cluster) => {
+      const [n1, n2, n3] = cluster.nodes;
+      await n1.run(() => where('s'));
+      await n3.run(() => where('so that n2 has less to do'));
+      const moved = n1.run(() => Paxtor.move(Paxtor.name('s', Where, { placement: 'local' })));
+      await cluster.advance(afterMs);
+      await Promise.all([cluster.stop(n2), moved, n3.run(() => where('s'))]);
+    });
+});
