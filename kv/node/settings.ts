@@ -7,6 +7,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { showFileError } from '../../runtime/show-path.ts';
 import type { Discovery } from './discovery.ts';
+import { definedOf } from '../../runtime/process/assert-options.ts';
 import type { QuorateOptions } from './quorate-options.ts';
 
 type Settings = Partial<QuorateOptions>;
@@ -36,8 +37,7 @@ export function withEnvironment(options: Settings, variables: NodeJS.ProcessEnv)
     const text = readVariable(`QUORATE_${name}`, environment);
     if (text !== null) found.push(toSettings(text, `QUORATE_${name}`));
   }
-  const given = Object.entries(options).filter(([, value]) => value !== undefined);
-  return { ...Object.assign({}, ...found), ...tlsOf(environment), ...Object.fromEntries(given) };
+  return { ...Object.assign({}, ...found), ...tlsOf(environment), ...definedOf(options) };
 }
 
 /** A line for each variable that sets nothing, and was meant to. */

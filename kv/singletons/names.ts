@@ -2,6 +2,7 @@
  * Singletons: one process of a name in the whole cluster. Who uses the name first, on any node, has the process started
  * on one of them. What runs holds the lock of its name, so there are never two.
  */
+import { definedOf } from '../../runtime/process/assert-options.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -179,7 +180,7 @@ export function move(given: ViaName): Promise<Pid> {
 export function childSpec(key: unknown, spec: SingletonSpec, options: StandingOptions = {}): ChildSpec {
   const job = { ...checkSingleton('Paxtor.childSpec', key, spec), idleMs: null };
   const start = (self: Self): Pid => self.spawnLink((own) => standBy(own, job));
-  return { id: lockKeyOf(key), start, type: 'supervisor', ...options };
+  return { id: lockKeyOf(key), start, type: 'supervisor', ...definedOf(options) };
 }
 
 /**

@@ -5,6 +5,7 @@ import { readLatin1, writeLatin1 } from './latin1.ts';
 import * as Tag from './tags.ts';
 import { SOMEBODY, type DecodeOptions } from './byte-reader.ts';
 import { TermReader } from './term-reader.ts';
+import { OWN_ATOMS } from './atom-budget.ts';
 import { TermWriter } from './term-writer.ts';
 
 /** A compressed term larger than this, when inflated, is refused: a small input must not cost much memory. */
@@ -16,7 +17,21 @@ export const INFLATED_BYTES_MAX: number = 64 * 1024 * 1024;
  * @throws `not_sendable`
  */
 export function encodeTerm(value: unknown): Uint8Array {
+  return encode(value, false);
+}
+
+/** For another thread of this node: pids and references remember which node gave them. */
+export function encodeOwn(value: unknown): Uint8Array {
+  return encode(value, true);
+}
+
+export function decodeOwn(bytes: Uint8Array): unknown {
+  return decodeTerm(bytes, { isOwnNode: true, atoms: OWN_ATOMS });
+}
+
+function encode(value: unknown, toOwnNode: boolean): Uint8Array {
   const writer = new TermWriter(512);
+  writer.toOwnNode = toOwnNode;
   writer.u8(Tag.VERSION);
   writer.term(value, 'term');
   return writer.copy();

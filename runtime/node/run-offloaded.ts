@@ -1,5 +1,5 @@
 /** What a thread does for an offloaded call. */
-import { decodeTerm, encodeTerm } from '../codec/terms.ts';
+import { decodeOwn, encodeOwn } from '../codec/terms.ts';
 import { QuorateError, toPlainError } from '../errors.ts';
 import { loadFunction, type ModuleTable } from '../process/spawn/load-function.ts';
 import type { OffloadAnswer } from '../thread/offload-answer.ts';
@@ -22,7 +22,7 @@ export async function runOffloaded(task: OffloadTask, modules: ModuleTable): Pro
   }
   let result: unknown;
   try {
-    result = await fn(...(decodeTerm(task.args) as never[]));
+    result = await fn(...(decodeOwn(task.args) as never[]));
   } catch (thrown) {
     return thrown instanceof QuorateError ? { failed: toPlainError(thrown) } : encoded('thrown', thrown);
   }
@@ -31,7 +31,7 @@ export async function runOffloaded(task: OffloadTask, modules: ModuleTable): Pro
 
 function encoded(kind: 'result' | 'thrown', value: unknown): OffloadAnswer {
   try {
-    const bytes = encodeTerm(value);
+    const bytes = encodeOwn(value);
     return kind === 'result' ? { result: bytes } : { thrown: bytes };
   } catch (error) {
     return { failed: toPlainError(error) };

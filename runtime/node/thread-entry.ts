@@ -8,7 +8,7 @@
  * `modules` are found by the names given there.
  */
 import { once } from 'node:events';
-import { decodeTerm, encodeTerm } from '../codec/terms.ts';
+import { decodeOwn, encodeOwn } from '../codec/terms.ts';
 import { realEnv } from '../env.ts';
 import { QuorateError, stringOf, toPlainError, type PlainError } from '../errors.ts';
 import type { Scheduler } from '../process/scheduler.ts';
@@ -146,8 +146,8 @@ function createControl(
     ready: () => unloaded,
     // after the ports that this thread began with, some of which may be those of threads that have ended since
     attach: (other, port, table) => unloaded.then(() => thread.attach(other, port, table)),
-    threadLost: (other, reason) => unloaded.then(() => thread.threadLost(other, decodeTerm(reason))),
-    processes: () => encodeTerm(processList(scheduler)),
+    threadLost: (other, reason) => unloaded.then(() => thread.threadLost(other, decodeOwn(reason))),
+    processes: () => encodeOwn(processList(scheduler)),
     stats: () => statsOf(thread),
     async startNetwork(options, resolver) {
       const directory = createDirectory(options, resolver);

@@ -6,7 +6,7 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { distChannel } from '../channels.ts';
 import { createSharedTable, clearSharedTable, findRunning } from '../process/table.ts';
-import { decodeTerm, encodeTerm } from '../codec/terms.ts';
+import { decodeOwn, encodeOwn } from '../codec/terms.ts';
 import { realEnv, sleep } from '../env.ts';
 import { fromPlainError, messageOf, QuorateError } from '../errors.ts';
 import { warnOrLose } from '../log.ts';
@@ -155,7 +155,7 @@ export class Threads {
     const own = this.#own === null ? [] : processList(this.#own.scheduler);
     const others = [...this.#controls.keys()].map(async (thread) => {
       const bytes = await this.call(thread, (control) => control.processes()).catch(() => null);
-      return bytes === null ? [] : (decodeTerm(bytes) as ProcessInfo[]);
+      return bytes === null ? [] : (decodeOwn(bytes) as ProcessInfo[]);
     });
     return [...own, ...(await Promise.all(others)).flat()];
   }
@@ -344,7 +344,7 @@ export class Threads {
     this.#controls.delete(thread);
     this.#controlPorts.get(thread)?.close();
     clearSharedTable(this.#tables[thread] as SharedArrayBuffer);
-    const bytes = encodeTerm(reason);
+    const bytes = encodeOwn(reason);
     const told = [...this.#controls.keys()].map((other) =>
       this.call(other, (control) => control.threadLost(thread, bytes)),
     );

@@ -35,6 +35,11 @@ export function assertKnown(options: object | undefined, names: OptionNames, wha
   }
 }
 
+/** For who spreads them over defaults: what is undefined was not given. */
+export function definedOf<T extends object>(options: T): T {
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as T;
+}
+
 /** @throws `badarg` unless each of these is true, false or not there */
 export function assertFlags(options: object | undefined, names: readonly string[], what: string): void {
   assertOptions(options, what);

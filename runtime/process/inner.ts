@@ -15,6 +15,7 @@ import type { Matcher, Predicate, Self } from './self.ts';
 export interface InnerSelf extends Self {
   readonly scheduler: Scheduler;
   readonly alive: boolean;
+  readonly isCutShort: boolean;
   readonly trapping: boolean;
   server: ServerFace | null;
   gate: Gate | null;
@@ -51,10 +52,17 @@ export function hurryTo(self: Self, pid: Pid): void {
   if (scheduler.locate(pid) !== scheduler.thread) scheduler.outside.hurry(pid.nodeAtom);
 }
 
-/** For what needs no message, and may be done in a loop: at once, or when the turn is used up in the next one. */
+/**
+ * For what needs no message, and may be done in a loop: at once, or when the turn is used up in the next one. Who is
+ * killed meanwhile does not go on, as after a call.
+ */
 export function givingWay<T>(self: Self, fn: () => T | Promise<T>): T | Promise<T> {
-  const { scheduler } = innerOf(self);
-  return scheduler.spendTurn() ? fn() : new Promise<void>((resolve) => scheduler.env.yieldTurn(resolve)).then(fn);
+  const inner = innerOf(self);
+  const { scheduler, isCutShort } = inner;
+  if (scheduler.spendTurn()) return fn();
+  return new Promise<void>((resolve) =>
+    scheduler.env.yieldTurn(() => inner.isCutShort === isCutShort && resolve()),
+  ).then(fn);
 }
 
 /** Before a behaviour calls the application: JavaScript goes on in a process that was ended, its callbacks do not. */

@@ -3,8 +3,7 @@
  * another subscriber sees every thread's. What in a report cannot be sent, or is large, goes as its description.
  */
 import { crashChannel, distChannel, subscribe, supervisorChannel, traceChannel } from '../channels.ts';
-import { OWN_ATOMS } from '../codec/atom-budget.ts';
-import { decodeTerm, encodeTerm } from '../codec/terms.ts';
+import { decodeOwn, encodeOwn } from '../codec/terms.ts';
 import { spendReport } from '../process/large-reasons.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
@@ -25,7 +24,7 @@ const CHANNELS = {
 export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) => void): () => void {
   const stops = (Object.keys(CHANNELS) as ReportKind[]).map((kind) =>
     subscribe<unknown>(CHANNELS[kind], (report) =>
-      forward(kind, encodeTerm(sendable(withShortTerms(report as object)))),
+      forward(kind, encodeOwn(sendable(withShortTerms(report as object)))),
     ),
   );
   return () => {
@@ -55,7 +54,7 @@ function shortTerm(term: unknown): unknown {
 
 /** Publishes a report of another thread here. */
 export function publishReport(kind: ReportKind, report: Uint8Array): void {
-  CHANNELS[kind].publish(decodeTerm(report, { isOwnNode: true, atoms: OWN_ATOMS }) as never);
+  CHANNELS[kind].publish(decodeOwn(report) as never);
 }
 
 /** So far down in a report, and in what is said of a process, are the terms. */

@@ -10,6 +10,7 @@
  *
  * Source: OTP 25, pg(3).
  */
+import { definedOf } from '../../runtime/process/assert-options.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -69,7 +70,7 @@ export class Pg {
    * ```
    */
   static childSpec(scope: string | Atom = DEFAULT_SCOPE, options: Omit<ChildOptions, 'name'> = {}): ChildSpec {
-    return PgServer.childSpec(scope, { id: scope, ...options, name: scope });
+    return PgServer.childSpec(scope, { id: scope, ...definedOf(options), name: scope });
   }
 
   /**

@@ -14,6 +14,7 @@
  *
  * Source: Elixir 1.14, Registry.
  */
+import { definedOf } from '../../runtime/process/assert-options.ts';
 import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { scheduler } from '../../runtime/node/default.ts';
@@ -124,7 +125,7 @@ export class Registry {
    */
   static childSpec(options: RegistryOptions, child: Omit<ChildOptions, 'name'> = {}): ChildSpec {
     const { name } = options;
-    return RegistryServer.childSpec(options, { id: name, ...child, name });
+    return RegistryServer.childSpec(options, { id: name, ...definedOf(child), name });
   }
 
   /**

@@ -14,6 +14,7 @@
  *
  * Source: Elixir 1.14, Agent.
  */
+import { definedOf } from '../../runtime/process/assert-options.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { isThenable } from '../../runtime/process/context.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -149,7 +150,7 @@ export class Agent {
     create: () => MaybePromise<State>,
     options: Omit<ChildOptions, 'thread' | 'node'> = {},
   ): ChildSpec {
-    return classChild(AgentServer, create, { id: 'Agent', ...options });
+    return classChild(AgentServer, create, { id: 'Agent', ...definedOf(options) });
   }
 
   /**

@@ -8,7 +8,7 @@ import { scheduler } from '../../runtime/node/default.ts';
 import { assertKnown, assertTimeout, type OptionNames } from '../../runtime/process/assert-options.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { keepFollowed } from '../../runtime/process/follower.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { givingWay, innerOf } from '../../runtime/process/inner.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -38,7 +38,9 @@ export function inProcess<T>(
   try {
     if (options !== undefined) assertGiven(options, names, what);
     const self = options?.self ?? currentSelf();
-    if (self !== undefined) return fn(self, false, message);
+    if (self !== undefined && innerOf(self).alive) return fn(self, false, message);
+    // it is refused at once, and may try again and again
+    if (self !== undefined) return givingWay(self, () => fn(self, false, message)) as Promise<T>;
     const copy = copyTerm(message);
     return runProcess(scheduler(), (own) => fn(standIn(own), true, copy));
   } catch (error) {

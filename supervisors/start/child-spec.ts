@@ -2,7 +2,7 @@
  * Child specifications: types, defaults, and the checks that OTP makes, in its order and with its reasons, before
  * anything starts. An error names the child, the field, what was found and what would be right.
  */
-import { type OptionNames } from '../../runtime/process/assert-options.ts';
+import { type OptionNames, definedOf } from '../../runtime/process/assert-options.ts';
 import type { Placement, Self } from '../../runtime/process/self.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
@@ -88,7 +88,7 @@ export interface ChildOptions extends Partial<Omit<ChildSpec, 'start'>>, StartPl
 /** The spec of a child of that class. Its id is the name of the class unless the options say otherwise. */
 export function classChild(server: RunnableClass, args: unknown, options: ChildOptions): ChildSpec {
   const { name: _name, thread: _thread, node: _node, ...spec } = options;
-  return { id: server.name, start: { server, args, ...placeOf(options) }, ...spec };
+  return { id: server.name, start: { server, args, ...placeOf(options) }, ...definedOf(spec) };
 }
 
 /** Of a start: what is given of its place. */

@@ -11,6 +11,7 @@
  *
  * Source: Elixir 1.14, DynamicSupervisor.
  */
+import { definedOf } from '../../runtime/process/assert-options.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
@@ -115,7 +116,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
     args?: ArgsOf<InstanceType<T>>,
     options: ChildOptions = {},
   ): ChildSpec {
-    return classChild(this, args, { ...options, type: options.type ?? 'supervisor' });
+    return classChild(this, args, { type: 'supervisor', ...definedOf(options) });
   }
 
   /**

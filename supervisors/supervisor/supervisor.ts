@@ -15,6 +15,7 @@
  *
  * Source: OTP 25, supervisor(3).
  */
+import { definedOf } from '../../runtime/process/assert-options.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
@@ -128,7 +129,7 @@ export class Supervisor<Args = SupervisorInit> {
     args: ArgsOf<InstanceType<T>>,
     options: ChildOptions = {},
   ): ChildSpec {
-    return classChild(this, args, { ...options, type: options.type ?? 'supervisor' });
+    return classChild(this, args, { type: 'supervisor', ...definedOf(options) });
   }
 
   /**

@@ -13,7 +13,7 @@
  *
  * Source: Elixir 1.14, Task.
  */
-import { assertKnown, assertTimeout, type OptionNames } from '../../runtime/process/assert-options.ts';
+import { assertKnown, assertTimeout, type OptionNames, definedOf } from '../../runtime/process/assert-options.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -259,7 +259,7 @@ export class Task<Result = unknown> implements TaskHandle {
    * ```
    */
   static childSpec(fn: TaskFunction<unknown>, options: Omit<ChildOptions, keyof StartPlace> = {}): ChildSpec {
-    return { id: 'Task', start: (self) => self.spawnLink(fn), restart: 'temporary', ...options };
+    return { id: 'Task', start: (self) => self.spawnLink(fn), restart: 'temporary', ...definedOf(options) };
   }
 
   /**

@@ -154,7 +154,7 @@ for (const numbers of [[1], [1, 2, 3]])
     }
     await run((node) => node.ask('put', 'since', 1));
     copy('backup1/buckets/PaxosKV', '1/buckets/PaxosKV');
-    await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /from before the bucket began anew/ });
+    await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /from before this node ran without it/ });
     for (const n of numbers) copy(`backup${n}`, `${n}`);
     await run(async (node) => assert.deepEqual(await node.ask('missing', 'k', KEYS), NONE_MISSING));
   });
@@ -165,4 +165,20 @@ test('a bucket whose storage is undefined has that of its node', () => {
     own.map(({ storage }) => storage),
     ['disk', 'disk'],
   );
+});
+
+test('nor is one deleted that a member lacked while there was no quorum; what an interrupted start has left is', async (t) => {
+  const cluster = await clusterOf(t, { buckets: [{ bucket: 'PaxosKV', partitions: 2 }] });
+  const nodes = await startReady(cluster, 1, 2, 3);
+  await fill(nodes[0]);
+  await Promise.all(nodes.map((node) => node.stop()));
+  const [folder, backup] = [join(cluster.folder, '1/buckets/PaxosKV'), join(cluster.folder, 'backup')];
+  renameSync(folder, backup);
+  await (await cluster.start(1)).stop();
+  rmSync(folder, { recursive: true });
+  renameSync(backup, folder);
+  await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /before this node ran without it/ });
+  rmSync(join(folder, '1'), { recursive: true });
+  const [again] = await startReady(cluster, 1, 2, 3);
+  assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
 });

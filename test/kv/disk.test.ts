@@ -239,3 +239,18 @@ test('whatever a bucket is called, it has a folder of its own among the others',
   assert.equal(new Set(folders).size, folders.length);
   for (const folder of folders) assert.match(folder, /^\/state\/buckets\/[^/]{1,255}$/);
 });
+
+test('a table that is written anew while that is under way takes no file from the first attempt', async () => {
+  for (let seed = 1; seed <= 100; seed++) {
+    const member = new Member(seed);
+    await member.start();
+    await member.write('k', 'v');
+    const first = member.renew();
+    for (let turns = seed % 10; turns > 0; turns--) await new Promise(setImmediate);
+    await Promise.all([first, member.renew()]);
+    assert.equal(member.troubles, 0, `seed ${seed}`);
+    await member.write('k', 'w');
+    member.disk.powerLoss();
+    await member.start();
+  }
+});

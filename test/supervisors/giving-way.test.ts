@@ -13,6 +13,7 @@ import {
   type MachineInit,
   type StepResult,
 } from '../../supervisors/index.ts';
+import { Exit } from '../../runtime/index.ts';
 import { createTestNode } from './kit.ts';
 
 const node = createTestNode();
@@ -49,6 +50,11 @@ async function poll(ask: () => Promise<unknown>): Promise<void> {
 
 const LOOPS: Record<string, () => Promise<unknown>> = {
   'calls of a name that nobody has': () => poll(() => GenServer.call('nobody', 1).catch(() => null)),
+  'calls of a process that has ended': async () => {
+    const self = await node.run(async (own) => own);
+    await new Promise(setImmediate);
+    await poll(() => GenServer.call('nobody', 1, { self }).catch(() => null));
+  },
   whereis: () => poll(() => GenServer.whereis('nobody')),
   lookups: () =>
     Registry.startLink({ name: 'polled', keys: 'unique' }).then(() => poll(() => Registry.lookup('polled', 1))),
@@ -63,3 +69,16 @@ for (const [name, loop] of Object.entries(LOOPS))
     await node.run(loop);
     assert.ok(steps > 0 && steps < STEPS_MAX, `${steps} steps`);
   });
+
+test('who is killed while he gives way does not go on', () =>
+  node.run(async (self) => {
+    let count = 0;
+    const pid = self.spawn(async () => {
+      while (++count < 100 * STEPS_MAX) await GenServer.whereis('nobody');
+    });
+    await new Promise((resolve) => setTimeout(resolve));
+    self.exit(pid, Exit.kill);
+    const before = count;
+    await new Promise(setImmediate);
+    assert.equal(count, before);
+  }));

@@ -131,3 +131,8 @@ test('updates of an entry that one process makes side by side all count, also af
     );
     assert.deepEqual(await Promise.all(updates), [1, null, 2]);
   }));
+
+test('what is undefined in the options of a child has its default', () => {
+  const { id, restart } = Task.childSpec(() => 1, { id: undefined, restart: undefined as never });
+  assert.deepEqual([id, restart, Agent.childSpec(() => 1, { id: undefined }).id], ['Task', 'temporary', 'Agent']);
+});

@@ -14,10 +14,11 @@ import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { CallOptions } from '../../../supervisors/index.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
+import { hasMember } from '../../cluster/config.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { assertOurs } from '../../cluster/record/record-file.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
-import type { Incarnation } from '../../paxos/messages.ts';
+import type { Config, Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { tellStep } from '../../server/start-steps.ts';
@@ -77,6 +78,7 @@ interface Asking {
 interface Finding {
   /** Null: nothing, or it is damaged. */
   readonly member: Incarnation | null;
+  readonly epoch: number;
   readonly hasKeys: boolean;
   readonly isOfOtherBucket: boolean;
   readonly damage: string | null;
@@ -87,7 +89,7 @@ async function inspect(folder: Folder, bucket: string): Promise<readonly [Findin
   const found = await findTable(folder, (why) => void (damage = why));
   const { me: member = null, keys, config } = found?.acceptor ?? {};
   const isOfOtherBucket = (config?.bucket ?? bucket) !== bucket;
-  return [{ member, hasKeys: (keys?.size ?? 0) > 0, isOfOtherBucket, damage }, found];
+  return [{ member, epoch: config?.epoch ?? 0, hasKeys: (keys?.size ?? 0) > 0, isOfOtherBucket, damage }, found];
 }
 
 function sayer(self: Self, bucket: string): Say {
@@ -118,11 +120,10 @@ async function bootOf(findings: readonly Finding[], home: StateDir, asking: Aski
   if (odd < 0) return boot;
   await home.assertThere(); // it may have gone while it was read
   const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
-  const isPutBack = findings.some(({ member, hasKeys }) => hasKeys && (member?.boot ?? 0) < (boot ?? 0));
-  if (isPutBack && (isAlone || config?.fresh === true || config?.prev?.fresh === true))
+  if (boot !== null && isLateBackup(findings, config, boot))
     throw refusal(
-      `${place} is from before the bucket began anew, and would be deleted: put back all of ${stateDir} as it was then, ` +
-        "on every member while all are stopped, or move the bucket's folder away",
+      `${place} is from before this node ran without it, and would be deleted. If other members have the values, move it away; ` +
+        `else put back all of ${stateDir} as it was then, on every member while all are stopped`,
     );
   // what is left of an earlier boot was given up then
   const counts = ({ member, hasKeys, isOfOtherBucket }: Finding): boolean =>
@@ -137,6 +138,18 @@ async function bootOf(findings: readonly Finding[], home: StateDir, asking: Aski
       `put a backup of ${place} back (of a node that was not stopped for it: all of ${dirname(place)}), ` +
       `or remove the bucket's folder to begin empty`,
   );
+}
+
+/**
+ * All of an earlier boot, whose values nobody is known to have taken over: it still has its seat, or the bucket began
+ * anew after it. What an interrupted start has left is not whole.
+ */
+function isLateBackup(findings: readonly Finding[], config: Config | null, boot: number): boolean {
+  const { member: former, epoch } = findings[0] as Finding;
+  if (former === null || config === null || former.boot >= boot) return false;
+  if (findings.some(({ member }) => member?.boot !== former.boot) || !findings.some(({ hasKeys }) => hasKeys))
+    return false;
+  return hasMember(config, former) || [config, config.prev].some((one) => one?.fresh === true && one.epoch > epoch);
 }
 
 /** What the partition has on the disk, and the boot under which that counts. */

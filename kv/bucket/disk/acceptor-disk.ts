@@ -79,6 +79,7 @@ export class AcceptorDisk {
   #isArmed = false;
   /** A checkpoint is being written without which nothing is safe. */
   #isRenewing = false;
+  #renewal: Promise<void> | null = null;
   /** What was told is in the files that are there: a log can go on after them. */
   #isWhole = false;
   #isCompacting = false;
@@ -152,7 +153,7 @@ export class AcceptorDisk {
    */
   renew(): Promise<void> {
     this.#wantedBytes = 0;
-    return this.#renew();
+    return (this.#renewal = this.#renew());
   }
 
   async #renew(): Promise<void> {
@@ -163,6 +164,7 @@ export class AcceptorDisk {
     this.#isWhole = false;
     this.#writer.position = 0;
     this.#hints.position = 0;
+    await this.#renewal; // the one before, which gives up: it may have taken the same names
     await this.#writing;
     await former?.close();
     if (turn !== this.#checkpoints || this.#isClosed) return;
@@ -387,7 +389,7 @@ export class AcceptorDisk {
 
   #tryAgain(): void {
     if (this.#isClosed || this.#isRenewing || this.#failure === null) return;
-    if (!this.#isWhole) return void this.#renew();
+    if (!this.#isWhole) return void (this.#renewal = this.#renew());
     this.#writing = (this.#writing ?? Promise.resolve())
       .then(() => this.#goOn())
       .then(() => {

@@ -149,6 +149,10 @@ export class Member {
     return new Promise((resolve) => this.#log.whenSynced(resolve));
   }
 
+  renew(): Promise<void> {
+    return this.#log.renew();
+  }
+
   close(): Promise<void> {
     return this.#log.close();
   }
