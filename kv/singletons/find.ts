@@ -3,7 +3,7 @@
  * it; until that is known all uses of the thread wait for the same answer, in their order. Then it is remembered until
  * the process ends.
  */
-import { GEN_CALL, isAnswerTo, isDown, type Down } from '../../runtime/process/message.ts';
+import { isDown, type Down } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -12,9 +12,8 @@ import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged, isTuple } from '../../runtime/term/tuple.ts';
+import { isTagged } from '../../runtime/term/tuple.ts';
 import { StartError } from '../../supervisors/index.ts';
-import { sendRequestTo } from '../../supervisors/server/call.ts';
 import { KeyMap } from '../key-map.ts';
 import { StoreError } from '../errors.ts';
 import { STOPPING } from '../locks/messages.ts';
@@ -59,6 +58,8 @@ const TAKEN: Atom = nameAtom('$taken_over');
 const GIVE_UP: Atom = nameAtom('$giveUp');
 /** An end in order is heard of much sooner; a node that stands still says nothing. */
 const END_MS = 1000;
+/** So often it is looked whether a runner that does not answer still has the lock. */
+const SILENT_MS = 1000;
 
 const knownOf: WeakMap<Scheduler, Map<Key, Known>> = new WeakMap();
 const told: WeakSet<Error> = new WeakSet();
@@ -200,7 +201,7 @@ async function findOrStart(self: Self, named: Named): Promise<{ readonly pid: Pi
   for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
     const leftMs = Math.max(0, deadline - env.now());
     const runner = (await runnerOf(named.lockKey, leftMs)) ?? (await startRunner(self, named, leftMs));
-    const answer = runner === null ? null : await askWhere(self, runner, leftMs);
+    const answer = runner === null ? null : await askWhere(self, named, runner, leftMs);
     const pid = pidIn(answer);
     if (runner !== null && pid !== undefined) return { pid, runner };
     if (isTagged(answer, ERROR, 2)) throw new StartError(describeValue(named.key), answer[1], answer[1] === IGNORE);
@@ -209,13 +210,17 @@ async function findOrStart(self: Self, named: Named): Promise<{ readonly pid: Pi
   }
 }
 
-/** As `askRunner`; null also at the news of another runner, as one that is cut off says nothing for long. */
-async function askWhere(self: Self, runner: Pid, timeoutMs: number): Promise<unknown> {
-  const ref = sendRequestTo(self, runner, GEN_CALL, WHERE);
-  const isNews = (message: unknown): boolean => isAnswerTo(ref, message) || isTakenFrom(runner, message);
-  const news = await self.receive(isNews, { timeoutMs, otherwise: null });
-  self.demonitor(ref, { flush: true });
-  return isAnswerTo(ref, news) && isTuple(news) && news.length === 2 ? news[1] : null;
+/** As `askRunner`; null also when another has the lock by now, as one that is cut off says nothing for long. */
+async function askWhere(self: Self, { lockKey }: Named, runner: Pid, timeoutMs: number): Promise<unknown> {
+  const { env } = innerOf(self).scheduler;
+  const asked = askRunner(self, runner, WHERE, timeoutMs).then((answer) => ({ answer }));
+  for (let holder: Pid | null = null; holder === null || holder.equals(runner);) {
+    const said = await within(asked, env, SILENT_MS);
+    // the call of one that has ended never settles
+    if (said !== null || !innerOf(self).alive) return (await asked).answer;
+    holder = await Promise.race([asked.then(() => null), runnerOf(lockKey, SILENT_MS).catch(() => null)]);
+  }
+  return null;
 }
 
 async function startRunner(self: Self, named: Named, timeoutMs: number): Promise<Pid | null> {

@@ -137,7 +137,10 @@ test('a relative stateDir stays where it was at the start', () => {
 
 for (const numbers of [[1], [1, 2, 3]])
   test(`a backup that comes after the bucket began empty is not deleted, and counts with its record: ${numbers.length}`, async (t) => {
-    const cluster = await clusterOf(t, numbers.length === 1 ? ALONE : {});
+    const cluster = await clusterOf(
+      t,
+      numbers.length === 1 ? { ...ALONE, buckets: [{ bucket: 'PaxosKV', partitions: 2 }] } : {},
+    );
     const run = async (work: (node: NodeProgram) => Promise<unknown>): Promise<void> => {
       const nodes = await startReady(cluster, ...numbers);
       await work(nodes[0] as NodeProgram);
@@ -153,7 +156,7 @@ for (const numbers of [[1], [1, 2, 3]])
       rmSync(join(cluster.folder, `${n}/buckets/PaxosKV`), { recursive: true });
     }
     await run((node) => node.ask('put', 'since', 1));
-    copy('backup1/buckets/PaxosKV', '1/buckets/PaxosKV');
+    copy('backup1/buckets/PaxosKV/0', '1/buckets/PaxosKV/0');
     await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /from before this node ran without it/ });
     for (const n of numbers) copy(`backup${n}`, `${n}`);
     await run(async (node) => assert.deepEqual(await node.ask('missing', 'k', KEYS), NONE_MISSING));

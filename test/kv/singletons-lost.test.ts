@@ -38,3 +38,28 @@ test('a singleton does not wait to move to a node that has stopped meanwhile', a
       await Promise.all([cluster.stop(n2), moved, n3.run(() => where('s'))]);
     });
 });
+
+test('a move leaves the mailbox of its caller alone', () =>
+  simulate({ nodes: 3, seeds: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async (self) => {
+      const receiving = self.receive();
+      await Paxtor.move(Paxtor.name('s', Where, { placement: 'local' }));
+      self.send(self.pid, 'mine');
+      assert.equal(await receiving, 'mine');
+    }),
+  ));
+
+class Failing extends Where {
+  override init(): InitResult<null> {
+    throw new Error('no database');
+  }
+}
+
+test('all who use a name at once hear why it does not start', () =>
+  simulate({ nodes: 3, seeds: 3 }, async ({ nodes }) => {
+    const use = async (): Promise<void> => {
+      for (let i = 0; i < 5; i++)
+        await assert.rejects(GenServer.call(Paxtor.name('f', Failing), null), { code: 'start_failed' });
+    };
+    await Promise.all(nodes.map((node) => node.run(use)));
+  }));

@@ -17,8 +17,9 @@ import { ClusterServer } from '../../cluster/cluster-server.ts';
 import { hasMember } from '../../cluster/config.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { assertOurs } from '../../cluster/record/record-file.ts';
+import type { Keeping } from '../../cluster/record/record.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
-import type { Config, Incarnation } from '../../paxos/messages.ts';
+import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { tellStep } from '../../server/start-steps.ts';
@@ -120,14 +121,12 @@ async function bootOf(findings: readonly Finding[], home: StateDir, asking: Aski
   if (odd < 0) return boot;
   await home.assertThere(); // it may have gone while it was read
   const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
-  if (boot !== null && isLateBackup(findings, config, boot))
+  if (isLateBackup(findings, { config, boot, isAlone }))
     throw refusal(
       `${place} is from before this node ran without it, and would be deleted. If other members have the values, move it away; ` +
         `else put back all of ${stateDir} as it was then, on every member while all are stopped`,
     );
-  // what is left of an earlier boot was given up then
-  const counts = ({ member, hasKeys, isOfOtherBucket }: Finding): boolean =>
-    isOfOtherBucket || (hasKeys && (member?.boot ?? 0) >= (boot ?? 0));
+  const counts = ({ hasKeys, isOfOtherBucket }: Finding): boolean => isOfOtherBucket || hasKeys;
   if (!isAlone || (damage === null && !findings.some(counts))) {
     const text = `${damage}: what this node kept is given up, and it takes its values over from the others`;
     if (damage !== null) sayer(caller.self, bucket)('error', text);
@@ -142,13 +141,13 @@ async function bootOf(findings: readonly Finding[], home: StateDir, asking: Aski
 
 /**
  * All of an earlier boot, whose values nobody is known to have taken over: it still has its seat, or the bucket began
- * anew after it. What an interrupted start has left is not whole.
+ * anew after it. What an interrupted start has left is not whole; who is alone gives up no part either.
  */
-function isLateBackup(findings: readonly Finding[], config: Config | null, boot: number): boolean {
+function isLateBackup(findings: readonly Finding[], { config, boot, isAlone }: Keeping): boolean {
+  if (!findings.some(({ member, hasKeys }) => hasKeys && (member?.boot ?? 0) < (boot ?? 0))) return false;
+  if (isAlone) return true;
   const { member: former, epoch } = findings[0] as Finding;
-  if (former === null || config === null || former.boot >= boot) return false;
-  if (findings.some(({ member }) => member?.boot !== former.boot) || !findings.some(({ hasKeys }) => hasKeys))
-    return false;
+  if (former === null || config === null || findings.some(({ member }) => member?.boot !== former.boot)) return false;
   return hasMember(config, former) || [config, config.prev].some((one) => one?.fresh === true && one.epoch > epoch);
 }
 
