@@ -25,6 +25,8 @@ export class Subscribers {
 
   /** Once: whoever got no answer in time asks again. */
   add(pid: Pid, bucket: string | null): void {
+    // it is given the present one, which the others may never have been told
+    if (bucket !== null) this.#views.delete(bucket);
     for (const known of this.#all.values()) if (known.bucket === bucket && samePid(known.pid, pid)) return;
     this.#all.set(this.#self.monitor(pid).key, { pid, bucket });
     if (bucket !== null) return;

@@ -4,7 +4,7 @@
  */
 import { realEnv } from '../../runtime/env.ts';
 import type { LocalNode } from '../../runtime/index.ts';
-import { allClosed } from '../bucket/disk/closing.ts';
+import { allClosed } from '../bucket/disk/tenure.ts';
 import type { FolderLock } from '../cluster/record/folder-lock.ts';
 import { endsInTime } from '../cluster/record/hang.ts';
 import { assertOurs, takeStateFolder } from '../cluster/record/record-file.ts';

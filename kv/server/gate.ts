@@ -22,7 +22,7 @@ import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { castTo, CLUSTER } from './cast.ts';
 
 // also while they are free, as between two starts
-reserveNames(/^\$|^(Paxtor|Quorate)\.|\.(Acceptor|Proposer|Learner|StandIn)(\.\d+)?$/);
+reserveNames(/^\$|^(Paxtor|Quorate)\.|\.(Acceptor|Proposer|Learner|StandIn|Writer)(\.\d+)?$/);
 
 /** What a call gets that no caller of the store makes. */
 export const REFUSED: unknown = tuple2(nameAtom('error'), nameAtom('badarg'));

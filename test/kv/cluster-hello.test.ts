@@ -7,6 +7,8 @@ import { chainOf, completeSince, createRecord, NO_VOTE } from '../../kv/cluster/
 import type { ClusterEffect, ClusterInput, ClusterState } from '../../kv/cluster/state.ts';
 import { helloFor, type Hello } from '../../kv/cluster/messages/hello.ts';
 import type { Incarnation } from '../../kv/paxos/messages.ts';
+import { Subscribers } from '../../kv/cluster/subscribers.ts';
+import { LocalNode } from '../../runtime/index.ts';
 import { configOf } from './paxos/small-cluster.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
@@ -113,4 +115,18 @@ test('while a new member merges, one that stops does not make the configuration 
     return completeSince(chainOf(state.record, 'b'));
   };
   assert.deepEqual([completeWith(false), completeWith(true)], [2, 1]);
+});
+
+test('the process of a bucket that was started again is told a view that the one before had last', async (t) => {
+  const node = await LocalNode.start({ threads: 0 });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    const state = createCluster({ record: createRecord('n1', 'its record'), ...OPTIONS });
+    const subscribers = new Subscribers(self);
+    for (const pid of [self.spawn(() => undefined), self.pid]) {
+      subscribers.add(pid, 'b');
+      subscribers.tellViews(state);
+    }
+    await self.receive((message) => JSON.stringify(message).includes('"view"'), { timeoutMs: 0 });
+  });
 });

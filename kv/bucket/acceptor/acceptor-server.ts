@@ -3,7 +3,6 @@
  * restarted it goes on with the table it had, and with a new boot when a step threw in it.
  */
 import { QuorateError } from '../../../runtime/errors.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
@@ -18,7 +17,6 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import { noteClosing } from '../disk/closing.ts';
 import type { Taken } from '../../server/gate.ts';
 import { isCount, optional, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
@@ -99,6 +97,11 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     this.#bucket = bucket;
     this.#shared = shared;
     if (table.isInStep) dropTable(shared, self);
+    self.signal.addEventListener('abort', () => {
+      (this.#engine as AcceptorEngine | undefined)?.close();
+      // it is closed with its tenure: whoever takes the table over begins another file
+      table.disk = null;
+    });
     this.#attachment = new Attachment(self, bucket, (server, caller) => announceTable(shared, self, server, caller));
     const view = await this.#attachment.attach();
     if (table.core === null) throw new Error(`bucket ${bucket} got no boot`);
@@ -109,12 +112,6 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
       gatherPart((this.#engine.core.keys as KeyTable).from(from, PART_ENTRIES), shared.env);
     this.#lister = new Lister(shared.env, gather);
     takePart(shared, 'acceptor', this.#engine, self.signal);
-    self.signal.addEventListener('abort', () => {
-      this.#engine.close();
-      // whoever takes the table over begins another file
-      if (table.disk !== null) noteClosing(innerOf(self).scheduler, table.disk.close());
-      table.disk = null;
-    });
     // Given up as soon as it is there, when the record was renewed since the boot was taken: that must not fail the
     // start of the node.
     if (!this.#engine.onView(view)) self.send(self.pid, tuple2(GEN_CAST, { kind: 'view', view }));

@@ -19,6 +19,7 @@ import { withPieces } from '../disk/pieces.ts';
 import type { Share } from '../disk/own-log.ts';
 import { LogClient } from '../disk/log-server.ts';
 import { openFolder, type Folder } from '../../../runtime/files.ts';
+import type { Tenure } from '../disk/tenure.ts';
 import { DamagedError, recover, type Recovered } from '../disk/recover.ts';
 
 const NAME_BYTES_MAX = 255;
@@ -41,6 +42,7 @@ export type Say = (level: 'info' | 'error', text: string) => void;
 export interface Place {
   readonly folder: Folder;
   readonly share: Share;
+  readonly tenure: Tenure;
   /** That log still has pieces of files up to this number: no new one may have their names. */
   readonly usedUpTo: number;
 }
@@ -93,14 +95,14 @@ function inSteps(folder: Folder, tell: () => void): Folder {
 
 /**
  * Resolves with the places of a bucket's partitions, in which all is found that the log of the node had of
- * them. Rejects with `state_unusable`.
+ * them: their tenures are taken before. Rejects with `state_unusable`.
  */
 export async function openPlaces(
   self: Self,
   env: Env,
   { stateDir, assertThere }: StateDir,
   bucket: string,
-): Promise<(partition: number) => Place> {
+): Promise<(partition: number, tenure: Tenure) => Place> {
   const { scheduler } = innerOf(self);
   const folders = (path: string): Folder => {
     const place = join(stateDir, BUCKETS_FOLDER, path);
@@ -115,12 +117,13 @@ export async function openPlaces(
   const log = new LogClient(scheduler, folders, env);
   tellStep(scheduler, `the values in ${join(stateDir, BUCKETS_FOLDER)}`);
   const left = await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
-  return (partition) => {
+  return (partition, tenure) => {
     const folder = `${folderName(bucket)}/${partition}`;
     const pieces = left.filter((piece) => piece.folder === folder);
     const own = withPieces(folders(folder), pieces);
     return {
-      folder: inSteps(own, () => tellStep(scheduler, `the values in ${own.place}`)),
+      tenure,
+      folder: inSteps(tenure.over(own), () => tellStep(scheduler, `the values in ${own.place}`)),
       share: (file, { position, bytes }) => log.append({ folder, file, position, bytes }),
       usedUpTo: pieces.reduce((most, { file }) => Math.max(most, numberOf(file)), 0),
     };
@@ -157,13 +160,14 @@ export async function findTable(folder: Folder, onDamage: (why: string) => void)
  */
 export async function keepTable(
   table: Table,
-  { folder, share, usedUpTo }: Place,
+  { folder, share, tenure, usedUpTo }: Place,
   found: Recovered | null,
   me: Incarnation,
   env: Env,
   say: Say,
 ): Promise<void> {
   const newest = await tidy(folder).catch((error: unknown) => Promise.reject(unusable(folder, error)));
+  tenure.assertHeld();
   const isFound = table.core === null && found !== null && sameIncarnation(found.acceptor.me, me);
   if (isFound) {
     for (const [node, lives] of found.doubts) table.doubts.set(node, { lives: [...lives], atMs: env.now() });
@@ -177,7 +181,7 @@ export async function keepTable(
   };
   const number = Math.max(newest, usedUpTo);
   const disk = new AcceptorDisk({ folder, share, env, kept, number, onTrouble, warn: (text) => say('error', text) });
-  table.disk = disk;
+  table.disk = tenure.writer = disk;
   table.isBehind = isFound;
   if (isFound) await disk.resume(found);
   else await disk.renew();

@@ -24,6 +24,7 @@ import { sameIncarnation } from '../../paxos/quorum.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { tellStep } from '../../server/start-steps.ts';
 import type { Recovered } from '../disk/recover.ts';
+import { Tenure } from '../disk/tenure.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
 import { bucketFolder, findTable, keepBlank, keepTable, openPlaces, type Say, type StateDir } from './kept-table.ts';
@@ -37,6 +38,7 @@ export function takeBoot(
   { bucket, partitions, storage, env }: { bucket: string; partitions: number; storage: BucketStorage; env: Env },
 ): Promise<number> {
   const server = clusterProcess(self, bucket);
+  const tenures: Tenure[] = [];
   return askAtStart(self, bucket, async (timeoutMs) => {
     const caller = { self, timeoutMs };
     const announce = async (boot: number | null): Promise<Incarnation> => {
@@ -52,8 +54,9 @@ export function takeBoot(
     };
     if (storage !== 'disk') return (await announce(null)).boot;
     const home = await stateDirOf(server, bucket, caller);
+    while (tenures.length < partitions) tenures.push(await Tenure.take(self, bucket, tenures.length));
     const placeOf = await openPlaces(self, env, home, bucket);
-    const places = Array.from({ length: partitions }, (_, partition) => placeOf(partition));
+    const places = tenures.map((tenure, partition) => placeOf(partition, tenure));
     // each is read to its end: under its former boot a damaged one would vote with an empty table
     const findings: Finding[] = [];
     for (const { folder } of places) findings.push((await inspect(folder, bucket))[0]);
@@ -65,7 +68,7 @@ export function takeBoot(
       await keepBlank(place, me, env, sayer(self, bucket));
     }
     return me.boot;
-  });
+  }).finally(() => tenures.forEach(({ end }) => end()));
 }
 
 interface Asking {
@@ -94,7 +97,9 @@ async function inspect(folder: Folder, bucket: string): Promise<readonly [Findin
 }
 
 function sayer(self: Self, bucket: string): Say {
-  return (level, text) => castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
+  return (level, text) => {
+    if (!self.signal.aborted) castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
+  };
 }
 
 /**
@@ -170,7 +175,8 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
   const { bucket, partitions, partition, table, storage, env } = shared;
   const isKept = storage === 'disk';
   const home = isKept && table.disk === null ? await stateDirOf(server, bucket, caller) : null;
-  const place = home !== null ? (await openPlaces(self, env, home, bucket))(partition) : null;
+  const tenure = home && (await Tenure.take(self, bucket, partition));
+  const place = home && tenure && (await openPlaces(self, env, home, bucket))(partition, tenure);
   const isRead = home !== null && place !== null && table.core === null;
   const read = isRead ? await readTable(shared, place.folder, home, { server, bucket, partitions, caller }) : null;
   const boot = table.core?.me.boot ?? shared.boot ?? read?.boot ?? null;

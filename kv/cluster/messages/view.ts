@@ -66,6 +66,11 @@ export function learnerName(bucket: string, partition = 0): string {
   return partition === 0 ? `${bucket}.Learner` : `${bucket}.Learner.${partition}`;
 }
 
+/** Of a process that lasts while somebody may change the files of a partition. */
+export function writerName(bucket: string, partition: number): string {
+  return partition === 0 ? `${bucket}.Writer` : `${bucket}.Writer.${partition}`;
+}
+
 /** Of a process that lasts while the partitions of a bucket are restarted together. */
 export function standInName(bucket: string): string {
   return `${bucket}.StandIn`;

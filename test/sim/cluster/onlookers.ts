@@ -47,7 +47,7 @@ export class Onlookers {
   }
 
   readEverything(): void {
-    for (const { key } of KEYS) this.#run((site) => this.#step(site, key, 'get', 10_000));
+    for (const { key } of KEYS) this.#run((site) => this.#step(site, key, 'get', Infinity));
   }
 
   /** After `readEverything`: the watches that go on come to tell the same. */
@@ -102,7 +102,7 @@ export class Onlookers {
     try {
       if (kind === 'set') await Register.set(key, [step.calledAt], { timeoutMs });
       else if (kind === 'delete') step.wasThere = await Register.delete(key, { timeoutMs });
-      else step.read = (await Register.get<number[]>(key, { timeoutMs }))?.[0] ?? null;
+      else step.read = (await Register.get<number[]>(key, { timeoutMs, noQuorum: 'retry' }))?.[0] ?? null;
       step.answeredAt = ++this.#stamp;
     } catch (error) {
       const { outcome } = error as { readonly outcome?: string };

@@ -1,0 +1,101 @@
+/**
+ * The files of a partition have one writer at a time. An acceptor that has ended is still closing them, and the next
+ * one, on whichever thread, would read too little and give its own the same names. So a process with a registered name
+ * stands for the writer until nothing of his is under way any more.
+ */
+import type { Folder, WritableFile } from '../../../runtime/files.ts';
+import { onAbort } from '../../../runtime/on-abort.ts';
+import { assertAlive, innerOf } from '../../../runtime/process/inner.ts';
+import { isDown } from '../../../runtime/process/message.ts';
+import type { Scheduler } from '../../../runtime/process/scheduler.ts';
+import type { Self } from '../../../runtime/process/self.ts';
+import { writerName } from '../../cluster/messages/view.ts';
+import { guard, spawnShut } from '../../server/gate.ts';
+
+const closing: WeakMap<Scheduler, Promise<unknown>> = new WeakMap();
+
+/** Of all tenures of a thread that have begun to end. */
+export function allClosed(at: Scheduler): Promise<unknown> {
+  return closing.get(at) ?? Promise.resolve();
+}
+
+export class Tenure {
+  /** Writes what is left, when the tenure ends. */
+  writer: { close(): Promise<void> } | null = null;
+  /** Called when the process that took it ends, at the latest. */
+  readonly end: () => void;
+  readonly #self: Self;
+  readonly #underWay: Set<Promise<unknown>> = new Set();
+  readonly #open: Set<WritableFile> = new Set();
+  #isOver = false;
+
+  /** Waits for the one before, as long as his disk takes. */
+  static async take(self: Self, bucket: string, partition: number): Promise<Tenure> {
+    const name = writerName(bucket, partition);
+    for (let former = self.whereis(name); former !== undefined; former = self.whereis(name))
+      await self.receive(isDown(self.monitor(former)));
+    return new Tenure(self, name);
+  }
+
+  private constructor(self: Self, name: string) {
+    this.#self = self;
+    const at = innerOf(self).scheduler;
+    let onEnd = (): void => undefined;
+    const closed = new Promise<void>((resolve) => (onEnd = resolve)).then(() => this.#close());
+    const stand = (own: Self): Promise<void> => {
+      guard(own, 'the writer of a bucket');
+      return closed;
+    };
+    spawnShut(at, stand, { name });
+    this.end = () => {
+      unlisten();
+      onEnd();
+      closing.set(
+        at,
+        Promise.allSettled([allClosed(at), closed]).then(() => undefined),
+      );
+    };
+    const unlisten = onAbort(self.signal, this.end);
+  }
+
+  /** JavaScript goes on in a process that was killed. */
+  assertHeld(): void {
+    assertAlive(this.#self);
+  }
+
+  /** Afterwards it takes no change, as if the program had been killed. */
+  over(folder: Folder): Folder {
+    return {
+      ...folder,
+      create: (name, isLog) => this.#change(async () => this.#keep(await folder.create(name, isLog))),
+      patch: (name, patches) => this.#change(() => folder.patch(name, patches)),
+      rename: (from, to) => this.#change(() => folder.rename(from, to)),
+      remove: (name) => this.#change(() => folder.remove(name)),
+    };
+  }
+
+  #keep(file: WritableFile): WritableFile {
+    this.#open.add(file);
+    return {
+      write: (bytes) => this.#change(() => file.write(bytes)),
+      sync: () => this.#change(() => file.sync()),
+      close: () => (this.#open.delete(file) ? file.close() : Promise.resolve()),
+    };
+  }
+
+  #change<T>(begin: () => Promise<T>): Promise<T> {
+    if (this.#isOver) return Promise.reject(new Error('its writer has ended'));
+    const work = begin();
+    this.#underWay.add(work);
+    return work.finally(() => this.#underWay.delete(work));
+  }
+
+  async #close(): Promise<void> {
+    await this.writer?.close();
+    this.#isOver = true;
+    await Promise.allSettled(this.#underWay);
+    const open = [...this.#open];
+    this.#open.clear();
+    await Promise.allSettled(open.map((file) => file.close()));
+  }
+}
