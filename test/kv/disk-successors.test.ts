@@ -17,6 +17,7 @@ const SLOW_MS = 500;
 class Machine {
   /** Called once, before the bucket's next file is made; that takes long then. */
   beforeFile: (() => void) | null = null;
+  delay = (): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, SLOW_MS));
   isFull = false;
   slowFile: Promise<WritableFile> | null = null;
   readonly log: string[] = [];
@@ -61,7 +62,7 @@ class Machine {
       if (this.beforeFile === null) return real.create(name);
       this.beforeFile();
       this.beforeFile = null;
-      return (this.slowFile = new Promise((resolve) => setTimeout(resolve, SLOW_MS)).then(() => real.create(name)));
+      return (this.slowFile = this.delay().then(() => real.create(name)));
     };
     return place.includes('PaxosKV') ? { ...real, create } : real;
   }
@@ -101,4 +102,17 @@ test('an acceptor that is killed while it starts leaves the next one nothing tha
     machine.isFull = true;
     await overwrite(() => machine.log.some((line) => line.includes('its logs grow')));
   });
+});
+
+test('while the disk of the one before hangs the log says so, and afterwards the bucket goes on', async (t) => {
+  const machine = new Machine(t);
+  await machine.restart();
+  machine.beforeFile = () => machine.kill('PaxosKV.Acceptor');
+  let goOn = (): void => undefined;
+  machine.delay = () => new Promise<void>((resolve) => (goOn = resolve));
+  machine.kill('PaxosKV.Acceptor');
+  await until(() => machine.log.some((line) => /files in .* are closed.*see to that disk/.test(line))).finally(() =>
+    goOn(),
+  );
+  await machine.run(() => Register.set('x', 1, PATIENT));
 });

@@ -54,7 +54,7 @@ export function takeBoot(
     };
     if (storage !== 'disk') return (await announce(null)).boot;
     const home = await stateDirOf(server, bucket, caller);
-    while (tenures.length < partitions) tenures.push(await Tenure.take(self, bucket, tenures.length));
+    while (tenures.length < partitions) tenures.push(await Tenure.take(self, bucket, tenures.length, home.stateDir));
     const placeOf = await openPlaces(self, env, home, bucket);
     const places = tenures.map((tenure, partition) => placeOf(partition, tenure));
     // each is read to its end: under its former boot a damaged one would vote with an empty table
@@ -175,7 +175,7 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
   const { bucket, partitions, partition, table, storage, env } = shared;
   const isKept = storage === 'disk';
   const home = isKept && table.disk === null ? await stateDirOf(server, bucket, caller) : null;
-  const tenure = home && (await Tenure.take(self, bucket, partition));
+  const tenure = home && (await Tenure.take(self, bucket, partition, home.stateDir));
   const place = home && tenure && (await openPlaces(self, env, home, bucket))(partition, tenure);
   const isRead = home !== null && place !== null && table.core === null;
   const read = isRead ? await readTable(shared, place.folder, home, { server, bucket, partitions, caller }) : null;

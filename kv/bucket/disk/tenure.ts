@@ -10,6 +10,9 @@ import { isDown } from '../../../runtime/process/message.ts';
 import type { Scheduler } from '../../../runtime/process/scheduler.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { writerName } from '../../cluster/messages/view.ts';
+import { HANGS, LOOK_MS, LOOKS_MAX } from '../../cluster/record/hang.ts';
+import { StateError } from '../../errors.ts';
+import { castTo, CLUSTER } from '../../server/cast.ts';
 import { guard, spawnShut } from '../../server/gate.ts';
 
 const closing: WeakMap<Scheduler, Promise<unknown>> = new WeakMap();
@@ -29,11 +32,17 @@ export class Tenure {
   readonly #open: Set<WritableFile> = new Set();
   #isOver = false;
 
-  /** Waits for the one before, as long as his disk takes. */
-  static async take(self: Self, bucket: string, partition: number): Promise<Tenure> {
+  /** Waits for the one before. Rejects with `state_unusable`, which names `place`, when his disk hangs. */
+  static async take(self: Self, bucket: string, partition: number, place: string): Promise<Tenure> {
     const name = writerName(bucket, partition);
-    for (let former = self.whereis(name); former !== undefined; former = self.whereis(name))
-      await self.receive(isDown(self.monitor(former)));
+    for (let former = self.whereis(name); former !== undefined; former = self.whereis(name)) {
+      const monitor = self.monitor(former);
+      if ((await self.receive(isDown(monitor), { timeoutMs: LOOKS_MAX * LOOK_MS, otherwise: null })) !== null) continue;
+      self.demonitor(monitor, { flush: true });
+      const text = `bucket ${bucket} cannot start again before its files in ${place} are closed (${HANGS}): see to that disk`;
+      castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
+      throw new StateError('state_unusable', text);
+    }
     return new Tenure(self, name);
   }
 
