@@ -2,7 +2,7 @@
 import { encodeTerm } from '../../runtime/codec/terms.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Call, RequestOf } from '../../supervisors/index.ts';
-import type { Incarnation } from '../paxos/messages.ts';
+import type { Incarnation, NodeName } from '../paxos/messages.ts';
 import type { Request, RequestAnswer } from './state.ts';
 import type { Keeping } from './record/record.ts';
 import type { RecordStorage } from './record/record-storage.ts';
@@ -34,6 +34,8 @@ export type ClusterCall =
   /** Why the boot record cannot be saved; null: it can. */
   | Call<{ readonly kind: 'unsaved' }, string | null>
   | Call<{ readonly kind: 'keeps'; readonly bucket: string }, Keeping>
+  /** See `lackingWithoutThis`. */
+  | Call<{ readonly kind: 'lacking'; readonly bucket: string }, readonly NodeName[] | null>
   /** Is this node that member, or was it before it lost its seat and took another id? */
   | Call<{ readonly kind: 'isOwn'; readonly member: Incarnation }, boolean>
   /** Resolves when nobody counts on what this node keeps of the bucket any more; false: it runs. */

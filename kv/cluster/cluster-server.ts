@@ -31,6 +31,7 @@ import { isCallFromAfar, isClusterCall, isClusterCast } from './messages/call-sh
 import { refusalOf, type BucketUp, type ClusterCall } from './calls.ts';
 import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
+import { lackingWithoutThis } from './evidence.ts';
 import { Subscribers } from './subscribers.ts';
 import { explainOutOfHandles, explainPartitions, explainStorages, explainStuck } from './words/explain.ts';
 import { sizeDifference } from './messages/hello.ts';
@@ -136,6 +137,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return Next.reply({ folder: this.#args.storage.folder, lockName: this.#args.storage.lockName }, null);
       case 'unsaved':
         return Next.reply(this.#state.unsaved, null);
+      case 'lacking':
+        return Next.reply(lackingWithoutThis(this.#state, request.bucket), null);
       case 'keeps':
         return Next.reply(keeping(this.#state.record, request.bucket), null);
       case 'isOwn':

@@ -271,6 +271,21 @@ export function knownHolders(state: ClusterState, bucket: string): readonly Node
   return [...new Set(holders.map(({ name }) => name))].sort();
 }
 
+/**
+ * Null: what this node keeps of a bucket that does not run here can be given up, as enough others vote to merge from.
+ * Otherwise the members that are not seen to.
+ */
+export function lackingWithoutThis(state: ClusterState, bucket: string): readonly NodeName[] | null {
+  const { record } = state;
+  const newest = chainOf(record, bucket).configs.at(-1);
+  const isThis = ({ id, boot }: Incarnation): boolean => id === record.id && boot === idleBoot(record, bucket);
+  if (newest === undefined || !formerMembers(state, bucket).some(isThis)) return null;
+  const others = newest.members.filter(({ name }) => name !== record.name);
+  const voting = votingMembers(state, bucket, newest);
+  const lacking = others.filter((member) => !voting.includes(member));
+  return others.length - lacking.length >= newest.mergeSize ? null : lacking.map(({ name }) => name);
+}
+
 /** Of all configurations back to the newest complete one. */
 function formerMembers(state: ClusterState, bucket: string): readonly Incarnation[] {
   const chain = chainOf(state.record, bucket);

@@ -79,12 +79,16 @@ test(
       drive.losePower();
       const shared = readFileSync(longest(logs[0] as string, 'shared-'), 'latin1');
       assert.equal(new Set(shared.match(/PaxosKV\/\d/g)).size, 3, 'partitions on all threads share one log');
-      // the control: these values are nowhere else
-      if (round === 1) for (const log of logs) rmSync(log, { recursive: true });
+      if (round === 1) break;
       nodes = await startAll(cluster);
-      const lost = await lostOf(all, nodes);
-      assert.equal(lost.length > 0, round === 1, `round ${round}: lost are ${lost.join()}`);
+      assert.deepEqual(await lostOf(all, nodes), []);
     }
+    // the control: these values are nowhere else, which a member notices if its mark has reached the drive
+    for (const log of logs) rmSync(log, { recursive: true });
+    await startAll(cluster).then(
+      async (again) => assert.notDeepEqual(await lostOf(all, again), []),
+      (error: NodeJS.ErrnoException) => assert.equal(error.code, 'state_damaged'),
+    );
   },
 );
 

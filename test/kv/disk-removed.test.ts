@@ -47,9 +47,10 @@ for (const partitions of [1, 2]) {
     const [log = ''] = filesOf(join(cluster.folder, '1/buckets/PaxosKV/0'), 'log-');
     const bytes = readFileSync(log);
     writeFileSync(log, bytes.fill(0xff, 30, 34));
-    const [damaged] = await Promise.all([cluster.start(1), cluster.start(3)]);
-    await assert.rejects(damaged.ask('ready', 3000, 'PaxosKV'), { code: 'timeout' });
-    await cluster.start(2);
+    const behind = await cluster.start(3);
+    const starting = cluster.start(1);
+    await assert.rejects(behind.ask('ready', 4000, 'PaxosKV'), { code: 'timeout' });
+    const [damaged] = await Promise.all([starting, cluster.start(2)]);
     await damaged.ask('wholeReady', PATIENCE_MS);
     assert.deepEqual(await damaged.ask('missing', 'k', KEYS), NONE_MISSING);
   });
@@ -183,5 +184,23 @@ test('nor is one deleted that a member lacked while there was no quorum; what an
   await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /before this node ran without it/ });
   rmSync(join(folder, '1'), { recursive: true });
   const [again] = await startReady(cluster, 1, 2, 3);
+  assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
+});
+
+test('after a faulty copy of all members none deletes what it has, and one is left to take over from the others', async (t) => {
+  const cluster = await clusterOf(t, { buckets: [{ bucket: 'PaxosKV', partitions: 2 }] });
+  const nodes = await startReady(cluster, 1, 2, 3);
+  await fill(nodes[0]);
+  await Promise.all(nodes.map((node) => node.stop()));
+  const folderOf = (n: number): string => join(cluster.folder, `${n}/buckets/PaxosKV/1`);
+  const [first = '', third = ''] = [1, 3].map((n) => filesOf(folderOf(n), 'checkpoint-')[0]);
+  const [whole, away] = [readFileSync(first), join(cluster.folder, 'away')];
+  for (const path of [first, third]) writeFileSync(path, readFileSync(path).subarray(0, -1));
+  renameSync(folderOf(2), away);
+  const refusal = { code: 'state_damaged', message: /nothing is deleted: .* when the bucket runs on n\d@\S+, n\d@/ };
+  await Promise.all([1, 2, 3].map((n) => assert.rejects(cluster.start(n), refusal)));
+  writeFileSync(first, whole);
+  renameSync(away, folderOf(2));
+  const [again] = await startReady(cluster, 3, 2, 1);
   assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
 });

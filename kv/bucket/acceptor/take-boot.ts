@@ -3,7 +3,6 @@
  * for empty tables, and the one before for those that are still there, in memory or on the disk.
  */
 import { rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
 import type { Folder } from '../../../runtime/files.ts';
@@ -14,20 +13,17 @@ import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { CallOptions } from '../../../supervisors/index.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
-import { hasMember } from '../../cluster/config.ts';
-import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { assertOurs } from '../../cluster/record/record-file.ts';
-import type { Keeping } from '../../cluster/record/record.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
-import { castTo, CLUSTER } from '../../server/cast.ts';
 import { tellStep } from '../../server/start-steps.ts';
 import type { Recovered } from '../disk/recover.ts';
 import { Tenure } from '../disk/tenure.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
-import { bucketFolder, findTable, keepBlank, keepTable, openPlaces, type Say, type StateDir } from './kept-table.ts';
+import { bootOf, inspect, sayer, type Asking, type Finding } from './former-boot.ts';
+import { bucketFolder, keepBlank, keepTable, openPlaces, type StateDir } from './kept-table.ts';
 import type { Partition, BucketStorage } from '../partition.ts';
 
 /**
@@ -69,91 +65,6 @@ export function takeBoot(
     }
     return me.boot;
   }).finally(() => tenures.forEach(({ end }) => end()));
-}
-
-interface Asking {
-  readonly server: Pid;
-  readonly bucket: string;
-  readonly partitions: number;
-  readonly caller: Caller;
-}
-
-/** What the folder of a partition has. */
-interface Finding {
-  /** Null: nothing, or it is damaged. */
-  readonly member: Incarnation | null;
-  readonly epoch: number;
-  readonly hasKeys: boolean;
-  readonly isOfOtherBucket: boolean;
-  readonly damage: string | null;
-}
-
-async function inspect(folder: Folder, bucket: string): Promise<readonly [Finding, Recovered | null]> {
-  let damage: string | null = null;
-  const found = await findTable(folder, (why) => void (damage = why));
-  const { me: member = null, keys, config } = found?.acceptor ?? {};
-  const isOfOtherBucket = (config?.bucket ?? bucket) !== bucket;
-  return [{ member, epoch: config?.epoch ?? 0, hasKeys: (keys?.size ?? 0) > 0, isOfOtherBucket, damage }, found];
-}
-
-function sayer(self: Self, bucket: string): Say {
-  return (level, text) => {
-    if (!self.signal.aborted) castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
-  };
-}
-
-/**
- * The boot that all partitions have. Null: a new one is needed, which gives up what is there; so all that speaks
- * against that is looked at before. Rejects with `partitions_differ`, and with `state_damaged` when nobody else has the
- * values, also in a backup that comes too late, or they are of another record, whose boots have the same numbers.
- */
-async function bootOf(findings: readonly Finding[], home: StateDir, asking: Asking): Promise<number | null> {
-  const { stateDir } = home;
-  const { server, bucket, partitions, caller } = asking;
-  const place = bucketFolder(stateDir, bucket);
-  const refusal = (why: string): StateError => new StateError('state_damaged', `bucket ${bucket} cannot start: ${why}`);
-  const { config, boot, isAlone } = await ClusterServer.call(server, { kind: 'keeps', bucket }, caller);
-  const differ = partitionsRefusal(config, partitions);
-  if (differ !== null) throw new QuorateError('partitions_differ', differ);
-  for (const { member } of findings) {
-    if (member === null || (await ClusterServer.call(server, { kind: 'isOwn', member }, caller))) continue;
-    throw refusal(
-      `${place} is of another boot record than the one in ${stateDir}: put back what belongs together, ` +
-        `or remove the bucket's folder, which gives up the values that no other member has`,
-    );
-  }
-  const odd = findings.findIndex(({ member }) => member?.boot !== boot);
-  if (odd < 0) return boot;
-  await home.assertThere(); // it may have gone while it was read
-  const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
-  if (isLateBackup(findings, { config, boot, isAlone }))
-    throw refusal(
-      `${place} is from before this node ran without it, and would be deleted. If other members have the values, move it away; ` +
-        `else put back all of ${stateDir} as it was then, on every member while all are stopped`,
-    );
-  const counts = ({ hasKeys, isOfOtherBucket }: Finding): boolean => isOfOtherBucket || hasKeys;
-  if (!isAlone || (damage === null && !findings.some(counts))) {
-    const text = `${damage}: what this node kept is given up, and it takes its values over from the others`;
-    if (damage !== null) sayer(caller.self, bucket)('error', text);
-    return null;
-  }
-  throw refusal(
-    `${damage ?? `${join(place, String(odd))} is missing, or not what this node kept there`}, and no other member has its values: ` +
-      `put a backup of ${place} back (of a node that was not stopped for it: all of ${dirname(place)}), ` +
-      `or remove the bucket's folder to begin empty`,
-  );
-}
-
-/**
- * All of an earlier boot, whose values nobody is known to have taken over: it still has its seat, or the bucket began
- * anew after it. What an interrupted start has left is not whole; who is alone gives up no part either.
- */
-function isLateBackup(findings: readonly Finding[], { config, boot, isAlone }: Keeping): boolean {
-  if (!findings.some(({ member, hasKeys }) => hasKeys && (member?.boot ?? 0) < (boot ?? 0))) return false;
-  if (isAlone) return true;
-  const { member: former, epoch } = findings[0] as Finding;
-  if (former === null || config === null || findings.some(({ member }) => member?.boot !== former.boot)) return false;
-  return hasMember(config, former) || [config, config.prev].some((one) => one?.fresh === true && one.epoch > epoch);
 }
 
 /** What the partition has on the disk, and the boot under which that counts. */

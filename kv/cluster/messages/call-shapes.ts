@@ -33,6 +33,7 @@ export const isClusterCall: Shape = union({
   bucketUp: { bucket: isText, partitions: isCount, boot: orNull(isCount), isKept: isFlag, owner: isPid },
   place: {},
   unsaved: {},
+  lacking: { bucket: isText },
   keeps: { bucket: isText },
   isOwn: { member: isIncarnation },
   destroyBucket: { bucket: isText },

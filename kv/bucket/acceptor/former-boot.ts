@@ -1,0 +1,128 @@
+/** What a start makes of the files that it finds: it goes on with them, gives them up, or is refused. */
+import { dirname, join } from 'node:path';
+import { sleep } from '../../../runtime/env.ts';
+import { QuorateError } from '../../../runtime/errors.ts';
+import type { Folder } from '../../../runtime/files.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
+import type { Self } from '../../../runtime/process/self.ts';
+import type { Pid } from '../../../runtime/term/pid.ts';
+import { ClusterServer } from '../../cluster/cluster-server.ts';
+import { hasMember } from '../../cluster/config.ts';
+import { partitionsRefusal } from '../../cluster/partitions.ts';
+import type { Keeping } from '../../cluster/record/record.ts';
+import { StateError } from '../../errors.ts';
+import type { Incarnation, NodeName } from '../../paxos/messages.ts';
+import { castTo, CLUSTER } from '../../server/cast.ts';
+import { tellStep } from '../../server/start-steps.ts';
+import type { Caller } from '../attach.ts';
+import type { Recovered } from '../disk/recover.ts';
+import { bucketFolder, findTable, type Say, type StateDir } from './kept-table.ts';
+
+/** For members that are started together with this one. */
+const OTHERS_MS = 20_000;
+const LOOK_MS = 200;
+
+export interface Asking {
+  readonly server: Pid;
+  readonly bucket: string;
+  readonly partitions: number;
+  readonly caller: Caller;
+}
+
+/** What the folder of a partition has. */
+export interface Finding {
+  /** Null: nothing, or it is damaged. */
+  readonly member: Incarnation | null;
+  readonly epoch: number;
+  readonly hasKeys: boolean;
+  readonly isOfOtherBucket: boolean;
+  readonly damage: string | null;
+}
+
+export async function inspect(folder: Folder, bucket: string): Promise<readonly [Finding, Recovered | null]> {
+  let damage: string | null = null;
+  const found = await findTable(folder, (why) => void (damage = why));
+  const { me: member = null, keys, config } = found?.acceptor ?? {};
+  const isOfOtherBucket = (config?.bucket ?? bucket) !== bucket;
+  return [{ member, epoch: config?.epoch ?? 0, hasKeys: (keys?.size ?? 0) > 0, isOfOtherBucket, damage }, found];
+}
+
+export function sayer(self: Self, bucket: string): Say {
+  return (level, text) => {
+    if (!self.signal.aborted) castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
+  };
+}
+
+/**
+ * The boot that all partitions have. Null: a new one is needed, which gives up what is there; so all that speaks
+ * against that is looked at before. Rejects with `partitions_differ`, and with `state_damaged` when too few others have
+ * the values, also in a backup that comes too late, or they are of another record, whose boots have the same numbers.
+ */
+export async function bootOf(findings: readonly Finding[], home: StateDir, asking: Asking): Promise<number | null> {
+  const { stateDir } = home;
+  const { server, bucket, partitions, caller } = asking;
+  const place = bucketFolder(stateDir, bucket);
+  const refusal = (why: string): StateError => new StateError('state_damaged', `bucket ${bucket} cannot start: ${why}`);
+  const { config, boot, isAlone } = await ClusterServer.call(server, { kind: 'keeps', bucket }, caller);
+  const differ = partitionsRefusal(config, partitions);
+  if (differ !== null) throw new QuorateError('partitions_differ', differ);
+  for (const { member } of findings) {
+    if (member === null || (await ClusterServer.call(server, { kind: 'isOwn', member }, caller))) continue;
+    throw refusal(
+      `${place} is of another boot record than the one in ${stateDir}: put back what belongs together, ` +
+        `or remove the bucket's folder, which gives up the values that no other member has`,
+    );
+  }
+  const odd = findings.findIndex(({ member }) => member?.boot !== boot);
+  if (odd < 0) return boot;
+  await home.assertThere(); // it may have gone while it was read
+  const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
+  if (isLateBackup(findings, { config, boot, isAlone }))
+    throw refusal(
+      `${place} is from before this node ran without it, and would be deleted. If other members have the values, move it away; ` +
+        `else put back all of ${stateDir} as it was then, on every member while all are stopped`,
+    );
+  const counts = ({ member, hasKeys, isOfOtherBucket }: Finding): boolean =>
+    isOfOtherBucket || (hasKeys && (isAlone || (member?.boot ?? 0) >= (boot ?? 0)));
+  if (damage === null && !findings.some(counts)) return null;
+  const what = damage ?? `${join(place, String(odd))} is missing, or not what this node kept there`;
+  const lacking = isAlone ? [] : await waitForOthers(what, asking);
+  if (lacking !== null) throw refusal(`${what}, and ${waysOut(place, lacking)}`);
+  await home.assertThere();
+  const text = `${what}: what this node kept is given up, and it takes its values over from the others`;
+  if (boot !== null) sayer(caller.self, bucket)('error', text);
+  return null;
+}
+
+/** What struck this member may have struck all, as a faulty copy does. Resolves as `lackingWithoutThis` at the end. */
+async function waitForOthers(what: string, { server, bucket, caller }: Asking): Promise<readonly NodeName[] | null> {
+  const { scheduler } = innerOf(caller.self);
+  for (let waitedMs = 0; ; waitedMs += LOOK_MS) {
+    const lacking = await ClusterServer.call(server, { kind: 'lacking', bucket }, caller);
+    if (lacking === null || waitedMs >= OTHERS_MS) return lacking;
+    tellStep(scheduler, `other members that have the values of bucket ${bucket}, as ${what}`);
+    await sleep(scheduler.env, LOOK_MS, true);
+  }
+}
+
+function waysOut(place: string, lacking: readonly NodeName[]): string {
+  const restore = `put a backup of ${place} back (of a node that was not stopped for it: all of ${dirname(place)})`;
+  if (lacking.length === 0)
+    return `no other member has its values: ${restore}, or remove the bucket's folder to begin empty`;
+  return (
+    `too few other members were seen to have its values, so nothing is deleted: start this node again when the bucket runs on ${lacking.join(', ')}. ` +
+    `If it is lost there too: ${restore}, or move the bucket's folder away, which gives up what no other member has`
+  );
+}
+
+/**
+ * All of an earlier boot, whose values nobody is known to have taken over: it still has its seat, or the bucket began
+ * anew after it. What an interrupted start has left is not whole; who is alone gives up no part either.
+ */
+function isLateBackup(findings: readonly Finding[], { config, boot, isAlone }: Keeping): boolean {
+  if (!findings.some(({ member, hasKeys }) => hasKeys && (member?.boot ?? 0) < (boot ?? 0))) return false;
+  if (isAlone) return true;
+  const { member: former, epoch } = findings[0] as Finding;
+  if (former === null || config === null || findings.some(({ member }) => member?.boot !== former.boot)) return false;
+  return hasMember(config, former) || [config, config.prev].some((one) => one?.fresh === true && one.epoch > epoch);
+}
