@@ -172,6 +172,7 @@ function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null
       if (Math.abs(own.seats - clusterSize) > Math.abs(before - clusterSize)) {
         return refusal('resize_conflict', `resizing to ${clusterSize}: another resize made it ${own.seats} meanwhile`);
       }
+      if (resizingTo(state) !== clusterSize) return null; // an earlier one is about to change it
       return own.seats === clusterSize && haveFollowed(state, own, newlySeated(own)) ? DONE : null;
     }
     case 'replaceMember': {
@@ -301,6 +302,9 @@ export function explainRequest(state: ClusterState, request: Request): string {
     if (isSeated(own, request)) return `${what} waits until ${request.joining} votes`;
     return `${what} waits for ${request.joining}, which had a seat before: it can take one again when everything has followed`;
   }
+  const first = resizingTo(state);
+  if (request.kind === 'resize' && first !== null && first !== request.clusterSize)
+    return `${what} waits until resizing to ${first}, which was asked for before, is done or given up`;
   if (request.kind !== 'resize' || own.seats === request.clusterSize) return `${what} waits for other members`;
   if (own.seats < request.clusterSize) return explainGrowth(own, reachable, what);
   return reachable.length === own.members.length

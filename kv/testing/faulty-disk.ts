@@ -15,12 +15,21 @@ interface Content {
   failures: number;
 }
 
+/** The larger buffer whose beginning these bytes are, while nobody has written behind them. */
+const rooms: WeakMap<Buffer, Buffer> = new WeakMap();
+
+/** `before` stays as it is, and is not copied for what is appended: a log would take quadratic time. */
 function patched(before: Buffer, patches: readonly Patch[]): Buffer {
-  const after = Buffer.alloc(
-    patches.reduce((end, { position, bytes }) => Math.max(end, position + bytes.length), before.length),
-  );
-  after.set(before);
-  for (const { position, bytes } of patches) after.set(bytes, position);
+  const length = patches.reduce((end, { position, bytes }) => Math.max(end, position + bytes.length), before.length);
+  let room = rooms.get(before);
+  if (room === undefined || room.length < length || patches.some(({ position }) => position < before.length)) {
+    room = Buffer.alloc(Math.ceil(1.25 * length));
+    room.set(before);
+  }
+  for (const { position, bytes } of patches) room.set(bytes, position);
+  const after = room.subarray(0, length);
+  rooms.delete(before);
+  rooms.set(after, room);
   return after;
 }
 

@@ -203,6 +203,16 @@ test('another resize that goes the other way ends the first with a conflict, and
   assert.deepEqual(world.answers, ['resize_conflict', 'ok', 'timeout']);
 });
 
+test('a resize to the present size is not done while an earlier one may still change that', () => {
+  const world = new MemberWorld({ seed: 6 });
+  for (const name of ['n1', 'n2', 'n3']) world.startNode(name);
+  world.run(3000);
+  world.ask('n1', { kind: 'resize', clusterSize: 2 }, 2000);
+  world.ask('n1', { kind: 'resize', clusterSize: 3 }, 5000);
+  world.run(3000);
+  assert.deepEqual(world.answers, ['timeout', 'ok']);
+});
+
 test('a node that lost its seat and is wanted again at once gets one as the member that it becomes, not as the one that it was', () => {
   for (let seed = 1; seed <= times(15); seed++) {
     const world = new MemberWorld({ seed, isOrdered: true, clusterSize: 2, founders: () => ['n1', 'n2'] });
