@@ -11,7 +11,7 @@ export { LocalNode } from './node/local-node.ts';
 export type { NodeEvents } from './node/events.ts';
 export type { Logger, LogLevel, LogMethods } from './log.ts';
 export type { NodeOptions } from './node/options.ts';
-export type { TlsOptions } from './transport/tls.ts';
+export type { TlsOptions } from './transport/certificates.ts';
 export { createThreadEntry, type ThreadEntryOptions } from './node/thread-entry.ts';
 export type { EpmdOptions, ThreadStats, WireLimits } from './thread/control.ts';
 export { exit, offload, receive, run, send, spawn, spawnLink, spawnMonitor } from './node/api.ts';

@@ -99,13 +99,17 @@ async function findAnswering(
   hint: () => string | undefined,
 ): Promise<string> {
   const strangers: string[] = [];
+  let trouble: string | undefined;
+  node.on('refused', ({ message }) => (trouble = message));
   node.on('unreachable', (name, reason) => {
+    if (reason === 'closed' || reason === 'reset')
+      trouble ??= `${name} closes the connection: if it uses TLS, set QUORATE_TLS_CERT, _KEY and _CA here too`;
     if (reason === 'bad_cookie') strangers.push(name);
   });
   // whoever holds the name of one that is down gets no proof that would open an Erlang node
   await node.scheduler.outside.reserveNames(names.map(nameAtom));
   for (const name of names) if (await node.connect(name)) return name;
-  if (strangers.length === 0) throw nobody(names, hint());
+  if (strangers.length === 0) throw nobody(names, trouble ?? hint());
   throw new CommandError(
     'wrongCookie',
     `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie: give its --cookie-file, or its --state-dir`,
@@ -114,7 +118,7 @@ async function findAnswering(
 
 function nobody(
   names: readonly string[],
-  remedy = 'start one, or name one with --name or by its --state-dir',
+  remedy = 'start one, or name one with --name or by its --state-dir; one without EPMD needs --port',
 ): CommandError {
   const tried = names.length === 0 ? 'the state folder tells of none' : `tried ${names.join(', ')}`;
   return new CommandError('unreachable', `no running node answers (${tried}): ${remedy}`);

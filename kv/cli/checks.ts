@@ -1,6 +1,6 @@
 /** What values of options have to be: each check says what is wrong with one. */
 
-const NODE_NAME = /^[\w.-]+@[\w.-]+$/;
+const NODE_NAME = /^[\w.-]+@(?:[\w.-]+|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i;
 
 /** Where a page is served. */
 export interface Serve {

@@ -112,8 +112,8 @@ const PROBES_MAX = 3;
 const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknown', 'host_silent'];
 
 /**
- * A newcomer whose cookie is not that of the others gives up. Only a newcomer: a node that has served for a while must
- * not stop because somebody with a wrong cookie has come along; it just stays unconnected to that one.
+ * A newcomer whose cookie none of the others takes gives up. Only a newcomer, and only by those whom it has dialled: no
+ * node must stop because somebody with a wrong cookie has come along, under whatever name.
  */
 async function refuseOtherCookies(node: LocalNode, others: readonly string[]): Promise<void> {
   const names = others.filter((name) => name !== node.name);
@@ -123,20 +123,15 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
     if (reason === 'bad_cookie') strangers.add(name);
     else if (!NOBODY_THERE.includes(reason)) collided = true;
   };
-  // When both dial at once the other's attempt may be the one that shows it.
-  const onRefused = (error: QuorateError): void => {
-    if (error.code !== 'bad_cookie') return;
-    for (const name of names) if (error.message.includes(name)) strangers.add(name);
-  };
-  node.on('unreachable', onUnreachable).on('refused', onRefused);
+  node.on('unreachable', onUnreachable);
   for (let round = 0; round < PROBES_MAX; round++) {
     collided = false;
     const patience = new Promise((resolve) => realEnv.setTimer(PROBE_MS, resolve.bind(null, undefined), true));
     await Promise.race([Promise.all(names.map((name) => node.connect(name))), patience]);
     if (strangers.size > 0 || !collided) break;
   }
-  node.off('unreachable', onUnreachable).off('refused', onRefused);
-  if (strangers.size === 0) return;
+  node.off('unreachable', onUnreachable);
+  if (strangers.size === 0 || node.nodes().some((name) => names.includes(name))) return;
   const same = 'start all nodes with the same --cookie-file, or with the same --state-dir';
   throw new CommandError(
     'wrongCookie',

@@ -16,7 +16,7 @@ import { nameAtom, type Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import type { Connection, ConnectionEvents, Listener, Transport } from '../transport/transport.ts';
-import { ByteFields } from './byte-fields.ts';
+import { randomCreation, Twins } from './creations.ts';
 import { findAddress, type Registration } from './node-directory.ts';
 import type { Distribution, DistributionOptions, PeerInfo } from './distribution-types.ts';
 import { Established, type EstablishedLimits } from './established.ts';
@@ -86,6 +86,7 @@ class DistributionShell implements Distribution, SocketOwner {
   /** Accepted sockets that have not proved themselves, oldest first. */
   readonly #handshakes = new Set<NodeSocket>();
   readonly #unanswered = new Unanswered();
+  readonly #twins = new Twins();
   readonly #routes = new Map<Atom, Route>();
   readonly #effects: NodeSetEffect[] = [];
   #performing = false;
@@ -254,6 +255,8 @@ class DistributionShell implements Distribution, SocketOwner {
     };
     const established = new Established(socket, socket.connection as Connection, info, this.#options, this.#limits);
     socket.user = established;
+    const twins = this.#twins.onProved(established, this.#routes.get(info.node)?.established ?? null);
+    if (twins !== null) this.#options.onError?.(twins);
     this.#rounds.within(established.silenceMs);
     this.#step({ kind: 'proved', node: peer.name, socket: socket.id });
   }
@@ -390,9 +393,4 @@ class DistributionShell implements Distribution, SocketOwner {
       };
     });
   }
-}
-
-/** 0 to 3 mean something to old nodes. */
-function randomCreation(env: Env): number {
-  return Math.max(4, new ByteFields(env.randomBytes(4)).u32());
 }

@@ -11,7 +11,7 @@ const DEFAULT_TICKTIME_MS = 60_000;
 export function networkOptions(
   node: Pick<NetworkOptions, 'nodeName' | 'creation' | 'admission'>,
   options: NodeOptions,
-): NetworkOptions {
+): Omit<NetworkOptions, 'tls'> {
   const { cookie = '', hidden = true, listen = {}, netTicktimeMs = DEFAULT_TICKTIME_MS, threads } = options;
   const defaultMs = threads === 0 ? ONE_THREAD_SILENCE_MS : DEFAULT_SILENCE_MS;
   const { silenceMs = Math.min(defaultMs, netTicktimeMs) } = options;
@@ -24,7 +24,6 @@ export function networkOptions(
     netTicktimeMs,
     silenceMs,
     limits: options.limits ?? {},
-    tls: options.tls ?? null,
     keepFloats: options.keepFloats ?? false,
   };
 }

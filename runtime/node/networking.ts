@@ -9,7 +9,7 @@ import type { Atom } from '../term/atom.ts';
 import { moved, type NetworkOptions, type NodeControl } from '../thread/control.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
 import { tcpTransport } from '../transport/tcp.ts';
-import { readPems, type TlsOptions } from '../transport/tls.ts';
+import { explainFormer, readPems, type Pems } from '../transport/certificates.ts';
 import { networkOptions } from './network-options.ts';
 import { exposeResolver, openDirectory } from './open-directory.ts';
 import type { NodeOptions } from './options.ts';
@@ -36,7 +36,7 @@ export class Networking {
   /** Names that were ever given a cookie. */
   readonly #withCookies = new Set<Atom>();
   #own: StartedNetwork | null = null;
-  #tls: TlsOptions | null = null;
+  #tls: Pems | null = null;
   /** A later restart, and the stop, end the attempts of one before. */
   #turn = 0;
 
@@ -48,7 +48,8 @@ export class Networking {
     const { thread, threads } = this.#node;
     const { nodeName, creation } = thread.scheduler;
     const given = networkOptions({ nodeName: nodeName.name, creation, admission: this.admission }, this.#node.options);
-    if (given.tls !== null) this.#tls = await readPems(given.tls).catch((error: Error) => this.#formerTls(error));
+    const tls = this.#tls === null ? this.#node.options.tls : { ...this.#tls, ...this.#tls.files };
+    if (tls !== undefined) this.#tls = await readPems(tls).catch((error: Error) => this.#formerTls(error));
     const options = { ...given, tls: this.#tls };
     this.port = await (threads === null ? this.#startHere(options) : this.#startThere(threads, options));
     // these may have changed while it started
@@ -85,13 +86,10 @@ export class Networking {
     await this.#own?.stop();
   }
 
-  /** The program may have left its folder since, or given up its rights. */
-  #formerTls(error: Error): TlsOptions {
+  /** The program may have given up its rights since. */
+  #formerTls(error: Error): Pems {
     if (this.#tls === null) throw error;
-    this.#report({
-      code: 'tls_unreadable',
-      message: `the certificates that were read before are used: ${error.message}`,
-    });
+    this.#report({ code: 'tls_unreadable', message: explainFormer(error) });
     return this.#tls;
   }
 

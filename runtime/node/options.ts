@@ -9,7 +9,7 @@ import type { ModuleTable } from '../process/spawn/load-function.ts';
 import { THREADS_MAX } from '../term/pid.ts';
 import type { EpmdOptions, WireLimits } from '../thread/control.ts';
 import { assertLogger, type Logger } from '../log.ts';
-import type { TlsOptions } from '../transport/tls.ts';
+import type { TlsOptions } from '../transport/certificates.ts';
 import type { Transport } from '../transport/transport.ts';
 import { describeValue } from '../term/describe-value.ts';
 

@@ -51,13 +51,16 @@ export async function startNetwork(
   const pid = (found: Pid): Pid => scheduler.canonical(found);
   const decodes = new Map<number, DecodeOptions>();
   const reserved: Reserved = new Map();
+  const { name } = scheduler.nodeName;
+  const report = (code: string, message: string): void =>
+    distChannel.publish({ node: name, peer: name, code, message });
   const dist = await startDistribution({
     ...options,
     ...limits,
     directory,
     env,
     name: scheduler.nodeName,
-    transport: tls === null ? transport : await createTlsTransport(tls),
+    transport: tls === null ? transport : createTlsTransport(tls, report),
     onSignal: (peer, pending, payload) =>
       onSignal(thread, decodes.get(peer.connectionId) as DecodeOptions, peer, pending, payload),
     onUp(peer) {
@@ -82,7 +85,7 @@ export async function startNetwork(
     onError(error) {
       const { code, message, details } = error;
       const peer = String(details['node'] ?? details['remote'] ?? '');
-      distChannel.publish({ node: scheduler.nodeName.name, peer, code, message });
+      distChannel.publish({ node: name, peer, code, message });
       events.refused(toPlainError(error));
     },
   }).catch(async (error: unknown) => {

@@ -9,7 +9,7 @@ import adapter from 'comlink/dist/umd/node-adapter.js';
 import type { MessagePort } from 'node:worker_threads';
 import type { Admission } from '../admission.ts';
 import type { PlainError } from '../errors.ts';
-import type { TlsOptions } from '../transport/tls.ts';
+import type { Pems } from '../transport/certificates.ts';
 import type { Placement } from '../process/self.ts';
 import type { ReportKind } from './reports.ts';
 
@@ -112,7 +112,7 @@ export interface NetworkOptions {
   readonly netTicktimeMs: number;
   readonly silenceMs: number;
   readonly limits: WireLimits;
-  readonly tls: TlsOptions | null;
+  readonly tls: Pems | null;
   /** Whole floats of other nodes become `Float`s. */
   readonly keepFloats: boolean;
 }

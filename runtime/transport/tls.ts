@@ -9,86 +9,48 @@
  * limits of the distribution on silent connections, like everybody else.
  */
 import { constants } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
-import { connect, createSecureContext, createServer } from 'node:tls';
-import type { SecureContextOptions, TLSSocket } from 'node:tls';
-import { messageOf, QuorateError } from '../errors.ts';
+import { connect, createServer } from 'node:tls';
+import type { SecureContextOptions, Server, TLSSocket } from 'node:tls';
+import { QuorateError } from '../errors.ts';
+import { contextOf, watchPems, type Pems, type Report } from './certificates.ts';
 import { addressOf } from './loopback.ts';
-import { showPath } from '../show-path.ts';
 import { closeReason, listenOn, SocketConnection } from './tcp.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from './transport.ts';
-
-/** Each of `cert`, `key` and `ca` is PEM, as text or bytes, or the path of a PEM file. */
-export interface TlsOptions {
-  /** The node's certificate, for servers and clients, with intermediate ones behind it. */
-  readonly cert: string | Uint8Array;
-  readonly key: string | Uint8Array;
-  /** The authorities whose certificates are taken; no others are. */
-  readonly ca: string | Uint8Array;
-  readonly passphrase?: string;
-  /** Whether a dialled node's certificate must be for the host dialled (a name or an address). Default true. */
-  readonly verifyHost?: boolean;
-}
 
 const HANDSHAKE_TIMEOUT_MS = 7_000;
 const NO_PEER_CERTIFICATE = 'tls_no_certificate';
 
-/** @throws `bad_certificate` for a file that cannot be read, PEM that is none, or a key that does not fit. */
-export async function createTlsTransport(options: TlsOptions): Promise<Transport> {
-  const { cert, key, ca } = await readPems(options);
-  const secure: SecureContextOptions = {
-    cert,
-    key,
-    ca,
-    minVersion: 'TLSv1.2',
-    ...(options.passphrase === undefined ? {} : { passphrase: options.passphrase }),
-  };
-  try {
-    createSecureContext(secure);
-  } catch (cause) {
-    const found = messageOf(cause);
-    throw new QuorateError('bad_certificate', `cannot use the certificate and key of tls: ${found}`, { cause });
-  }
+/** While it listens, renewed files are taken up. */
+export function createTlsTransport(first: Pems, report: Report): Transport {
+  let pems = first;
   return {
     handshakeLengthBytes: 4,
-    listen: (address, onConnection) => listenTls(secure, address, onConnection),
-    dial: (address, events) => dialTls(secure, address, events, options.verifyHost ?? true),
+    async listen(address, onConnection) {
+      const server = createTlsServer(pems, onConnection);
+      await listenOn(server, address);
+      const watch = watchPems(pems, (renewed) => server.setSecureContext(serverContextOf((pems = renewed))), report);
+      return {
+        port: (server.address() as { port: number }).port,
+        close() {
+          watch.cancel();
+          return new Promise((resolve) => server.close(() => resolve()));
+        },
+      };
+    },
+    dial: (address, events) => dialTls(contextOf(pems), address, events, pems.verifyHost ?? true),
   };
 }
 
-/** The same with texts in the place of paths. Rejects with `bad_certificate`. */
-export async function readPems(options: TlsOptions): Promise<TlsOptions & Record<'cert' | 'key' | 'ca', string>> {
-  const { cert, key, ca } = options;
-  return { ...options, cert: await readPem('cert', cert), key: await readPem('key', key), ca: await readPem('ca', ca) };
+/** No session is resumed: every connection shows a certificate, and that it has the key. */
+function serverContextOf(pems: Pems): SecureContextOptions {
+  return { ...contextOf(pems), secureOptions: constants.SSL_OP_NO_TICKET };
 }
 
-const PEM = '-----BEGIN ';
-
-async function readPem(option: 'cert' | 'key' | 'ca', given: string | Uint8Array): Promise<string> {
-  const value = given instanceof Uint8Array ? new TextDecoder().decode(given) : given;
-  const shown = showPath(String(value));
-  const refuse = ({ code }: NodeJS.ErrnoException): never => {
-    const message = `cannot read tls.${option}: ${shown} is neither PEM text nor the path of a readable file (${code})`;
-    throw new QuorateError('bad_certificate', message);
-  };
-  const text = typeof value === 'string' && value.includes(PEM) ? value : await readFile(value, 'utf8').catch(refuse);
-  // Node takes an empty text for none, and trusts the public authorities then
-  const wanted = option === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE';
-  if (text.includes(`${wanted}-----`)) return text;
-  throw new QuorateError('bad_certificate', `cannot use tls.${option}: there is no ${wanted} as PEM text in ${shown}`);
-}
-
-async function listenTls(
-  secure: SecureContextOptions,
-  address: Address,
-  onConnection: (connection: Connection) => ConnectionEvents,
-): ReturnType<Transport['listen']> {
+function createTlsServer(pems: Pems, onConnection: (connection: Connection) => ConnectionEvents): Server {
   // Certificates are judged by `whatIsWrong`: a server that rejects by itself does not say why.
   const server = createServer({
-    ...secure,
-    // No session is resumed: every connection shows a certificate, and that it has the key.
-    secureOptions: constants.SSL_OP_NO_TICKET,
+    ...serverContextOf(pems),
     requestCert: true,
     rejectUnauthorized: false,
     handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
@@ -111,11 +73,7 @@ async function listenTls(
     accepted.get(endsOf(socket))?.onSecure(socket);
   });
   server.on('tlsClientError', (error, socket) => accepted.get(endsOf(socket))?.onFailure(error));
-  await listenOn(server, address);
-  return {
-    port: (server.address() as { port: number }).port,
-    close: () => new Promise((resolve) => server.close(() => resolve())),
-  };
+  return server;
 }
 
 /** From the first byte on: what comes before the other side is known to be trusted goes nowhere. */
@@ -191,7 +149,7 @@ function whatIsWrong(socket: TLSSocket): { readonly reason: CloseReason; readonl
   const { authorizationError } = socket;
   return {
     reason: 'tls_bad_certificate',
-    message: `its certificate is not one that our ca vouches for (${String(authorizationError)})`,
+    message: explainDistrust(String(authorizationError)),
   };
 }
 
@@ -227,7 +185,7 @@ function dialTls(
     },
     onDrain: () => events.onDrain(),
     onClose(reason) {
-      const tls = dialFailure(failure, seen.secure, seen.bytes);
+      const tls = dialFailure(failure, seen.secure, seen.bytes, Boolean(socket.authorizationError));
       if (tls === null) return events.onClose(reason);
       const message = `connection to ${remote} failed: ${tls.message}`;
       events.onClose(tls.reason, new QuorateError(tls.reason, message, { details: { remote } }));
@@ -240,6 +198,7 @@ function dialFailure(
   failure: Error | null,
   secured: boolean,
   answered: boolean,
+  distrusted: boolean,
 ): { readonly reason: CloseReason; readonly message: string } | null {
   const code = failure === null ? '' : String((failure as { code?: unknown }).code);
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
@@ -258,10 +217,15 @@ function dialFailure(
   if (code.startsWith('ERR_SSL') || (code === 'ECONNRESET' && !secured)) {
     return { reason: 'tls_failed', message: explainFailed(failure as Error) };
   }
-  if (!secured && failure !== null && /CERT|SIGNATURE|ISSUER/.test(code)) {
-    return { reason: 'tls_bad_certificate', message: `its certificate is not one that our ca vouches for (${code})` };
+  if (distrusted) {
+    return { reason: 'tls_bad_certificate', message: explainDistrust(code) };
   }
   return null;
+}
+
+function explainDistrust(code: string): string {
+  const hint = code === 'INVALID_PURPOSE' ? '; it has to be for serverAuth and clientAuth' : '';
+  return `its certificate is not one that our ca vouches for (${code})${hint}`;
 }
 
 function explainFailed(error: Error): string {

@@ -63,12 +63,19 @@ function makeAuthority(folder: string, name: string): void {
   openssl(folder, ['req', '-x509', ...NEW_KEY, ...files, '-days', '3650', '-subj', `/CN=${name}`]);
 }
 
-function makeCertificate(folder: string, name: string, authority: string, hosts: string): void {
-  writeFileSync(join(folder, `${name}.ext`), `subjectAltName=${hosts}\nextendedKeyUsage=serverAuth,clientAuth\n`);
+/** Writes `name.pem` and `name.key`. */
+export function makeCertificate(
+  folder: string,
+  name: string,
+  authority: string,
+  hosts: string,
+  { days = 3650, usage = 'serverAuth,clientAuth' }: { days?: number; usage?: string } = {},
+): void {
+  writeFileSync(join(folder, `${name}.ext`), `subjectAltName=${hosts}\nextendedKeyUsage=${usage}\n`);
   openssl(folder, ['req', ...NEW_KEY, '-keyout', `${name}.key`, '-out', `${name}.csr`, '-subj', `/CN=${name}`]);
   const signer = ['-CA', `${authority}.pem`, '-CAkey', `${authority}.key`, '-CAcreateserial'];
   const files = ['-in', `${name}.csr`, '-out', `${name}.pem`, '-extfile', `${name}.ext`];
-  openssl(folder, ['x509', '-req', ...files, ...signer, '-days', '3650']);
+  openssl(folder, ['x509', '-req', ...files, ...signer, '-days', String(days)]);
 }
 
 function openssl(cwd: string, args: readonly string[]): void {

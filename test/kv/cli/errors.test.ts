@@ -19,6 +19,7 @@ import { tcpTransport } from '../../../runtime/transport/tcp.ts';
 import { skipWithoutMounts } from '../../kit/machine.ts';
 import { COMMAND } from '../../kit/package.ts';
 import { Machine } from './command.ts';
+import { makeCertificates, skipWithoutOpenssl } from '../../kit/certificates.ts';
 import type { Ended } from './command.ts';
 
 function assertFailure({ status, stdout, stderr }: Ended, exit: ExitName, words: RegExp): void {
@@ -86,6 +87,36 @@ test('a wrong cookie ends with 5', async (context) => {
   first.child.kill('SIGTERM');
   assert.equal((await first.ended).status, 0, 'the node that was there first served on');
 });
+
+test('a node whose cookie one of the others takes goes on beside one that has another', async (context) => {
+  const machine = await Machine.create(context);
+  await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/is ready/);
+  const alone = ['--cluster-size', '1', '--founders', 'n3@127.0.0.1'];
+  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/is ready/);
+  const { status, stderr } = await machine.run(['node', '2', '--cookie', 'right', '--eval', '1']);
+  assert.equal(status, 0, stderr);
+});
+
+test(
+  'asking a node that uses TLS without it says so; an address of IPv6 is a host',
+  { skip: skipWithoutOpenssl() },
+  async (context) => {
+    const machine = await Machine.create(context);
+    const tls = makeCertificates(context).node;
+    const node = await LocalNode.start({
+      name: 'n1@127.0.0.1',
+      cookie: 's',
+      tls,
+      resolve: () => null,
+      threads: 0,
+      logger: false,
+    });
+    context.after(() => node.stop());
+    const status = ['status', '--cookie', 's', '--port', String(node.port), '--name'];
+    assertFailure(await machine.run([...status, node.name]), 'unreachable', /TLS/);
+    assertFailure(await machine.run([...status, 'n1@::1']), 'unreachable', /tried n1@::1/);
+  },
+);
 
 test('who holds the name of a node that is down gets no proof of the cookie from the command', async (context) => {
   const machine = await Machine.create(context);

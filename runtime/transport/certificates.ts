@@ -1,0 +1,129 @@
+/** What a node shows and trusts over TLS: read, checked, and read again when it is renewed. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readFile, stat } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import { repeat, type TimerHandle } from '../env.ts';
+import { messageOf, QuorateError } from '../errors.ts';
+import { showPath } from '../show-path.ts';
+
+/**
+ * Each of `cert`, `key` and `ca` is PEM, as text or bytes, or the path of a PEM file. Files are read again every five
+ * seconds: renewed ones count for the connections that are made from then on.
+ */
+export interface TlsOptions {
+  /** The node's certificate, for servers and clients, with intermediate ones behind it. */
+  readonly cert: string | Uint8Array;
+  readonly key: string | Uint8Array;
+  /** The authorities whose certificates are taken; no others are. */
+  readonly ca: string | Uint8Array;
+  readonly passphrase?: string;
+  /** Whether a dialled node's certificate must be for the host dialled (a name or an address). Default true. */
+  readonly verifyHost?: boolean;
+}
+
+const PARTS = ['cert', 'key', 'ca'] as const;
+type Part = (typeof PARTS)[number];
+
+/** With texts in the place of paths. */
+export type Pems = TlsOptions & Readonly<Record<Part, string>> & { readonly files: Partial<Record<Part, string>> };
+
+export type Report = (code: 'tls_unreadable' | 'tls_expires' | 'tls_expired', message: string) => void;
+
+const PEM = '-----BEGIN ';
+const LOOK_MS = 5000;
+const WEEK_MS = 7 * 24 * 3600 * 1000;
+
+/** Rejects with `bad_certificate` for a file that cannot be read, PEM that is none, or a key that does not fit. */
+export async function readPems(options: TlsOptions): Promise<Pems> {
+  const files: Pems['files'] = {};
+  for (const part of PARTS) {
+    const path = options[part];
+    if (typeof path !== 'string' || path.includes(PEM)) continue;
+    // a pipe can be read only once
+    if ((await stat(path).catch(() => null))?.isFile() === true) files[part] = resolve(path);
+  }
+  return usable({ ...options, ...(await readParts(options)), files });
+}
+
+async function readParts({ cert, key, ca }: TlsOptions): Promise<Record<Part, string>> {
+  return { cert: await readPem('cert', cert), key: await readPem('key', key), ca: await readPem('ca', ca) };
+}
+
+async function readPem(option: Part, given: string | Uint8Array): Promise<string> {
+  const value = given instanceof Uint8Array ? new TextDecoder().decode(given) : given;
+  const shown = showPath(String(value));
+  const refuse = ({ code }: NodeJS.ErrnoException): never => {
+    const message = `cannot read tls.${option}: ${shown} is neither PEM text nor the path of a readable file (${code})`;
+    throw new QuorateError('bad_certificate', message);
+  };
+  const text = typeof value === 'string' && value.includes(PEM) ? value : await readFile(value, 'utf8').catch(refuse);
+  // Node takes an empty text for none, and trusts the public authorities then
+  const wanted = option === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE';
+  if (text.includes(`${wanted}-----`)) return text;
+  throw new QuorateError('bad_certificate', `cannot use tls.${option}: there is no ${wanted} as PEM text in ${shown}`);
+}
+
+export function contextOf({ cert, key, ca, passphrase }: Pems): SecureContextOptions {
+  return { cert, key, ca, minVersion: 'TLSv1.2', ...(passphrase === undefined ? {} : { passphrase }) };
+}
+
+/** By itself Node takes a key of another type than the certificate's, and passes over authorities it cannot read. */
+function usable(pems: Pems): Pems {
+  const { cert, key, ca, passphrase } = pems;
+  let what = 'the certificate and key of tls';
+  try {
+    createSecureContext(contextOf(pems));
+    if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase })))
+      throw new Error('the key is not that of the certificate');
+    what = 'tls.ca';
+    void new X509Certificate(ca);
+    return pems;
+  } catch (cause) {
+    throw new QuorateError('bad_certificate', `cannot use ${what}: ${messageOf(cause)}`, { cause });
+  }
+}
+
+/** Connections outlive their certificates: without a word it would show only when the next one is needed. */
+function expiryOf({ cert, files }: Pems): Parameters<Report> | null {
+  const { validFrom, validTo } = new X509Certificate(cert);
+  const endMs = Date.parse(validTo);
+  const leftMs = endMs - Date.now();
+  if (leftMs > Math.min(WEEK_MS, (endMs - Date.parse(validFrom)) / 10)) return null;
+  const remedy = files.cert === undefined ? 'start this node with a new one' : `renew ${files.cert}`;
+  return leftMs > 0
+    ? ['tls_expires', `the certificate of this node expires on ${validTo}: ${remedy}`]
+    : ['tls_expired', `the certificate of this node expired on ${validTo}, no connection can be made: ${remedy}`];
+}
+
+/** Until it is cancelled. Files that cannot be used change nothing. */
+export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: Report): TimerHandle {
+  let pems = first;
+  let failures = 0;
+  let isReading = false;
+  let told: string | undefined;
+  const tellExpiry = (): void => {
+    const expiry = expiryOf(pems);
+    if (expiry !== null && expiry[1] !== told) report(...expiry);
+    told = expiry?.[1];
+  };
+  const look = async (): Promise<void> => {
+    isReading = true;
+    try {
+      const read = await readParts({ ...pems, ...pems.files });
+      if (PARTS.some((part) => read[part] !== pems[part])) onRenewed((pems = usable({ ...pems, ...read })));
+      failures = 0;
+    } catch (error) {
+      // once it may be a renewal that is half done
+      if (++failures === 2) report('tls_unreadable', explainFormer(error));
+    }
+    isReading = false;
+    tellExpiry();
+  };
+  tellExpiry();
+  return repeat(LOOK_MS, () => void (isReading || look()));
+}
+
+export function explainFormer(error: unknown): string {
+  return `the certificates that were read before are used: ${messageOf(error)}`;
+}

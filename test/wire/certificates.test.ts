@@ -1,0 +1,56 @@
+/** Certificates that expire, are renewed, or were never of use. */
+import assert from 'node:assert/strict';
+import { generateKeyPairSync } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { describe, test, type TestContext } from 'node:test';
+import { LocalNode, type TlsOptions } from '../../runtime/index.ts';
+import { makeCertificate, makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
+import { freePort } from '../kit/ports.ts';
+import { until } from '../kit/wait.ts';
+
+const HERE = 'IP:127.0.0.1';
+
+async function startTwo(
+  t: TestContext,
+  first: TlsOptions,
+  second: TlsOptions,
+): Promise<[LocalNode, LocalNode, () => string]> {
+  let log = '';
+  const common = { cookie: 'secret', epmd: { port: await freePort() }, threads: 1 };
+  const start = async (name: string, tls: TlsOptions): Promise<LocalNode> => {
+    const node = await LocalNode.start({ ...common, name, tls, logger: (_level, line) => void (log += `${line}\n`) });
+    t.after(() => node.stop());
+    return node;
+  };
+  return [await start('a@127.0.0.1', first), await start('b@127.0.0.1', second), () => log];
+}
+
+describe('certificates', { skip: skipWithoutOpenssl() }, () => {
+  test('an expired one is named; renewed files count without a restart, spoilt ones do not', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    await until(() => /tls_expired: .* renew .*node\.pem/.test(log()), log);
+    makeCertificate(folder, 'node', 'authority', HERE);
+    await until(() => b.connect(a.name), log);
+    writeFileSync(nodePaths.key, node.key);
+    await b.disconnect(a.name);
+    await until(() => log().includes('tls_unreadable'), log);
+    assert.equal(await a.connect(b.name), true);
+  });
+
+  test('one that is not for servers is named by who dials', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'node', 'authority', HERE, { usage: 'clientAuth' });
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    assert.equal(await b.connect(a.name), false);
+    await until(() => log().includes('has to be for serverAuth and clientAuth'), log);
+  });
+
+  test('a key of another type, and an authority that has lost its line ends, refuse the start', async (t) => {
+    const { node } = makeCertificates(t);
+    const key = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
+    for (const spoilt of [{ key }, { ca: node.ca.replaceAll('\n', ' ') }])
+      await assert.rejects(startTwo(t, { ...node, ...spoilt }, node), { code: 'bad_certificate' });
+  });
+});
