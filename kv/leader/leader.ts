@@ -5,6 +5,7 @@
 import { hasCode } from '../../runtime/errors.ts';
 import { anyOf, onAbort } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { aborted, StoreError } from '../errors.ts';
 import { decodeValue, encodeKey, encodeValue } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
@@ -51,16 +52,17 @@ async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): 
   assertLockOptions(of, options);
   const said = toSay(of, value);
   accepted(of, encodeKey(proclaimedKeyOf(name)));
+  const election = copyTerm(name);
   const ofCaller = (options.self ?? currentSelf())?.signal;
   const ends = anyOf(options.signal, ofCaller);
   const isFenced = options.takeover === 'fenced';
-  const wanted = { key: lockKeyOf(name), owner: null, permits: 1, manner: 'wait', isFenced, onLost } as const;
+  const wanted = { key: lockKeyOf(election), owner: null, permits: 1, manner: 'wait', isFenced, onLost } as const;
   const at = presentScheduler();
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   for (;;) {
     const wait = { ...ends, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
     const hold = (await obtain(of, at, wait, { ...wanted, role: 'leader' })) as TicketHold;
-    const leadership = new Leading<T>(name, hold, ofCaller);
+    const leadership = new Leading<T>(election, hold, ofCaller);
     try {
       await leadership.proclaim(said);
       if (options.signal?.aborted === true) throw aborted('unknown');

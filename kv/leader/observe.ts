@@ -2,6 +2,7 @@
 import { hasCode } from '../../runtime/errors.ts';
 import { anyOf } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { encodeKey } from '../key.ts';
 import { accepted, type WatchOptions } from '../operations/kv-options.ts';
 import { presentScheduler } from '../operations/run-request.ts';
@@ -35,7 +36,8 @@ export function observe<T = unknown>(
 ): AsyncIterableIterator<Proclaimed<T>, undefined> {
   const events: Events = PaxosKV.watch({ key: proclaimedKeyOf(name) }, { bucket: LOCK_BUCKET, ...anyOf(signal) });
   const over = new AbortController();
-  const all = read<T>(name, events, anyOf(over.signal, signal, currentSelf()?.signal));
+  const election = encodeKey(name).ok ? copyTerm(name) : name;
+  const all = read<T>(election, events, anyOf(over.signal, signal, currentSelf()?.signal));
   return {
     [Symbol.asyncIterator]() {
       return this;

@@ -17,15 +17,34 @@ import { LOCK_STAND_IN, type AcquireCast } from './messages.ts';
 /** `{holding, Client, Server, IsHolding}` */
 const HOLDING: Atom = nameAtom('holding');
 
-/** For a lock that is lost. `onStopped` comes after `stopMs`, and not while an isolated thread may work under it. */
-export function stopHolder(at: Scheduler, { client, pid }: AcquireCast, stopMs: number, onStopped: () => void): void {
-  const heard = at.outside.isIsolated(client) ? endIfDeaf(at, client, stopMs) : null;
-  const onTime = (): void => {
-    if (!samePid(pid, client)) at.exit(nobodyOf(at), pid, Exit.kill);
-    if (heard === null) onStopped();
-    else void heard.then(onStopped);
-  };
-  at.env.setTimer(stopMs, onTime, true);
+type Which = Pick<AcquireCast, 'pid' | 'id'>;
+
+/** Those whose locks are lost, while they have time to stop. */
+export class Losers {
+  readonly #tickets: Set<string> = new Set();
+
+  /** `onStopped` comes after `stopMs`, and not while an isolated thread may work under the lock. */
+  stop(server: Self, wish: AcquireCast, stopMs: number, onStopped: () => void): void {
+    const { scheduler: at } = innerOf(server);
+    const { client, pid } = wish;
+    const heard = at.outside.isIsolated(client) ? endIfDeaf(at, client, stopMs) : null;
+    if (!samePid(pid, client)) this.#tickets.add(nameOf(wish));
+    const onTime = (): void => {
+      if (this.forget(wish) || (wish.isRole && !samePid(pid, client))) at.exit(nobodyOf(at), pid, Exit.kill);
+      if (heard === null) onStopped();
+      else void heard.then(onStopped);
+    };
+    at.env.setTimer(stopMs, onTime, true);
+  }
+
+  /** Who gave the lock up before he heard of the loss lives on; not a singleton's runner. False: it is none of them. */
+  forget(which: Which): boolean {
+    return this.#tickets.size > 0 && this.#tickets.delete(nameOf(which));
+  }
+}
+
+function nameOf({ pid, id }: Which): string {
+  return `${pid.key} ${id}`;
 }
 
 /** Resolves when the thread of that client has got to what was sent to it before, or is gone. */

@@ -3,7 +3,6 @@
  * so that a lock is never left to somebody who does not know of it.
  */
 import type { TimerHandle } from '../../runtime/env.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Settled } from '../bucket/requests.ts';
@@ -21,7 +20,7 @@ import {
   type Acquired,
 } from '../paxos/tickets.ts';
 import { Turns } from '../server/turns.ts';
-import { stopHolder } from './deaf.ts';
+import { Losers } from './deaf.ts';
 import { Departures, type TakeOut } from './departures.ts';
 import { Drain, untilOut } from './drain.ts';
 import { Entries } from './entries.ts';
@@ -66,6 +65,7 @@ export class Holds implements LockDesk, Beaters {
   readonly #self: Self;
   readonly #times: LockTimes;
   readonly #entries: Entries = new Entries();
+  readonly #losers: Losers = new Losers();
   readonly #room: WaitingRoom;
   readonly #queues: Queues;
   readonly #retries: Retries<Entry>;
@@ -117,6 +117,7 @@ export class Holds implements LockDesk, Beaters {
 
   /** Also for one that still waits. */
   release(which: { readonly pid: Pid; readonly id: number }): void {
+    this.#losers.forget(which);
     const entry = this.#entries.get(which);
     if (entry !== undefined) return this.#end(entry);
     const wish = this.#room.remove(which);
@@ -241,7 +242,7 @@ export class Holds implements LockDesk, Beaters {
     }
     if (!isHeld) return;
     const keepMs = reason === 'silence' ? this.heartbeat.promisedMs() - this.#times.stopMs : 0;
-    stopHolder(innerOf(this.#self).scheduler, entry.wish, this.#times.stopMs, () => this.#onStopped(entry, keepMs));
+    this.#losers.stop(this.#self, entry.wish, this.#times.stopMs, () => this.#onStopped(entry, keepMs));
   }
 
   #onStopped(entry: Entry, keepMs = 0): void {

@@ -182,7 +182,8 @@ class LockClient implements Tidings {
       isRole,
       isNested,
     });
-    return { hold, cancel: () => (known.again === null ? void this.#release(id) : known.again.cancel()) };
+    const giveUp = (): void => void (known.hold?.release() ?? this.#release(id));
+    return { hold, cancel: () => (known.again === null ? giveUp() : known.again.cancel()) };
   }
 
   ageMs(): number {
@@ -292,6 +293,7 @@ class LockClient implements Tidings {
     const { wanted, settle } = known;
     switch (event.kind) {
       case 'held':
+        if (known.onReleased !== null) return; // it was given up meanwhile
         this.#lookMs = Math.min(LOOK_MS, Math.ceil(event.leastMs / 2));
         if (this.#look === null) this.#toldMs = event.atMs;
         this.#lookAgain();
@@ -309,6 +311,8 @@ class LockClient implements Tidings {
         if (known.hold === null && !this.#isLeftWaiting(wanted)) known.fail(nodeStops());
         return known.onReleased?.();
       default:
+        // it has crossed the release, which is not answered before there is a quorum
+        if (event.kind === 'lost') known.onReleased?.();
         return known.hold?.onEvent(event);
     }
   }

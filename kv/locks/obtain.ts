@@ -21,7 +21,7 @@ export function obtain(
   wanted: Wanted,
   ask = (): Asked => askForLock(of, at, wanted),
 ): Promise<TicketHold | null> {
-  const hold = asOperation(LOCK_BUCKET, 'lock', wanted.key, () => waitFor(of, at, wait, wanted.key, ask));
+  const hold = asOperation(LOCK_BUCKET, 'lock', wanted.key, () => waitFor(of, at, wait, wanted, ask));
   return wanted.manner === 'ifAvailable' ? hold.catch((error: unknown) => refuseNextTurn(at.env, error)) : hold;
 }
 
@@ -30,15 +30,17 @@ function waitFor(
   of: string,
   at: Scheduler,
   { signal, timeoutMs = Infinity }: WaitForLock,
-  key: unknown,
+  { key, manner }: Wanted,
   ask: () => Asked,
 ): Promise<TicketHold | null> {
   if (signal === undefined && timeoutMs === Infinity) return new Promise((resolve) => resolve(ask().hold));
-  const gaveUp = (): StoreError =>
-    new StoreError('aborted', 'not-applied', `${of}: waiting for ${describeValue(key)} was aborted`, {
+  const gaveUp = (outcome: StoreError['outcome']): StoreError =>
+    new StoreError('aborted', outcome, `${of}: waiting for ${describeValue(key)} was aborted`, {
       cause: signal?.reason,
     });
-  if (signal?.aborted === true) return Promise.reject(gaveUp());
+  if (signal?.aborted === true) return Promise.reject(gaveUp('not-applied'));
+  // who was robbed does not get it back
+  const outcome = manner === 'steal' ? 'unknown' : 'not-applied';
   return new Promise((resolve, reject) => {
     let isOver = false;
     const end = (): boolean => {
@@ -57,13 +59,13 @@ function waitFor(
       giveUp(
         new StoreError(
           'timeout',
-          'not-applied',
+          outcome,
           `${of}: ${describeValue(key)} was not free in time, or there was no quorum to ask`,
         ),
       );
     const asked = ask();
     const timer = timeoutMs === Infinity ? null : at.env.setTimer(timeoutMs, late);
-    const unlisten = onAbort(signal, () => giveUp(gaveUp()));
+    const unlisten = onAbort(signal, () => giveUp(gaveUp(outcome)));
     asked.hold.then(
       (hold) => end() && resolve(hold),
       (error: unknown) => end() && reject(error as Error),

@@ -3,6 +3,7 @@ import { BadArgumentError } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { KeyMap } from '../key-map.ts';
 import { encodeKey } from '../key.ts';
 import { accepted, type RegisterOptions } from '../operations/kv-options.ts';
@@ -23,8 +24,9 @@ interface Own {
 
 const locksOf: WeakMap<Self, Map<Key, Own>> = new WeakMap();
 
-export async function lockOnce(of: string, self: Self, options: WaitForLock, wanted: Wanted): Promise<Hold> {
-  const key = accepted(of, encodeKey(wanted.key));
+export async function lockOnce(of: string, self: Self, options: WaitForLock, given: Wanted): Promise<Hold> {
+  const key = accepted(of, encodeKey(given.key));
+  const wanted = { ...given, key: copyTerm(given.key) };
   const at = innerOf(self).scheduler;
   const locks = locksOf.get(self) ?? new KeyMap<Own>();
   locksOf.set(self, locks);

@@ -31,7 +31,8 @@ const LOCK_LOST = nameAtom('lock_lost');
  * ```
  *
  * When the lock is lost (no quorum heard this node for a second, or it was stolen) the process ends with the reason
- * `{lock_lost, Key}`, trapping exits or not, before anybody else has the lock.
+ * `{lock_lost, Key}`, trapping exits or not, before anybody else has the lock. One whose thread stands still from
+ * the grant until after the loss ends with `killed`, even if its wait has timed out meanwhile.
  *
  * Rejects with `no_process` outside of a process: use `withLock` there, and in handlers of a web server, which all
  * count as the process that started it. With `timeout` and `aborted` nothing is held. Without a quorum it waits.

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { anyOf } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import type { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
@@ -29,6 +30,8 @@ export async function runWithLocks<T>(
   role?: Wanted['role'],
 ): Promise<T> {
   const encoded = keys.map((key) => accepted(of, encodeKey(key)));
+  // as they are now: the caller may change them while this waits
+  const terms = new Map(encoded.map((key, i) => [key, copyTerm(keys[i])]));
   const wanted = readWithLockOptions(of, options);
   const held = new Map<Key, TicketHold>();
   const isFenced = options.takeover === 'fenced';
@@ -37,7 +40,9 @@ export async function runWithLocks<T>(
   /** Ends the wait for the others when one is lost. */
   const waiting = encoded.length > 1 ? new AbortController() : null;
   const signal = anyOf(options.signal, waiting?.signal);
+  let loss: StoreError | null = null;
   const onLost = (error: StoreError): void => {
+    loss = error;
     reject(error);
     for (const hold of held.values()) hold.loseWith(error);
     waiting?.abort(error);
@@ -49,11 +54,13 @@ export async function runWithLocks<T>(
     const worker = caller && at.find(caller);
     const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
     // all take them in the same order, so that nobody waits for somebody who waits for him
-    for (const key of [...new Set(encoded)].sort()) {
+    for (const key of [...terms.keys()].sort()) {
       const wait = { ...signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
-      const one = { key: keys[encoded.indexOf(key)], owner: null, worker, ...wanted, isFenced, onLost, role, isNested };
+      const one = { key: terms.get(key), owner: null, worker, ...wanted, isFenced, onLost, role, isNested };
       const hold = await obtain(of, at, wait, one);
-      if (hold === null) return false;
+      // one was lost as this answer came: the call is over
+      if (loss !== null) void hold?.release();
+      if (hold === null || loss !== null) return false;
       held.set(key, hold);
     }
     return true;
@@ -63,9 +70,10 @@ export async function runWithLocks<T>(
   };
   const run = async (): Promise<T> => {
     const at = presentScheduler();
-    if (await take(at)) {
+    const hasAll = await take(at);
+    if (loss !== null) return lost;
+    if (hasAll) {
       const holds = encoded.map((key) => held.get(key) as Hold);
-      waiting?.signal.throwIfAborted(); // one was lost as the last one came
       const result = await (at.whereis(STOPPING) === undefined ? fn(holds) : lateWork.run(true, fn, holds));
       for (const hold of held.values()) await hold.catchUp();
       return result;

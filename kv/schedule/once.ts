@@ -4,6 +4,7 @@ import { currentSelf } from '../../runtime/process/context.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { encodeValue, encodeKey, invalid } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
@@ -54,6 +55,7 @@ export async function once<T>(
   options: WaitForLock = {},
 ): Promise<T> {
   const encoded = accepted(OF, encodeKey(name));
+  const key = copyTerm(name);
   if (typeof fn !== 'function') accepted(OF, invalid('fn', 'takes a function to run, after the name'));
   assertWait(OF, options);
   const at = presentScheduler();
@@ -71,7 +73,7 @@ export async function once<T>(
     return fn(hold);
   };
   do {
-    const known = await Register.get<Done<T>>(tuple2(RESULT, name), { ...WAITING, ...wait, timeoutMs: leftMs() });
+    const known = await Register.get<Done<T>>(tuple2(RESULT, key), { ...WAITING, ...wait, timeoutMs: leftMs() });
     if (known !== null) return known.value;
     if (turn.take() || (await turn.wait(leftMs(), options.signal, 0))) {
       const over = new AbortController();
@@ -79,8 +81,8 @@ export async function once<T>(
         if (!keepsLocks(at)) throw stopped(LOCK_BUCKET, 'not-applied');
         if (caller?.isCutShort === true) throw aborted('not-applied');
         const rest = { ...options, timeoutMs: leftMs() };
-        const value = await runWithLocks(OF, [tuple2(ONCE, name)], rest, (holds) =>
-          run(name, begin, holds?.[0] as Hold, over.signal),
+        const value = await runWithLocks(OF, [tuple2(ONCE, key)], rest, (holds) =>
+          run(key, begin, holds?.[0] as Hold, over.signal),
         );
         turn.pass(false);
         return value;
@@ -93,7 +95,7 @@ export async function once<T>(
       }
     }
   } while (leftMs() > 1 && options.signal?.aborted !== true);
-  const text = `${OF}: waiting for ${describeValue(name)}`;
+  const text = `${OF}: waiting for ${describeValue(key)}`;
   throw options.signal?.aborted === true
     ? new StoreError('aborted', 'not-applied', `${text} was aborted`, { cause: options.signal.reason })
     : new StoreError('timeout', 'not-applied', `${text} has taken too long`);

@@ -9,6 +9,7 @@ import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { ChildSpec, RunnableClass, Shutdown, Start, StartFunction } from '../../supervisors/index.ts';
 import { checkChildSpec } from '../../supervisors/start/child-spec.ts';
 import { isRunnable, STARTABLE } from '../../supervisors/start/start-class.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
@@ -47,7 +48,7 @@ export function checkSingleton(of: string, key: unknown, given: SingletonSpec): 
     const text = `${of}: the start of ${describeValue(key)} has a ${field}, which is for ${of} to give`;
     throw new StoreError('invalid_value', 'not-applied', text, { details: { path: `start.${field}` } });
   }
-  return { key, start, shutdown, sent: toSent(of, start) };
+  return { key: copyTerm(key), start, shutdown, sent: toSent(of, start) };
 }
 
 function specOf(given: SingletonSpec): unknown {

@@ -49,14 +49,14 @@ export function watch<T = unknown>(
 }
 
 class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
-  readonly #what: unknown;
+  readonly #selector: Checked<Selector>;
   readonly #options: WatchOptions;
   readonly #caller: Self | undefined = currentSelf();
   #queue: EventQueue<WatchEvent> | null = null;
   #process: Self | null = null;
 
   constructor(what: unknown, options: WatchOptions) {
-    this.#what = what;
+    this.#selector = readSelector(what);
     this.#options = options;
   }
 
@@ -87,7 +87,7 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
   }
 
   #start(): EventQueue<WatchEvent> {
-    const plan = readPlan(this.#what, this.#options);
+    const plan = readPlan(this.#selector, this.#options);
     if (!plan.ok) throw new StoreError('invalid_value', 'not-applied', `watch: ${plan.path}: ${plan.message}`);
     const queue = new EventQueue<WatchEvent>(plan.value.eventsMax);
     const { signal } = this.#options;
@@ -118,10 +118,9 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
   }
 }
 
-function readPlan(what: unknown, options: WatchOptions): Checked<WatchPlan> {
+function readPlan(selector: Checked<Selector>, options: WatchOptions): Checked<WatchPlan> {
   const read = readWatchOptions(options);
   if (!read.ok) return read;
-  const selector = readSelector(what);
   if (!selector.ok) return selector;
   const { bucket, eventsMax } = read.value;
   return { ok: true, value: { bucket, selector: selector.value, eventsMax } };
