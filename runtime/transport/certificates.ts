@@ -3,7 +3,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
-import { repeat, type TimerHandle } from '../env.ts';
+import { realEnv, repeat, type TimerHandle } from '../env.ts';
 import { messageOf, QuorateError } from '../errors.ts';
 import { showPath } from '../show-path.ts';
 
@@ -88,7 +88,7 @@ function usable(pems: Pems): Pems {
 function expiryOf({ cert, files }: Pems): Parameters<Report> | null {
   const { validFrom, validTo } = new X509Certificate(cert);
   const endMs = Date.parse(validTo);
-  const leftMs = endMs - Date.now();
+  const leftMs = endMs - realEnv.systemTime();
   if (leftMs > Math.min(WEEK_MS, (endMs - Date.parse(validFrom)) / 10)) return null;
   const remedy = files.cert === undefined ? 'start this node with a new one' : `renew ${files.cert}`;
   return leftMs > 0
