@@ -50,7 +50,9 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
   let hint: string | undefined;
   const resolve: ResolveNode = async (name) => {
-    if (asked.port !== undefined) return { host: name.slice(name.indexOf('@') + 1), port: asked.port };
+    // members on other hosts are likely to have the same port; those on the same one cannot
+    const isBeside = !names.includes(name) && names.some((one) => hostOf(one) === hostOf(name));
+    if (asked.port !== undefined && !isBeside) return { host: hostOf(name), port: asked.port };
     const found = await directory.lookup(nameAtom(name));
     if (typeof found !== 'string') return found;
     if (isHeldUp(found)) hint = 'their EPMD gives no answer: see to the program that has its port, which may be a node';
@@ -75,6 +77,10 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     await stop();
     throw error;
   }
+}
+
+function hostOf(name: string): string {
+  return name.slice(name.indexOf('@') + 1);
 }
 
 /** The program of this environment. */

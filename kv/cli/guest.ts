@@ -23,7 +23,7 @@ export function guestTimes(takeoverMs: number): LockTimes {
   return checkLockTimes({ beatMs: part(0.1), fenceMs: part(0.6), stopMs: part(0.38), takeoverMs });
 }
 
-/** How long the members may take to answer, before a person is told what is awaited. */
+/** How long at least the members may take to answer, before a person is told what is awaited. */
 const QUORUM_MS = 5000;
 
 export interface Guest {
@@ -38,7 +38,7 @@ export interface Guest {
  * there is no quorum, or no locks are kept.
  */
 export async function startGuest(
-  asked: AskedNode,
+  asked: AskedNode & { readonly quorumMs?: number },
   times: LockTimes = guestTimes(TAKEOVER_MS),
   bucketsOf: (asking: Asking) => Promise<readonly BucketSpec[]> = async () => [{ bucket: LOCK_BUCKET }],
 ): Promise<Guest> {
@@ -49,7 +49,7 @@ export async function startGuest(
     if (members.length === 0) throw new CommandError('unreachable', waits.join('; '));
     const options = { clusterSize, founders: [], join: members, stateDir: null, mayFound: false };
     const root = await startClusterRoot(node, { options, buckets: await bucketsOf(asking), locks: times });
-    await waitForLocks(node);
+    await waitForLocks(node, Math.max(QUORUM_MS, asked.quorumMs ?? 0));
     return {
       node,
       by: asking.name,
@@ -64,9 +64,9 @@ export async function startGuest(
   }
 }
 
-async function waitForLocks(node: LocalNode): Promise<void> {
+async function waitForLocks(node: LocalNode, timeoutMs: number): Promise<void> {
   try {
-    await runShielded(node.scheduler, () => waitForBucket(LOCK_BUCKET, { timeoutMs: QUORUM_MS }));
+    await runShielded(node.scheduler, () => waitForBucket(LOCK_BUCKET, { timeoutMs }));
   } catch (error) {
     if (!hasCode(error, 'timeout')) throw error;
     throw new CommandError('unreachable', (error as Error).message, error);

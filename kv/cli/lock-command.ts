@@ -30,7 +30,7 @@ export async function runLockCommand(command: LockCommand): Promise<number> {
   for (const signal of SIGNALS) process.on(signal, listener);
   // a holder that is stopped from the keyboard would only lose its lock
   process.on('SIGTSTP', () => undefined);
-  const guest = await startGuest(command, guestTimes(command.takeoverMs));
+  const guest = await startGuest({ ...command, quorumMs: command.waitMs ?? 0 }, guestTimes(command.takeoverMs));
   onSignal = (signal) => work.onSignal(signal);
   try {
     return await work.run();
@@ -67,11 +67,11 @@ class LockedWork {
   async run(): Promise<number> {
     const { key, permits, isShared, ifAvailable, waitMs, busyCode } = this.#command;
     const options = {
-      ifAvailable,
+      ifAvailable: ifAvailable || waitMs === 0,
       signal: this.#giveUp.signal,
       ...(permits === undefined ? {} : { permits }),
       ...(isShared ? { mode: 'shared' as const } : {}),
-      ...(waitMs === undefined ? {} : { timeoutMs: waitMs }),
+      ...(waitMs === undefined || waitMs === 0 ? {} : { timeoutMs: waitMs }),
     };
     const waiting = this.#env.setTimer(WORTH_TELLING_MS, () => tellPerson(`waiting for the lock ${key}`));
     try {

@@ -1,18 +1,23 @@
 /**
- * A program that this command runs in a process group of its own, so that all of it can be ended: by a signal, when it
+ * A program that this command runs in a session of its own, so that all of it can be ended: by a signal, when it
  * has ended itself and left something behind, and when this command is killed.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import type { Env } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { pause } from '../operations/run-request.ts';
 
 /**
- * Stands beside the group, in a session of its own: told which group it is, it ends that when its input ends without
- * another word, as it does when this command is killed.
+ * Stands beside the group, in a session of its own: told which group it is, it ends that and its `furtherGroups`
+ * when its input ends without another word, as it does when this command is killed.
  */
-const GUARD = 'read -r group && ! read -r word && kill -s KILL -- "-$group"';
+const GUARD = `read -r group && ! read -r word || exit
+kill -s KILL -- "-$group"
+for file in /proc/[0-9]*/stat; do
+  read -r stat < "$file" && set -- \${stat##*) } && [ "$4" = "$group" ] && [ "$3" -gt 1 ] && kill -s KILL -- "-$3"
+done`;
 const LOOK_MS = 10;
 /** As shells have it. */
 const NOT_FOUND = 127;
@@ -27,7 +32,8 @@ export class ProgramGroup {
   /** Resolves to its exit code, as a shell gives it. Others of the group may still be there. */
   readonly ended: Promise<number>;
   readonly #env: Env;
-  readonly #child: ChildProcess;
+  /** Also of its group and its session. Undefined: it could not be run. */
+  #pid: number | undefined;
   readonly #guard: ChildProcess;
 
   constructor(env: Env, [program = '', ...args]: readonly string[], variables: NodeJS.ProcessEnv) {
@@ -39,43 +45,72 @@ export class ProgramGroup {
     this.#guard.unref();
     // it may have been ended
     this.#guard.stdin?.on('error', () => undefined);
-    this.#child = spawn(program, args, { detached: true, stdio: 'inherit', env: { ...process.env, ...variables } });
-    if (this.#child.pid !== undefined) this.#guard.stdin?.write(`${this.#child.pid}\n`);
-    this.ended = new Promise((resolve) => {
-      this.#child.once('error', (error) => {
-        const isMissing = hasCode(error, 'ENOENT');
-        process.stderr.write(`quorate: cannot run ${program}: ${isMissing ? 'not found' : error.message}\n`);
-        resolve(isMissing ? NOT_FOUND : NOT_RUNNABLE);
-      });
-      this.#child.once('exit', (code, signal) => resolve(code ?? exitCodeOf(signal as NodeJS.Signals)));
+    this.ended = new Promise<number>((resolve, reject) => {
+      const child = spawn(program, args, { detached: true, stdio: 'inherit', env: { ...process.env, ...variables } });
+      this.#pid = child.pid;
+      if (child.pid !== undefined) this.#guard.stdin?.write(`${child.pid}\n`);
+      child.once('error', reject).once('exit', (code, signal) => resolve(code ?? exitCodeOf(signal as NodeJS.Signals)));
+    }).catch((error: Error) => {
+      const isMissing = hasCode(error, 'ENOENT') || program === '';
+      process.stderr.write(`quorate: cannot run ${program || "''"}: ${isMissing ? 'not found' : error.message}\n`);
+      return isMissing ? NOT_FOUND : NOT_RUNNABLE;
     });
   }
 
-  /** To all of the group; false when nobody is there, or only those of another user. */
+  /** To all of its own group; false when nobody is there, or only those of another user. */
   kill(signal: NodeJS.Signals | 0): boolean {
-    const { pid } = this.#child;
-    if (pid === undefined) return false;
-    try {
-      return process.kill(-pid, signal);
-    } catch (error) {
-      if (hasCode(error, 'ESRCH') || hasCode(error, 'EPERM')) return false;
-      throw error;
-    }
+    return this.#pid !== undefined && killGroup(this.#pid, signal);
+  }
+
+  #killAll(signal: NodeJS.Signals | 0): boolean {
+    if (this.#pid === undefined) return false;
+    return [this.kill(signal), ...furtherGroups(this.#pid).map((group) => killGroup(group, signal))].includes(true);
   }
 
   /** Asks all to end, and ends who is left after that time. */
   async end(withinMs: number): Promise<void> {
     const deadline = this.#env.now() + withinMs;
-    let isThere = this.kill('SIGTERM');
+    let isThere = this.#killAll('SIGTERM');
     while (isThere && this.#env.now() < deadline) {
       await pause(this.#env, Math.min(LOOK_MS, deadline - this.#env.now()));
-      isThere = this.kill(0);
+      isThere = this.kill(0) || this.#killAll(0);
     }
-    if (isThere) this.kill('SIGKILL');
+    if (isThere) this.#killAll('SIGKILL');
   }
 
   /** To be called when it has ended. */
   close(): void {
-    this.#guard.stdin?.end(this.#child.pid === undefined ? '' : 'over\n');
+    this.#guard.stdin?.end(this.#pid === undefined ? '' : 'over\n');
+  }
+}
+
+function killGroup(group: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(-group, signal);
+  } catch (error) {
+    if (hasCode(error, 'ESRCH') || hasCode(error, 'EPERM')) return false;
+    throw error;
+  }
+}
+
+/** In the session of that leader, as `timeout` and shells with job control make them. Only Linux tells: proc(5). */
+function furtherGroups(leader: number): number[] {
+  const groups = new Set<number>();
+  for (const pid of unlessGone(() => readdirSync('/proc'))?.filter((name) => /^\d+$/.test(name)) ?? []) {
+    const stat = unlessGone(() => readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? '';
+    const [, , group = 0, session] = stat
+      .slice(stat.lastIndexOf(')') + 2)
+      .split(' ', 4)
+      .map(Number);
+    if (session === leader && group !== leader && group > 1) groups.add(group);
+  }
+  return [...groups];
+}
+
+function unlessGone<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch {
+    return null;
   }
 }

@@ -24,7 +24,7 @@ const LOCK: readonly string[] = [
   'ask for a password. The lock is free when COMMAND has ended; what it leaves behind in its process group is ended',
   'first. When no quorum hears this machine for 0.6 of the --takeover time the lock is lost: the group gets SIGTERM',
   'and, before anybody else has the lock, SIGKILL. It is killed, too, when quorate is killed, but not where there is',
-  'no sh, nor what has left the group (setsid, daemons) or runs as another user (sudo). While quorate itself is',
+  'no sh, nor what has left its session (setsid, daemons) or runs as another user (sudo). While quorate itself is',
   'stopped (SIGSTOP) nobody ends COMMAND: have it write with its token where that matters.',
   '',
 ];

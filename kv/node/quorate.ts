@@ -17,7 +17,7 @@ import { LocalNode } from '../../runtime/index.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
-import { assertKnown } from '../../runtime/process/assert-options.ts';
+import { assertKnown, assertTimeout } from '../../runtime/process/assert-options.ts';
 import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { followCluster, type ClusterEvents } from './cluster.ts';
@@ -222,7 +222,7 @@ class RunningQuorate implements Quorate {
     const { env, recordStorage, globalNames = true } = options;
     const logger = loggerOf(options);
     this.node = node;
-    this.#stopping = new Stopping(node.name);
+    this.#stopping = new Stopping(node);
     this.#tree = tree;
     this.#foreign = foreign;
     this.#hasGlobalNames = globalNames;
@@ -282,6 +282,7 @@ class RunningQuorate implements Quorate {
 
   async waitForQuorum(options: { readonly timeoutMs?: number } = {}): Promise<ClusterStatus> {
     assertKnown(options, { timeoutMs: true }, 'waitForQuorum');
+    assertTimeout(options, 'waitForQuorum');
     return this.#stopping.unless('waitForQuorum', () => this.#quorum(options));
   }
 
@@ -335,7 +336,7 @@ class RunningQuorate implements Quorate {
 
   health(): Health {
     this.#noteReady(); // no status tells of buckets that are not the cluster's
-    const { trouble } = this.#store;
+    const trouble = this.isStopping ? `${this.node.name} was told to stop` : this.#store.trouble;
     const waits = trouble === null ? (this.status?.waits ?? STARTING.waits) : [trouble];
     return {
       live: this.#store.isLive,
@@ -373,12 +374,12 @@ class RunningQuorate implements Quorate {
   stop({ endsProgram = false } = {}): Promise<void> {
     this.#stopping.begin(endsProgram);
     if (endsProgram) leaveWaiting(this.node.scheduler);
-    this.#stopped ??= this.#stop();
+    // a signal meanwhile waits for it too
+    this.#stopped ??= this.#stop().finally(() => forget(this));
     return this.#stopped;
   }
 
   async #stop(): Promise<void> {
-    forget(this);
     await this.#observatory.stop();
     await this.#store.stop();
     await this.node.stop();

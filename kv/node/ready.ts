@@ -9,6 +9,7 @@ import { waitForBucket } from '../operations/wait-for-bucket.ts';
 
 /** A bucket that has answered before gets so long: else it would be blamed for what the time was spent on. */
 const PROBE_MS = 250;
+const PASSING = ['timeout', 'no_cluster', 'stopped'];
 
 export interface Ready {
   /** `member`: it votes. `client`: all seats are taken, or kept for others; it works all the same. */
@@ -27,11 +28,14 @@ export async function whenReady(buckets: readonly string[], options: WaitOptions
       const timeoutMs = Math.max(leastMs, deadline - env.now());
       await waitForBucket(bucket, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
     }
-    // its thread may stand still for longer than a call waits
+    // its thread may stand still for longer than a call waits, or be replaced
     const status = await Cluster.status().catch((error: unknown) => {
-      if (!hasCode(error, 'timeout') || env.now() >= deadline) throw error;
+      if (!PASSING.some((code) => hasCode(error, code)) || env.now() >= deadline) throw error;
     });
-    if (status === undefined) continue;
+    if (status === undefined) {
+      await pause(env, RETRY_MS, signal);
+      continue;
+    }
     const merging = mergingNodes(status).map(({ name }) => name);
     if (isSettled(status) && !merging.includes(status.node))
       return { role: status.members.includes(status.node) ? 'member' : 'client' };

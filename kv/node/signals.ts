@@ -43,13 +43,14 @@ export function forget(node: Stoppable): void {
 function onSignal(signal: NodeJS.Signals): void {
   // the application, or its tools, end the program in their own way
   if (process.listenerCount(signal) > 1 + deferringListeners()) return;
-  // Those are called next, and would end the program if they were alone. Nor may the same signal end it when it comes
-  // once more, passed on by a parent in the same process group.
+  // Those are called next, and would end the program if they were alone. Nor may a signal end it that comes
+  // right after, passed on by a parent in the same process group.
   const company = (): void => undefined;
-  process.on(signal, company);
+  for (const one of SIGNALS) process.on(one, company);
+  const part = (): void => SIGNALS.forEach((one) => process.off(one, company));
   let unlisten: (() => void) | undefined;
   const afterEcho = (): void => {
-    process.off(signal, company);
+    part();
     unlisten = endOnSignals();
   };
   realEnv.setTimer(ECHO_MS, afterEcho, true);
@@ -61,7 +62,8 @@ function onSignal(signal: NodeJS.Signals): void {
   });
   void Promise.allSettled(stopped).then(() => {
     unlisten?.();
-    process.off(signal, company).off('uncaughtException', outlive).kill(process.pid, signal);
+    part();
+    process.off('uncaughtException', outlive).kill(process.pid, signal);
     if (IS_FIRST && process.listenerCount(signal) === deferringListeners())
       process.exit(128 + constants.signals[signal]);
   });

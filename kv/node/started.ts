@@ -26,7 +26,7 @@ export async function startOnce<T extends Stoppable>(options: NamedOptions, star
   const { name } = options;
   // at once: a node that starts again would else come behind those that were started after it
   if (started.get(name)?.running?.isStopping === true) started.delete(name);
-  const as = inspect({ ...options, logger: undefined }, { depth: 5 });
+  const as = inspect({ ...options, logger: undefined }, { depth: 5, sorted: true });
   const former = started.get(name);
   const running = (await former?.quorate.catch(() => undefined)) as T | undefined;
   if (running?.isStopping === false) return former?.as === as ? running : start();

@@ -10,7 +10,7 @@ const KV = new URL('../../kv/index.js', import.meta.url).href;
 const program = (port: number, more: string): string => `
   import { Paxtor, startQuorate } from '${KV}';
   const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false };
-  await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', epmd: { port: ${port} }, ...alone });
+  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', epmd: { port: ${port} }, ...alone });
   ${more}
   await Paxtor.withLock('job', async ({ signal }) => {
     console.log('works');
@@ -41,16 +41,17 @@ test('the hooks of signal-exit, which leaves the end to others too, run when the
   assert.deepEqual(await end(t, hook), ['SIGTERM', 'works\nis told\nhook\n']);
 });
 
-test('the same signal once more, as from a parent that passes it on, does not cut the stop short', async (t) => {
-  const echo = `await new Promise((held) => Paxtor.withLock('other', async ({ signal }) => {
+for (const second of ['SIGTERM', 'SIGINT'])
+  test(`${second} right after it, as from a parent that passes it on, does not cut the stop short`, async (t) => {
+    const echo = `await new Promise((held) => Paxtor.withLock('other', async ({ signal }) => {
     held();
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
-    process.kill(process.pid, 'SIGTERM');
+    process.kill(process.pid, '${second}');
     await Paxtor.query();
     console.log('goes on');
   }));`;
-  assert.match((await end(t, echo)).join(), /^SIGTERM,.*goes on/s);
-});
+    assert.match((await end(t, echo)).join(), /^SIGTERM,.*goes on/s);
+  });
 
 test('neither a wait for a lock nor an abort that nobody catches cuts the stop short', async (t) => {
   const careless = `
@@ -79,4 +80,20 @@ test('who has one of two locks, and is refused the other, hears so and gives it 
       while (!(await Paxtor.query()).some(({ waiters }) => waiters.length > 0));
     }));`;
   assert.deepEqual(await end(t, half), ['SIGTERM', 'works\nis told\nstopped\n']);
+});
+
+test('a signal waits for the stop that the program has begun itself', async (t) => {
+  const stops = `await Paxtor.withLock('other', async () => {
+    void quorate.stop();
+    process.kill(process.pid, 'SIGTERM');
+    await Paxtor.query();
+    console.log(quorate.health().waits.join());
+  });
+  await new Promise(() => setInterval(() => undefined, 1000));`;
+  const running = startProgram(t, process.execPath, [
+    '--input-type=module',
+    '--eval',
+    program(await freePort(), stops),
+  ]);
+  assert.deepEqual([await running.ended(), running.output()], ['SIGTERM', 'n1@127.0.0.1 was told to stop\n']);
 });

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import type { ClusterStatus } from '../../../kv/index.ts';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import { TAKEOVER_MS } from '../../../kv/cli/guest.ts';
+import { freePort } from '../../kit/ports.ts';
 import { WHOLE_FILE, type Owner } from '../../kit/programs.ts';
 import { unlessThorough } from '../../kit/thorough.ts';
 import { Machine, type RunningCommand } from './command.ts';
@@ -44,6 +45,7 @@ test('the command has the streams and the token, and its exit code is ours', asy
   assert.equal((await run(['sh', '-c', 'kill -KILL $$'])).status, 128 + 9);
   assert.equal((await run(['there-is-no-such-program'])).status, 127);
   assert.equal((await run([shared.folder])).status, 126);
+  assert.equal((await run([`${process.execPath}/x`])).status, 126);
 });
 
 test('a lock that is not free: at once, in time, together, and who holds it', async () => {
@@ -64,6 +66,7 @@ test('a lock that is not free: at once, in time, together, and who holds it', as
   first.child.stdin?.end('go on\n');
   assert.equal((await first.ended).status, 0);
   assert.equal(await run('--if-available'), 0);
+  assert.equal(await run('--wait', '0'), 0);
 });
 
 test('signals are passed on, and the lock is free when all of the command has ended', async () => {
@@ -95,6 +98,37 @@ test('when quorate is killed its command is, too, and the next one gets the lock
     pids.map((pid) => isAlive(pid)),
     [false, false],
   );
+});
+
+for (const signal of ['SIGTERM', 'SIGKILL'] as const)
+  test(
+    `what runs under timeout has a group of its own, and ends too: ${signal}`,
+    { skip: process.platform !== 'linux' && 'only Linux lists a session' },
+    async () => {
+      const first = lockShell(shared, `timeout 30 sh -c 'echo "child $$"; exec sleep 30'; true`);
+      const [, child] = await first.until(/child (\d+)/);
+      first.child.kill(signal);
+      await lockShell(shared, 'echo second').until(/second/);
+      assert.equal(isAlive(child), false);
+    },
+  );
+
+test('the port of one member is not taken for that of the others on its host', async (context) => {
+  const machine = await Machine.create(context);
+  const port = ['--port', String(await freePort())];
+  machine.start(['node', '2', '--no-repl']);
+  await machine.start(['node', '1', '--no-repl', ...port]).until(/\[quorum:yes\]/);
+  const { status, stderr } = await lockShell(
+    machine,
+    'true',
+    '--name',
+    'n1@127.0.0.1',
+    ...port,
+    '--wait',
+    '20000',
+    ...PATIENT,
+  ).ended;
+  assert.equal(status, 0, stderr);
 });
 
 test('a lock that is taken away: the command is asked to stop, then killed, and only then the next one begins', async () => {
