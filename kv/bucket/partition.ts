@@ -60,6 +60,8 @@ export interface Names {
 
 /** Members that are no nodes: other programs keep what acceptors keep, and this speaks with them. */
 export interface ForeignMembers {
+  /** What is waited for, and what is wrong with which of them; null: nothing. */
+  readonly waits: string | null;
   /**
    * Begins to tell of them; what they answer goes to the proposer. Resolves to what callers are to use in its place.
    * Rejects when they cannot be members.

@@ -31,6 +31,9 @@ export function startForeign(node: LocalNode, buckets: readonly NodeBucket[], en
 
 /** What is awaited, in words, by those that cannot decide anything now. */
 export function explainForeign({ scheduler }: LocalNode, buckets: readonly NodeBucket[]): readonly string[] {
-  const silent = buckets.filter(({ bucket }) => localBucket(scheduler, bucket)?.proposer?.hasQuorum() !== true);
-  return silent.map(({ bucket }) => `bucket ${bucket}: too few of its Redis servers can be used`);
+  return buckets.flatMap(({ bucket }) => {
+    const { proposer, foreign } = localBucket(scheduler, bucket) ?? {};
+    const why = foreign?.waits ? `; it waits for ${foreign.waits}` : '';
+    return proposer?.hasQuorum() === true ? [] : [`bucket ${bucket}: too few of its Redis servers can be used${why}`];
+  });
 }

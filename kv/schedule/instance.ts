@@ -171,7 +171,8 @@ export class Instance {
     const former = before?.plan.keptIn;
     const isMoved = former !== record.plan.keptIn;
     if (isMoved && former !== undefined) this.#beside(dropCopy(this.#self, record.name, former));
-    if (isMoved || record.isPaused !== before?.isPaused) this.#beside(keepCopy(this.#self, record, Infinity));
+    const isNew = record.sinceMs !== before?.sinceMs;
+    if (isMoved || isNew || record.isPaused !== before.isPaused) this.#beside(keepCopy(this.#self, record, Infinity));
   }
 
   #onRecord(record: ScheduleRecord): void {

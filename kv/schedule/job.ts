@@ -64,7 +64,13 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
     await underLock(lockKeyOf(name, run.lock), async (holds) => {
       // whoever had the lock before may have taken this run for dead; and ticks that came while it waited for a
       // quorum are decided on first, as it was not in their way
-      const record = await change((taken, nowMs) => begin(decide(taken, nowMs), run));
+      const begun = (taken: ScheduleRecord, nowMs: number): ScheduleRecord => begin(decide(taken, nowMs), run);
+      let record = await change((taken, nowMs) => (taken.plan.keptIn === undefined ? begun(taken, nowMs) : taken));
+      // a copy that cannot be written is waited for while another may still have the tick, should this node be lost
+      if (record !== null && runOf(record, run)?.isPending === true) {
+        if (!(await isCopied(self, record, run))) return void (await back());
+        record = await change(begun);
+      }
       if (record === null || runOf(record, run) === undefined) return;
       // under the lock, for which a node that stops waits
       if (!(await isCopied(self, record, run))) return void (await back());

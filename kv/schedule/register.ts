@@ -12,7 +12,7 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import type { Past, Plan, ScheduleRecord } from './record.ts';
+import { DUE_MAX, firstDropped, type Past, type Plan, type ScheduleRecord, type Tick } from './record.ts';
 import { readRecord } from './read-record.ts';
 
 export const SCHEDULE: Atom = nameAtom('$schedule');
@@ -43,7 +43,7 @@ export type Step = (record: ScheduleRecord | null, nowMs: number) => ScheduleRec
  * Changes the record, waits for a quorum if it has to, and tells the log what became of ticks that did not run well.
  */
 export async function changeRecord(self: Self, name: string, step: Step): Promise<ScheduleRecord | null> {
-  let news: readonly Past[] = [];
+  let news: readonly Line[] = [];
   const { env } = innerOf(self).scheduler;
   let wasDamaged = false;
   const change = (found: unknown): ScheduleRecord | null => {
@@ -53,12 +53,12 @@ export async function changeRecord(self: Self, name: string, step: Step): Promis
     const after = step(before, nowMs);
     // what comes back from a copy was told in its time
     const known = new Set((before ?? after)?.past);
-    news = after?.past.filter((one) => !known.has(one)) ?? [];
+    news = linesOf(after?.past.filter((one) => !known.has(one)) ?? [], firstDropped(before, after));
     return after === null || after === before ? after : { ...after, version: Math.max(after.version + 1, nowMs) };
   };
   const options = { bucket: LOCK_BUCKET, noQuorum: 'retry', signal: self.signal } as const;
   const record = await untilKnown(() => Register.change<ScheduleRecord>(recordKeyOf(name), change, options));
-  const lines = [...(wasDamaged ? [damagedLine(name)] : []), ...linesOf(news)];
+  const lines = [...(wasDamaged ? [damagedLine(name)] : []), ...news];
   for (const { level, text } of lines) castTo(self, CLUSTER, { kind: 'said', level, text });
   return record;
 }
@@ -130,7 +130,7 @@ function damagedLine(name: string): Line {
   return { level: 'error', text: `schedule ${name} has lost its past: somebody wrote something else in its place` };
 }
 
-function linesOf(news: readonly Past[]): Line[] {
+function linesOf(news: readonly Past[], dropped: Tick | null): Line[] {
   const missed = news.filter(({ outcome }) => outcome === 'missed');
   const lines = news.flatMap(({ id, outcome, node, error }): Line[] => {
     if (outcome === 'skipped') return [{ level: 'info', text: `${id}: skipped, since the run before still goes on` }];
@@ -140,8 +140,10 @@ function linesOf(news: readonly Past[]): Line[] {
       ];
     return [];
   });
-  const [first] = missed;
+  const first = dropped ?? missed[0];
   if (first === undefined) return lines;
-  const more = missed.length === 1 ? '' : `, and ${missed.length - 1} more up to ${missed.at(-1)?.id ?? ''}`;
+  const last = missed.at(-1);
+  const count = dropped === null ? `${missed.length - 1} more` : 'all after it';
+  const more = first === last ? '' : `, and ${count} ${last ? `up to ${last.id}` : `but the last ${DUE_MAX} at most`}`;
   return [...lines, { level: 'error', text: `${first.id}: missed${more}, since nobody was there to run it in time` }];
 }

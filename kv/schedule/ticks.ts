@@ -27,13 +27,31 @@ const GAP_MS_MAX = 24 * HOUR_MS;
 const NEAR_MS = 2 * GAP_MS_MAX;
 
 /** The first tick after that instant; null: there is none any more. */
-export function tickAfter({ plan: { when, timeZone }, sinceMs }: Timing, afterMs: number): number | null {
+export function tickAfter(timing: Timing, afterMs: number): number | null {
+  const { sinceMs } = timing;
+  const { when, timeZone } = timing.plan;
   if (typeof when === 'number') {
     const next = sinceMs + (Math.max(0, Math.floor((afterMs - sinceMs) / when)) + 1) * when;
     return next > afterMs ? next : next + when; // fractions of a millisecond are rounded
   }
   const next = cronOf(when, timeZone).nextRun(new Date(afterMs))?.getTime() ?? null;
-  return tickOfGap(when, timeZone, afterMs, next ?? afterMs + 366 * GAP_STEP_MS) ?? next;
+  const tick = tickOfGap(when, timeZone, afterMs, next ?? afterMs + 366 * GAP_STEP_MS) ?? next;
+  return tick !== null && isFixed(when) && isShownAgain(timeZone, tick) ? tickAfter(timing, tick) : tick;
+}
+
+/** It names its hours and minutes, rather than saying how often. */
+function isFixed(when: string): boolean {
+  const fields = when.trim().split(/\s+/);
+  if (fields.length < 5) return /^@(?!hourly)/i.test(when.trim());
+  const [minutes, hours] = fields.slice(fields.length === 5 ? 0 : 1);
+  return hours !== '0-23' && !/[*?/]/.test(`${minutes} ${hours}`);
+}
+
+/** The clocks have shown this time before, and were put back since. */
+function isShownAgain(timeZone: string, atMs: number): boolean {
+  const offset = offsetOf(timeZone, atMs);
+  const backMs = offsetOf(timeZone, atMs - GAP_STEP_MS) - offset;
+  return backMs > 0 && offsetOf(timeZone, atMs - backMs) !== offset;
 }
 
 /** The newest ticks after `fromMs`, up to and with `toMs`, at most so many, in their order. */

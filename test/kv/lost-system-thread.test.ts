@@ -309,3 +309,11 @@ test('a schedule goes on whose job ran just then', async (t) => {
   await a.ready();
   await until(() => runs > 1);
 });
+
+test('ready() waits on when the thread is lost under its question', async (t) => {
+  const a = await start(t);
+  const { status } = Cluster;
+  const lose = (): ReturnType<typeof status> => loseThread(a).then(() => status());
+  t.mock.method(Cluster, 'status', lose, { times: 1 });
+  assert.deepEqual(await a.ready(), { role: 'member' });
+});

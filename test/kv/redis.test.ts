@@ -225,9 +225,14 @@ test('a node of a cluster has such a bucket beside its own, and all its threads 
   assert.deepEqual(await PaxosKV.get('key', { bucket }), { ok: true, value: 'there' });
   await assert.rejects(Bucket.destroy(bucket), { code: 'bucket_runs', message: /delete the key quorate:Foreign/ });
 
-  for (const server of servers.slice(1)) await server.kill();
-  await until(() => !quorate.health().ready);
-  assert.match(quorate.health().waits.join(), /bucket Foreign: too few of its Redis servers/);
+  let log = '';
+  quorate.on('log', (_, line) => (log += line));
+  await servers[1]?.kill();
+  await until(() => log.includes('bucket Foreign goes on without server 2: '));
+  await servers[2]?.kill();
+  await until(() => /bucket Foreign waits for .*server 3: /.test(log));
+  assert.equal(quorate.health().ready, false);
+  assert.match(quorate.health().waits.join(), /bucket Foreign: too few of its Redis servers.*server 3: /);
   await assert.rejects(quorate.ready({ timeoutMs: 100 }), /bucket Foreign was not up in time: .*2 of 3 cannot be used/);
   assert.equal((await PaxosKV.put('other', 1, { bucket: 'Own' })).ok, true);
   for (const server of servers.slice(1)) await server.begin();

@@ -167,3 +167,47 @@ test('a run that comes back with the copy is taken for dead, although its end wa
     await cluster.advance(30_000);
     assert.equal(begun[1], 2);
   }));
+
+test('a tick that waits for the copy is not lost with its node', (t) =>
+  simulate({ buckets: [onDisk] }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    let runs = 0;
+    const start = (): void => void Schedule.start('report', 60_000, () => runs++, { keptIn: bucket });
+    await n1.run(start);
+    await cluster.advance(1000);
+    const { change } = Register;
+    const away = t.mock.method(Register, 'change', (...args: Parameters<typeof change>) =>
+      args[2]?.bucket === bucket ? new Promise(() => undefined) : change(...args),
+    );
+    await cluster.advance(60_000);
+    cluster.crash(n1);
+    away.mock.restore();
+    await n2.run(start);
+    await cluster.advance(10_000);
+    assert.equal(runs, 1);
+  }));
+
+test('one that is removed while it runs gets a new copy', () =>
+  simulate({ buckets: [onDisk] }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    await n1.run(() => Schedule.start('report', '@daily', () => 0, { keptIn: bucket }));
+    await cluster.advance(1000);
+    await n1.run(() => Schedule.remove('report'));
+    await cluster.advance(10_000);
+    assert.equal((await n1.run(() => PaxosKV.keys({ bucket }))).length, 1);
+  }));
+
+test('the log names the first tick that was missed, however many there were', () =>
+  simulate({}, async (cluster) => {
+    const [n1] = cluster.nodes;
+    let lastMs = 0;
+    const start = (): Scheduled => Schedule.start('report', 1000, ({ plannedAt }) => (lastMs = plannedAt.getTime()));
+    const schedule = await n1.run(start);
+    await cluster.until(() => lastMs > 0);
+    await n1.run(() => schedule.stop());
+    const first = new Date(lastMs + 1000).toISOString();
+    await cluster.advance(200_000);
+    await n1.run(start);
+    await cluster.advance(1000);
+    assert.match(cluster.story.join(), new RegExp(`${first}: missed, and all after it up to`));
+  }));

@@ -94,3 +94,36 @@ test('a tick that is far away is found at once, also in an hour that is skipped'
   assert.deepEqual(ticks('0 30 2 31 3 * 2030', '2026-01-01T00:00:00Z', 1), ['03-31T01:00:00']);
   assert.ok(performance.now() - before < 2000);
 });
+
+test('around clocks that are put back, asked from any moment, ticks are those of somebody who watches the clock', () => {
+  const STEP_MS = 900_000;
+  const changes = {
+    [BERLIN]: '2026-10-25T01:00Z',
+    'America/Havana': '2026-11-01T05:00Z',
+    'Australia/Lord_Howe': '2026-04-04T15:00Z',
+    'Antarctica/Troll': '2026-10-25T01:00Z',
+  };
+  const fixed = {
+    '30 2,14 * * *': /(02|14):30$/,
+    '0 0,45 0-2 * * *': /0[0-2]:(00|45)$/,
+    '45 1 * * *': /01:45$/,
+    '@daily': /00:00$/,
+  };
+  const often = { '*/15 * * * *': /./, '30 0-23 * * *': /30$/, '@hourly': /00$/ };
+  for (const [timeZone, change] of Object.entries(changes)) {
+    const clock = new Intl.DateTimeFormat('sv', { timeZone, dateStyle: 'short', timeStyle: 'short' });
+    const instants = Array.from({ length: 150 }, (_, i) => Date.parse(change) + (i - 12) * STEP_MS);
+    const shown = instants.map((atMs) => clock.format(atMs));
+    for (const [when, meant] of Object.entries({ ...fixed, ...often }))
+      for (const [from, fromMs] of instants.slice(0, 24).entries()) {
+        const next = shown.findIndex(
+          (time, i) => i > from && meant.test(time) && (when in often || shown.indexOf(time) === i),
+        );
+        assert.equal(
+          tickAfter({ plan: { when, timeZone }, sinceMs: 0 }, fromMs),
+          instants[next],
+          `${when} in ${timeZone} after ${shown[from]} (${from})`,
+        );
+      }
+  }
+});

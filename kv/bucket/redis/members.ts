@@ -27,6 +27,8 @@ import { ballotText, configText, countText, epochText, idsOf, nextConfig, readCo
 /** How often the servers are looked at while all is well, and after something was not. */
 const LOOK_MS = 1000;
 const SOON_MS = 50;
+/** Longer than it takes to connect, or to restart a small server. */
+const TELL_MS = 3000;
 const DECIDE_MS = 5000;
 /** A sweep reads all keys of a server: it comes that much less often than a member looks through its own. */
 const SWEEPS = 4;
@@ -53,7 +55,7 @@ export class RedisMembers implements ForeignMembers {
   #onView: OnView = () => undefined;
   #tell: (text: string) => void = () => undefined;
   #config: Config | null = null;
-  #waits: string | null = 'its servers to answer';
+  waits: string | null = 'its servers to answer';
   #timer: TimerHandle | null = null;
   #upkeep: RedisUpkeep | null = null;
   #isLooking = false;
@@ -62,12 +64,15 @@ export class RedisMembers implements ForeignMembers {
   #deciding: { readonly put: Operation; readonly ids: readonly string[] } | null = null;
   /** What the last look has led to, as a text. */
   #lastStep = '';
+  /** When a look last found nothing to tell. */
+  #wellMs: number;
   #isLate = false;
   #isClosed = false;
 
   constructor(bucket: string, clients: readonly RedisClient[], env: Env, sweepTimes: SweepTimes = SWEEP_TIMES) {
     this.#bucket = bucket;
     this.#env = env;
+    this.#wellMs = env.now();
     this.#servers = clients.map((client) => new RedisServer(client, bucket, env));
     this.#queues = this.#servers.map((server) => new StepQueue(server, env, this.#listenerOf(server)));
     this.#sweepMs = SWEEPS * sweepTimes.settleAfterMs;
@@ -218,7 +223,7 @@ export class RedisMembers implements ForeignMembers {
       const isNew = text !== this.#lastStep;
       this.#lastStep = text;
       const waits = step.kind === 'rest' ? step.waits : `its servers to take the step '${step.kind}'`;
-      this.#waits = waits === null ? null : [waits, ...this.#troubles(({ trouble }) => trouble)].join('; ');
+      this.waits = waits === null ? null : [waits, ...this.#troubles(({ trouble }) => trouble)].join('; ');
       this.#show();
       // some answers may be older than others: nobody is blamed, or loses his place, before a second look
       if (!isNew) for (const line of leftAlone) this.#tell(`bucket ${this.#bucket}: ${line}`);
@@ -226,11 +231,22 @@ export class RedisMembers implements ForeignMembers {
       // what has changed nothing is not hurried again
       isBusy = mayBeMore && isNew;
     } catch (error) {
-      this.#waits = (error as Error).message;
+      this.waits = (error as Error).message;
       this.#show();
     }
+    this.#tellLasting();
     this.#isLooking = false;
     this.#lookIn(isBusy || this.#isLate ? SOON_MS : LOOK_MS);
+  }
+
+  /** Also of one server alone: the next loss stops the bucket. */
+  #tellLasting(): void {
+    const isAway = this.#servers.some(({ trouble }) => trouble !== null);
+    const stands = this.waits !== null && this.#proposer?.hasQuorum() !== true;
+    if (!isAway && !stands) this.#wellMs = this.#env.now();
+    if (this.#isClosed || this.#env.now() - this.#wellMs < TELL_MS) return;
+    const troubles = this.#troubles(({ trouble }) => trouble).join('; ');
+    this.#tell(`bucket ${this.#bucket} ${stands ? `waits for ${this.waits}` : `goes on without ${troubles}`}`);
   }
 
   #moveTo(config: Config): void {
@@ -262,7 +278,7 @@ export class RedisMembers implements ForeignMembers {
       renew: null,
       isSettled: true,
       isForeign: true,
-      waits: this.#waits,
+      waits: this.waits,
     });
   }
 
