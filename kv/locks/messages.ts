@@ -22,8 +22,6 @@ export const LOCK_BUCKET = 'Paxtor';
 export const LOCK_SERVER: Atom = nameAtom('Paxtor.Locks');
 /** Registered on another thread for as long as that server comes back when its own is lost. */
 export const LOCK_STAND_IN = 'Paxtor.Locks.StandIn';
-/** Registered when the node begins to stop: all threads see it at once. */
-export const STOPPING = 'Paxtor.Stopping';
 
 export interface AcquireCast {
   readonly kind: 'acquire';

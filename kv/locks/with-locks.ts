@@ -12,7 +12,7 @@ import { presentScheduler } from '../operations/run-request.ts';
 import type { Hold, TicketHold } from './hold.ts';
 import type { Wanted } from './lock-client.ts';
 import { readWithLockOptions, type WithLockOptions } from './lock-options.ts';
-import { STOPPING } from './messages.ts';
+import { STOPPING } from '../server/cast.ts';
 import { obtain } from './obtain.ts';
 
 /** What runs while the lock is held; `H` is null when it was asked for `ifAvailable`, and is not. */

@@ -31,6 +31,7 @@ import { lockServerSpec } from '../locks/lock-server.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { LOCK_TIMES, type LockTimes } from '../locks/times.ts';
 import { START_WATCH, tellStep } from '../server/start-steps.ts';
+import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { watchStart } from './start-watch.ts';
 
 const CLUSTER_STARTED: Atom = nameAtom('$clusterStarted');
@@ -196,13 +197,21 @@ function startTree(self: Self, starter: Pid, tree: TreeOptions, storage: RecordS
     own.send(starter, own.pid);
     tellStep(innerOf(own).scheduler, `the boot record in ${storage.place}`);
   });
-  const buckets = tree.buckets.map((spec) =>
-    spec.bucket === LOCK_BUCKET && locks !== null
-      ? Bucket.childSpec({ ...spec, env, more: (shared) => [lockServerSpec(shared, locks)] })
-      : Bucket.childSpec({ ...spec, env }),
-  );
+  const buckets = tree.buckets
+    .toSorted(inOrderOfStart)
+    .map((spec) =>
+      spec.bucket === LOCK_BUCKET && locks !== null
+        ? Bucket.childSpec({ ...spec, env, more: (shared) => [lockServerSpec(shared, locks)] })
+        : Bucket.childSpec({ ...spec, env }),
+    );
   const init: SupervisorInit = { strategy: 'oneForOne', intensity: 5, children: [cluster, ...buckets] };
   return Supervisor.startLink(init, { self });
+}
+
+/** The same on all nodes: a damaged bucket waits for others to start it, and they must not wait for a later one. */
+function inOrderOfStart(a: BucketSpec, b: BucketSpec): number {
+  const rank = ({ bucket }: BucketSpec): number => [LOCK_BUCKET, DEFAULT_BUCKET].indexOf(bucket);
+  return rank(b) - rank(a) || (a.bucket < b.bucket ? -1 : 1);
 }
 
 /** `prepare` is called with the supervisor. */

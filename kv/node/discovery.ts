@@ -7,7 +7,7 @@ import { isIPv6 } from 'node:net';
 import type { Env } from '../../runtime/env.ts';
 import { BadArgumentError, stringOf } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { pause } from '../operations/run-request.ts';
+import { pause, RETRY_MS } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { guard } from '../server/gate.ts';
@@ -59,6 +59,7 @@ export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: 
   guard(self, 'who looks for nodes');
   let names: readonly string[] = [];
   let hasFailed = false;
+  while (!self.signal.aborted && self.whereis(CLUSTER) === undefined) await pause(env, RETRY_MS, self.signal);
   while (!self.signal.aborted) {
     try {
       const found = await within(

@@ -257,13 +257,14 @@ class RunningQuorate implements Quorate {
     if (this.#hasGlobalNames) installGlobalNames();
     const follower = spawnShut(this.node, (self) => followCluster(self, this.#events));
     spawnShut(this.node, runAnchor, { name: ANCHOR });
+    // a bucket with damaged files does not start before others are found
+    if (this.#finder !== null) this.#look(this.#finder);
     await this.#store.start();
     // it need not wait for its next look
     this.node.send(follower, null);
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
     if (this.#tree.locks !== null) await runShielded(this.node.scheduler, (self) => startNamesServer(self));
     await this.#observatory.start();
-    if (this.#finder !== null) this.#look(this.#finder);
     const caller = await startCaller(this.node);
     this.kv = boundTo(caller, PaxosKV);
     this.registers = boundTo(caller, Register);

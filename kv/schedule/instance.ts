@@ -13,10 +13,10 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import { samePid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { StoreError } from '../errors.ts';
-import { LOCK_BUCKET, STOPPING } from '../locks/messages.ts';
+import { LOCK_BUCKET } from '../locks/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { pause } from '../operations/run-request.ts';
-import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
+import { castTo, CLUSTER, tellTrouble, STOPPING } from '../server/cast.ts';
 import { guard, shielded } from '../server/gate.ts';
 import { describeEnd, runJob, takeForDead, type Job } from './job.ts';
 import {

@@ -9,6 +9,8 @@ import { GEN_CAST } from '../../runtime/process/message.ts';
 
 /** The registered process that speaks for a node's boot record. */
 export const CLUSTER: Atom = nameAtom('$cluster.Acceptor');
+/** Registered when the node begins to stop: all threads see it at once. */
+export const STOPPING = 'Paxtor.Stopping';
 
 /**
  * Takes a message from another node. One that is malformed, or of another version of the protocol, is dropped and said

@@ -7,7 +7,7 @@ import { isTagged } from '../../runtime/term/tuple.ts';
 import { endChild } from '../../supervisors/supervisor/start-child.ts';
 import { StoreError } from '../errors.ts';
 import type { TicketHold } from '../locks/hold.ts';
-import { STOPPING } from '../locks/messages.ts';
+import { STOPPING } from '../server/cast.ts';
 import { guard } from '../server/gate.ts';
 import { LOCK_LOST, MOVED, NODE_STOPS } from './messages.ts';
 import { Runner } from './runner.ts';

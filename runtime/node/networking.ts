@@ -1,6 +1,6 @@
 /** The network of a node, as the thread that started the node sees it: started, and again on a new system thread. */
 import { MessageChannel } from 'node:worker_threads';
-import { sleep } from '../env.ts';
+import { sleep, type TimerHandle } from '../env.ts';
 import { distChannel } from '../channels.ts';
 import { createAdmission, noteCookie, type Admission } from '../admission.ts';
 import { createResolveDirectory } from '../dist/node-directory.ts';
@@ -9,7 +9,7 @@ import type { Atom } from '../term/atom.ts';
 import { moved, type NetworkOptions, type NodeControl } from '../thread/control.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
 import { tcpTransport } from '../transport/tcp.ts';
-import { explainFormer, readPems, type Pems } from '../transport/certificates.ts';
+import { readPems, watchPems, type Pems } from '../transport/certificates.ts';
 import { networkOptions } from './network-options.ts';
 import { exposeResolver, openDirectory } from './open-directory.ts';
 import type { NodeOptions } from './options.ts';
@@ -37,6 +37,8 @@ export class Networking {
   readonly #withCookies = new Set<Atom>();
   #own: StartedNetwork | null = null;
   #tls: Pems | null = null;
+  /** For the next system thread, when the files may be of no use. The present one reads them itself. */
+  #renewals: TimerHandle | null = null;
   /** A later restart, and the stop, end the attempts of one before. */
   #turn = 0;
 
@@ -48,8 +50,14 @@ export class Networking {
     const { thread, threads } = this.#node;
     const { nodeName, creation } = thread.scheduler;
     const given = networkOptions({ nodeName: nodeName.name, creation, admission: this.admission }, this.#node.options);
-    const tls = this.#tls === null ? this.#node.options.tls : { ...this.#tls, ...this.#tls.files };
-    if (tls !== undefined) this.#tls = await readPems(tls).catch((error: Error) => this.#formerTls(error));
+    const { tls } = this.#node.options;
+    if (tls !== undefined) this.#tls ??= await readPems(tls);
+    if (this.#tls !== null && threads !== null)
+      this.#renewals ??= watchPems(
+        this.#tls,
+        (renewed) => (this.#tls = renewed),
+        () => undefined,
+      );
     const options = { ...given, tls: this.#tls };
     this.port = await (threads === null ? this.#startHere(options) : this.#startThere(threads, options));
     // these may have changed while it started
@@ -83,14 +91,9 @@ export class Networking {
   /** Its thread is lost, or the node stops. */
   async stop(): Promise<void> {
     this.#turn += 1;
+    this.#renewals?.cancel();
+    this.#renewals = null;
     await this.#own?.stop();
-  }
-
-  /** The program may have given up its rights since. */
-  #formerTls(error: Error): Pems {
-    if (this.#tls === null) throw error;
-    this.#report({ code: 'tls_unreadable', message: explainFormer(error) });
-    return this.#tls;
   }
 
   #report(what: { readonly code: string; readonly message: string }): void {

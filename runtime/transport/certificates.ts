@@ -31,6 +31,8 @@ export type Pems = TlsOptions & Readonly<Record<Part, string>> & { readonly file
 export type Report = (code: 'tls_unreadable' | 'tls_expires' | 'tls_expired', message: string) => void;
 
 const PEM = '-----BEGIN ';
+/** Each up to the next, whole or not. */
+const CERTIFICATES = /^-----BEGIN CERTIFICATE(?:(?!-----BEGIN )[^])*/gm;
 const LOOK_MS = 5000;
 const WEEK_MS = 7 * 24 * 3600 * 1000;
 
@@ -77,11 +79,18 @@ function usable(pems: Pems): Pems {
     if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase })))
       throw new Error('the key is not that of the certificate');
     what = 'tls.ca';
-    void new X509Certificate(ca);
+    for (const one of ca.match(CERTIFICATES) ?? [ca]) void new X509Certificate(one);
     return pems;
   } catch (cause) {
     throw new QuorateError('bad_certificate', `cannot use ${what}: ${messageOf(cause)}`, { cause });
   }
+}
+
+function assertValidNow(cert: string): void {
+  const { validFrom, validTo } = new X509Certificate(cert);
+  const nowMs = realEnv.systemTime();
+  if (nowMs < Date.parse(validFrom) || nowMs > Date.parse(validTo))
+    throw new QuorateError('bad_certificate', `the new one is valid only from ${validFrom} to ${validTo}`);
 }
 
 /** Connections outlive their certificates: without a word it would show only when the next one is needed. */
@@ -111,19 +120,17 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
     isReading = true;
     try {
       const read = await readParts({ ...pems, ...pems.files });
+      if (read.cert !== pems.cert) assertValidNow(read.cert);
       if (PARTS.some((part) => read[part] !== pems[part])) onRenewed((pems = usable({ ...pems, ...read })));
       failures = 0;
     } catch (error) {
       // once it may be a renewal that is half done
-      if (++failures === 2) report('tls_unreadable', explainFormer(error));
+      if (++failures === 2)
+        report('tls_unreadable', `the certificates that were read before are used: ${messageOf(error)}`);
     }
     isReading = false;
     tellExpiry();
   };
   tellExpiry();
   return repeat(LOOK_MS, () => void (isReading || look()));
-}
-
-export function explainFormer(error: unknown): string {
-  return `the certificates that were read before are used: ${messageOf(error)}`;
 }

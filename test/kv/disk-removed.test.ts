@@ -197,10 +197,19 @@ test('after a faulty copy of all members none deletes what it has, and one is le
   const [whole, away] = [readFileSync(first), join(cluster.folder, 'away')];
   for (const path of [first, third]) writeFileSync(path, readFileSync(path).subarray(0, -1));
   renameSync(folderOf(2), away);
-  const refusal = { code: 'state_damaged', message: /nothing is deleted: .* when the bucket runs on n\d@\S+, n\d@/ };
+  const refusal = { code: 'state_damaged', message: /its folder is kept: .* when the bucket runs on n\d@\S+, n\d@/ };
   await Promise.all([1, 2, 3].map((n) => assert.rejects(cluster.start(n), refusal)));
   writeFileSync(first, whole);
   renameSync(away, folderOf(2));
   const [again] = await startReady(cluster, 3, 2, 1);
   assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
+});
+
+test('two members with damage in different buckets do not wait for each other, however they list them', async (t) => {
+  const cluster = await clusterOf(t, { buckets: ['b1', 'b2'] });
+  await Promise.all((await startReady(cluster, 1, 2, 3)).map((node) => node.stop()));
+  for (const n of [1, 2])
+    for (const path of filesOf(join(cluster.folder, `${n}/buckets/b${n}/0`), 'checkpoint-')) writeFileSync(path, 'x');
+  const nodes = await Promise.all([cluster.start(1), cluster.start(2, { buckets: ['b2', 'b1'] }), cluster.start(3)]);
+  await Promise.all(nodes.map((node) => node.ask('wholeReady', PATIENCE_MS)));
 });

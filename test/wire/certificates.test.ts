@@ -1,7 +1,6 @@
 /** Certificates that expire, are renewed, or were never of use. */
 import assert from 'node:assert/strict';
 import { generateKeyPairSync } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
 import { describe, test, type TestContext } from 'node:test';
 import { LocalNode, type TlsOptions } from '../../runtime/index.ts';
 import { makeCertificate, makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
@@ -33,10 +32,13 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => /tls_expired: .* renew .*node\.pem/.test(log()), log);
     makeCertificate(folder, 'node', 'authority', HERE);
     await until(() => b.connect(a.name), log);
-    writeFileSync(nodePaths.key, node.key);
+    makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
     await b.disconnect(a.name);
     await until(() => log().includes('tls_unreadable'), log);
     assert.equal(await a.connect(b.name), true);
+    a.killThread(a.systemThread);
+    await until(() => b.nodes().length === 0);
+    await until(() => b.connect(a.name), log);
   });
 
   test('one that is not for servers is named by who dials', async (t) => {
@@ -47,10 +49,10 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => log().includes('has to be for serverAuth and clientAuth'), log);
   });
 
-  test('a key of another type, and an authority that has lost its line ends, refuse the start', async (t) => {
+  test('a key of another type, and an authority that has lost its line ends or is cut off, refuse the start', async (t) => {
     const { node } = makeCertificates(t);
     const key = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
-    for (const spoilt of [{ key }, { ca: node.ca.replaceAll('\n', ' ') }])
+    for (const spoilt of [{ key }, { ca: node.ca.replaceAll('\n', ' ') }, { ca: node.ca + node.ca.slice(0, 200) }])
       await assert.rejects(startTwo(t, { ...node, ...spoilt }, node), { code: 'bad_certificate' });
   });
 });

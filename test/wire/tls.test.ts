@@ -219,7 +219,7 @@ test(
     b.node.killThread(1);
     await until(() => a.node.nodes().length === 0);
     await until(() => a.node.connect(B));
-    assert.match(log.join(), /tls_unreadable: .*tls.key/);
+    await until(() => /tls_unreadable: .*tls.key/.test(log.join()));
   },
 );
 

@@ -12,7 +12,7 @@ import { partitionsRefusal } from '../../cluster/partitions.ts';
 import type { Keeping } from '../../cluster/record/record.ts';
 import { StateError } from '../../errors.ts';
 import type { Incarnation, NodeName } from '../../paxos/messages.ts';
-import { castTo, CLUSTER } from '../../server/cast.ts';
+import { castTo, CLUSTER, STOPPING } from '../../server/cast.ts';
 import { tellStep } from '../../server/start-steps.ts';
 import type { Caller } from '../attach.ts';
 import type { Recovered } from '../disk/recover.ts';
@@ -99,18 +99,18 @@ async function waitForOthers(what: string, { server, bucket, caller }: Asking): 
   const { scheduler } = innerOf(caller.self);
   for (let waitedMs = 0; ; waitedMs += LOOK_MS) {
     const lacking = await ClusterServer.call(server, { kind: 'lacking', bucket }, caller);
-    if (lacking === null || waitedMs >= OTHERS_MS) return lacking;
+    if (lacking === null || waitedMs >= OTHERS_MS || scheduler.whereis(STOPPING) !== undefined) return lacking;
     tellStep(scheduler, `other members that have the values of bucket ${bucket}, as ${what}`);
     await sleep(scheduler.env, LOOK_MS, true);
   }
 }
 
 function waysOut(place: string, lacking: readonly NodeName[]): string {
-  const restore = `put a backup of ${place} back (of a node that was not stopped for it: all of ${dirname(place)})`;
+  const restore = `put a backup of ${place} back (in its place, not over it; of a node that was not stopped for it: all of ${dirname(place)})`;
   if (lacking.length === 0)
     return `no other member has its values: ${restore}, or remove the bucket's folder to begin empty`;
   return (
-    `too few other members were seen to have its values, so nothing is deleted: start this node again when the bucket runs on ${lacking.join(', ')}. ` +
+    `too few other members were seen to have its values, so its folder is kept: start this node again when the bucket runs on ${lacking.join(', ')}. ` +
     `If it is lost there too: ${restore}, or move the bucket's folder away, which gives up what no other member has`
   );
 }
