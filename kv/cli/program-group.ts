@@ -15,8 +15,8 @@ import { pause } from '../operations/run-request.ts';
  */
 const GUARD = `read -r group && ! read -r word || exit
 kill -s KILL -- "-$group"
-for file in /proc/[0-9]*/stat; do
-  read -r stat < "$file" && set -- \${stat##*) } && [ "$4" = "$group" ] && [ "$3" -gt 1 ] && kill -s KILL -- "-$3"
+LC_ALL=C grep -hsF " $group " /proc/[0-9]*/stat | while read -r stat; do
+  set -- \${stat##*) } && [ "$4" = "$group" ] && [ "$3" -gt 1 ] && kill -s KILL -- "-$3"
 done`;
 const LOOK_MS = 10;
 /** As shells have it. */
@@ -62,20 +62,23 @@ export class ProgramGroup {
     return this.#pid !== undefined && killGroup(this.#pid, signal);
   }
 
-  #killAll(signal: NodeJS.Signals | 0): boolean {
-    if (this.#pid === undefined) return false;
-    return [this.kill(signal), ...furtherGroups(this.#pid).map((group) => killGroup(group, signal))].includes(true);
-  }
-
   /** Asks all to end, and ends who is left after that time. */
   async end(withinMs: number): Promise<void> {
+    const leader = this.#pid;
+    if (leader === undefined) return;
     const deadline = this.#env.now() + withinMs;
-    let isThere = this.#killAll('SIGTERM');
-    while (isThere && this.#env.now() < deadline) {
+    const killAll = (groups: readonly number[], signal: NodeJS.Signals | 0): number[] =>
+      groups.filter((group) => killGroup(group, signal));
+    // looking for groups takes long where there are many processes: those that are known do not wait for it
+    const first = withinMs > 0 ? 'SIGTERM' : 'SIGKILL';
+    let left = [...killAll([leader], first), ...killAll(furtherGroups(leader), first)];
+    if (left.length === 0) return;
+    while (left.length > 0 && this.#env.now() < deadline) {
       await pause(this.#env, Math.min(LOOK_MS, deadline - this.#env.now()));
-      isThere = this.kill(0) || this.#killAll(0);
+      left = killAll(left, 0);
     }
-    if (isThere) this.#killAll('SIGKILL');
+    killAll(left, 'SIGKILL');
+    killAll(furtherGroups(leader), 'SIGKILL');
   }
 
   /** To be called when it has ended. */

@@ -54,7 +54,7 @@ import type { ObserveOptions } from '../observe/options.ts';
 import { Register } from '../keys/register.ts';
 import { startNamesServer } from '../singletons/names-server.ts';
 import { explainUnknownVariables, withEnvironment } from './settings.ts';
-import { endOnSignals, forget, stopOnSignals } from './signals.ts';
+import { endOnSignals, forgetAfter, stopOnSignals } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
@@ -308,7 +308,8 @@ class RunningQuorate implements Quorate {
 
   ready(options: WaitOptions = {}): Promise<Ready> {
     const buckets = [...this.#tree.buckets, ...this.#foreign].map(({ bucket }) => bucket);
-    return this.#stopping.unless('ready', () => runShielded(this.node.scheduler, () => whenReady(buckets, options)));
+    const ask = (): Promise<Ready> => runShielded(this.node.scheduler, () => whenReady(buckets, options));
+    return this.#stopping.unless('ready', ask).finally(() => this.#noteReady());
   }
 
   #look(find: Finder): void {
@@ -375,8 +376,7 @@ class RunningQuorate implements Quorate {
   stop({ endsProgram = false } = {}): Promise<void> {
     this.#stopping.begin(endsProgram);
     if (endsProgram) leaveWaiting(this.node.scheduler);
-    // a signal meanwhile waits for it too
-    this.#stopped ??= this.#stop().finally(() => forget(this));
+    this.#stopped ??= forgetAfter(this, this.#stop());
     return this.#stopped;
   }
 

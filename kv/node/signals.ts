@@ -20,8 +20,9 @@ const ECHO_MS = 1000;
 /** Of a container: the system drops the signals that it does not listen for. */
 const IS_FIRST = process.pid === 1;
 const running: Set<Stoppable> = new Set();
+let hasSignalCome = false;
 
-/** Until `forget`. */
+/** Until `forgetAfter`. */
 export function stopOnSignals(node: Stoppable): void {
   if (!isMainThread) return;
   // first of all: those who listen once are no longer there when they have been called
@@ -36,11 +37,18 @@ export function endOnSignals(): () => void {
   return () => forget(nothing);
 }
 
-export function forget(node: Stoppable): void {
+/** A signal waits for a stop that the program has begun; not when one has come before, which the program handled. */
+export function forgetAfter(node: Stoppable, stopped: Promise<void>): Promise<void> {
+  if (hasSignalCome) forget(node);
+  return stopped.finally(() => forget(node));
+}
+
+function forget(node: Stoppable): void {
   if (running.delete(node) && running.size === 0) for (const signal of SIGNALS) process.off(signal, onSignal);
 }
 
 function onSignal(signal: NodeJS.Signals): void {
+  hasSignalCome = true;
   // the application, or its tools, end the program in their own way
   if (process.listenerCount(signal) > 1 + deferringListeners()) return;
   // Those are called next, and would end the program if they were alone. Nor may a signal end it that comes

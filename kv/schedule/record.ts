@@ -256,11 +256,11 @@ export function pauseOrResume(record: ScheduleRecord, isPaused: boolean, nowMs: 
   return { ...record, isPaused, decidedMs: Math.max(record.decidedMs, nowMs - record.delayMs) };
 }
 
-/** The first tick that a change has decided on, if they were too many for the record to tell of it. */
+/** The first tick that a change has found missed, if they were too many for the record to tell of it. */
 export function firstDropped(before: ScheduleRecord | null, after: ScheduleRecord | null): Tick | null {
   if (before === null || before.isPaused || before.sinceMs !== after?.sinceMs) return null;
   const firstMs = after.decidedMs > before.decidedMs ? tickAfter(before, before.decidedMs) : null;
-  const first = firstMs === null || firstMs > after.decidedMs ? null : tickOf(before.name, firstMs);
+  const first = firstMs === null || firstMs > after.decidedMs - LATE_MS ? null : tickOf(before.name, firstMs);
   return first === null || hasTick(after, first.id) ? null : first;
 }
 

@@ -36,7 +36,8 @@ export function tickAfter(timing: Timing, afterMs: number): number | null {
   }
   const next = cronOf(when, timeZone).nextRun(new Date(afterMs))?.getTime() ?? null;
   const tick = tickOfGap(when, timeZone, afterMs, next ?? afterMs + 366 * GAP_STEP_MS) ?? next;
-  return tick !== null && isFixed(when) && isShownAgain(timeZone, tick) ? tickAfter(timing, tick) : tick;
+  const endMs = tick !== null && isFixed(when) ? endOfRepeat(timeZone, tick) : null;
+  return endMs === null ? tick : tickAfter(timing, endMs - 1);
 }
 
 /** It names its hours and minutes, rather than saying how often. */
@@ -44,14 +45,15 @@ function isFixed(when: string): boolean {
   const fields = when.trim().split(/\s+/);
   if (fields.length < 5) return /^@(?!hourly)/i.test(when.trim());
   const [minutes, hours] = fields.slice(fields.length === 5 ? 0 : 1);
-  return hours !== '0-23' && !/[*?/]/.test(`${minutes} ${hours}`);
+  return !/^0+-23$/.test(hours ?? '') && !/[*?/]/.test(`${minutes} ${hours}`);
 }
 
-/** The clocks have shown this time before, and were put back since. */
-function isShownAgain(timeZone: string, atMs: number): boolean {
+/** Until when clocks that were put back show times once more; null: they do not at that instant. */
+function endOfRepeat(timeZone: string, atMs: number): number | null {
   const offset = offsetOf(timeZone, atMs);
   const backMs = offsetOf(timeZone, atMs - GAP_STEP_MS) - offset;
-  return backMs > 0 && offsetOf(timeZone, atMs - backMs) !== offset;
+  if (backMs <= 0 || offsetOf(timeZone, atMs - backMs) === offset) return null;
+  return changeBetween(timeZone, atMs - backMs, atMs) + backMs;
 }
 
 /** The newest ticks after `fromMs`, up to and with `toMs`, at most so many, in their order. */

@@ -3,11 +3,12 @@
  * reverse.
  */
 import { sleep } from '../../runtime/env.ts';
-import { QuorateError } from '../../runtime/errors.ts';
+import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { isDown, isExit, type ExitMessage } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
+import { explainReason } from '../../runtime/term/explain.ts';
 import { samePid, type Pid } from '../../runtime/term/pid.ts';
 import { placeOfTarget } from '../server/call.ts';
 import type { ChildSpec } from '../start/child-spec.ts';
@@ -26,7 +27,7 @@ export interface ApplicationSpec extends SupervisorFlags {
   readonly registeredName?: ServerName;
   /** Before the children are ended: stop taking in work. Counts into the time. Of a tree that gave up they are gone. */
   readonly prepareStop?: () => unknown;
-  /** After the children have ended. Both are called also when the supervisor has given up. */
+  /** After the children have ended, in the time that is left. Both are called also when the supervisor has given up. */
   readonly stopped?: () => unknown;
   /** How long the end of this tree may take in all; then it is killed. Default 30,000. */
   readonly stopTimeoutMs?: number;
@@ -53,6 +54,11 @@ export class ApplicationTrees {
   #trees: Tree[] = [];
 
   constructor(specs: readonly ApplicationSpec[]) {
+    for (const { name, stopTimeoutMs: ms = STOP_TIMEOUT_MS } of specs)
+      if (!(typeof ms === 'number' && ms >= 0))
+        throw new BadArgumentError(
+          `Application.start: stopTimeoutMs of ${name} must be a number >= 0, not ${typeof ms} ${ms}`,
+        );
     this.#specs = specs;
   }
 
@@ -131,7 +137,9 @@ export class ApplicationTrees {
         report.failures.push(error);
       }
     });
-    if ((await self.receive(isDown(monitor), { timeoutMs, otherwise: null })) !== null) return;
+    const down = await self.receive(isDown(monitor), { timeoutMs, otherwise: null });
+    if (down?.reason === Exit.normal) return;
+    if (down !== null) return void report.failures.push(explainReason(down.reason).text);
     self.demonitor(monitor, { flush: true });
     self.exit(helper, Exit.kill);
     report.failures.push(new QuorateError('timeout', 'prepareStop or stopped took longer than the tree has to stop'));

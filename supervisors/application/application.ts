@@ -11,10 +11,12 @@
  *
  * On the first SIGTERM or SIGINT the trees drain: of the last started first `prepareStop`, then its children in reverse
  * order of their start, each within its `shutdown` time, the tree within `stopTimeoutMs`; what is left then is killed.
- * A second signal ends the program at once.
+ * A second signal ends the program at once. Signals are listened to from the end of the start on. Of several
+ * applications the slowest is waited for.
  *
- * Exit codes: 0 drained after a signal; 1 a tree ended by itself, or something had to be killed, or failed on the way
- * down; 128 + the signal's number after a second signal. `application.stop()` leaves the program running.
+ * Exit codes: 0 drained after a signal; 1 a tree ended by itself, or had to be killed, or a hook failed (how a child
+ * ends is its supervisor's to log); 128 + the signal's number after a second signal. `application.stop()` leaves the
+ * program running, unless a signal comes meanwhile.
  *
  * Source: OTP 25, application(3), of a permanent application.
  */
@@ -22,13 +24,14 @@ import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { constants } from 'node:os';
 import { writeLog, writeOrLose, type Logger, type LogLevel } from '../../runtime/log.ts';
 import { scheduler } from '../../runtime/node/default.ts';
+import { onAbort } from '../../runtime/on-abort.ts';
 import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
-import { ApplicationTrees, type ApplicationSpec } from './application-trees.ts';
+import { ApplicationTrees, type ApplicationSpec, type StopReport } from './application-trees.ts';
 
 export interface ApplicationOptions {
   /** Which signals drain and end the program. Default SIGTERM and SIGINT; an empty list for none. */
@@ -43,7 +46,7 @@ export interface ApplicationOptions {
 
 /** How it ended. */
 export interface ApplicationEnd {
-  /** `signal`, `stop` (it was told to), `tree` (one ended by itself). */
+  /** `signal`, `stop` (it or its node was told to), `tree` (one ended by itself). */
   readonly cause: 'signal' | 'stop' | 'tree';
   /** The signal's name, or the tree's exit reason. */
   readonly reason: unknown;
@@ -59,6 +62,9 @@ const SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT'];
 /** What a program exits with that ended with an error. */
 const FAILED = 1;
 const SIGNAL_BASE = 128;
+
+/** The ends of those that a signal has told to stop. */
+const draining: Set<Promise<ApplicationEnd>> = new Set();
 
 /**
  * A program's trees: started in order, ended in reverse.
@@ -151,6 +157,7 @@ export class Application {
       return;
     }
     this.#signalled = true;
+    draining.add(this.ended);
     this.#log('info', `${signal}: stopping`);
     this.#tellToStop({ cause: 'signal', reason: signal });
   }
@@ -161,14 +168,26 @@ export class Application {
     this.#scheduler.send(this.#self.pid, this.#self.pid, STOP);
   }
 
-  async #runUntilStopped(self: Self): Promise<ApplicationEnd> {
+  async #drainWhenTold(self: Self): Promise<StopReport> {
     const ended = await self.receive((message) => message === STOP || this.#trees.isEndOfTree(message));
     if (ended !== STOP) {
       const { name, reason } = this.#trees.readEnd(ended);
       this.#cause ??= { cause: 'tree', reason };
       this.#log('error', `the tree ${name} ended by itself: ${explainReason(reason).text}; stopping the others`);
     }
-    const { killed, failures } = await this.#trees.stop(self);
+    return this.#trees.stop(self);
+  }
+
+  async #runUntilStopped(self: Self): Promise<ApplicationEnd> {
+    const cutShort = new Promise<StopReport>((resolve) =>
+      onAbort(self.signal, () =>
+        resolve({
+          killed: [],
+          failures: this.#cause === null ? [] : ['the node was stopped before the trees: do that in afterStop'],
+        }),
+      ),
+    );
+    const { killed, failures } = await Promise.race([cutShort, this.#drainWhenTold(self)]);
     try {
       await this.#options.afterStop?.();
     } catch (error) {
@@ -185,8 +204,14 @@ export class Application {
     const end: ApplicationEnd = { ...cause, killed, exitCode: clean ? 0 : FAILED };
     for (const signal of this.#options.signals ?? SIGNALS) process.off(signal, this.#onSignal);
     // Once the program was told to end by a signal, or has lost a tree that it needs, it ends.
-    if (cause.cause !== 'stop') this.#scheduler.env.yieldTurn(() => this.#exit(end.exitCode));
+    if (cause.cause !== 'stop' || this.#signalled) void this.#exitWithOthers();
     return end;
+  }
+
+  async #exitWithOthers(): Promise<void> {
+    const ends = await Promise.all([this.ended, ...draining]);
+    draining.delete(this.ended);
+    this.#scheduler.env.yieldTurn(() => this.#exit(Math.max(...ends.map(({ exitCode }) => exitCode))));
   }
 
   #log(level: LogLevel, line: string): void {

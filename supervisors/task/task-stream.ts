@@ -84,7 +84,7 @@ export async function* streamTasks<Item, Result>(
       yield outcome;
     }
   } finally {
-    stream.stop();
+    await stream.stop();
   }
 }
 
@@ -107,6 +107,7 @@ class Stream<Item, Result> {
   readonly #items: Item[] = [];
   #pulling = false;
   #exhausted = false;
+  #isSourceClosed = false;
   #stopped = false;
   /** Its process is over: nothing is started or finished any more. */
   #over = false;
@@ -125,13 +126,16 @@ class Stream<Item, Result> {
     }
     if (!(typeof timeoutMs === 'number' && timeoutMs >= 0))
       throw new BadArgumentError(`Task.asyncStream: timeoutMs must be a number >= 0, not ${timeoutMs}`);
-    if (!(Symbol.asyncIterator in Object(items) || Symbol.iterator in Object(items)))
+    if (![undefined, 'exit', 'killTask'].includes(options.onTimeout))
+      throw new BadArgumentError(`Task.asyncStream: onTimeout must be 'exit' or 'killTask', not ${options.onTimeout}`);
+    const source = Object(items) as typeof items;
+    if (!(Symbol.asyncIterator in source || Symbol.iterator in source))
       throw new BadArgumentError(
         'Task.asyncStream: takes an array or another iterable; a promise of one is awaited first',
       );
     this.#fn = fn;
     this.#start = start;
-    this.#iterator = Symbol.asyncIterator in items ? items[Symbol.asyncIterator]() : items[Symbol.iterator]();
+    this.#iterator = Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : source[Symbol.iterator]();
     this.#maxConcurrency = maxConcurrency;
     this.#ordered = ordered;
     this.#timeoutMs = timeoutMs;
@@ -161,7 +165,7 @@ class Stream<Item, Result> {
     if (this.#over) return;
     this.#over = true;
     this.#deliver();
-    await this.#iterator.return?.();
+    await this.#closeSource();
   }
 
   /** The next outcome, null at the end. */
@@ -173,11 +177,19 @@ class Stream<Item, Result> {
     });
   }
 
-  stop(): void {
+  async stop(): Promise<void> {
     this.#stopped = true;
     // first: it must not take the ends of its tasks for failures
     this.#wake();
     if (!this.#over) this.#killTasks();
+    // a generator that waits for its next item cannot be closed before that comes
+    if (!this.#pulling && this.#failure === null) await this.#closeSource();
+  }
+
+  async #closeSource(): Promise<void> {
+    if (this.#isSourceClosed) return;
+    this.#isSourceClosed = true;
+    await this.#iterator.return?.();
   }
 
   #killTasks(): void {

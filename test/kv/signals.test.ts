@@ -97,3 +97,12 @@ test('a signal waits for the stop that the program has begun itself', async (t) 
   ]);
   assert.deepEqual([await running.ended(), running.output()], ['SIGTERM', 'n1@127.0.0.1 was told to stop\n']);
 });
+
+test('a program that stops its node at a signal, and raises that again, ends by it', async (t) => {
+  const again = `process.once('SIGTERM', async () => {
+    process.on('uncaughtException', () => undefined);
+    await quorate.node.stop();
+    process.kill(process.pid, 'SIGTERM');
+  });`;
+  assert.equal((await end(t, again))[0], 'SIGTERM');
+});

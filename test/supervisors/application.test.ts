@@ -1,11 +1,14 @@
 /** Applications: trees in order, signals drain them in reverse, deadlines hold, exit codes say how it went. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { scheduler } from '../../runtime/node/default.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { atom } from '../../runtime/term/atom.ts';
-import { Application, Supervisor, type ChildSpec } from '../../supervisors/index.ts';
+import { Application, Supervisor, Task, type ChildSpec } from '../../supervisors/index.ts';
 import { testProgram } from '../kit/package.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
+import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
 
 function startApplication(t: TestContext, how: string): Program {
@@ -134,4 +137,36 @@ test('of a tree that is killed nothing is left, however deep, also when it traps
   const application = await Application.start(tree, { signals: [], logger: false });
   assert.deepEqual((await application.stop()).killed, ['deep']);
   assert.equal(signal?.aborted, true);
+});
+
+const QUIET = { signals: ['SIGUSR2'], logger: false } as const;
+
+test('a signal ends the program also during a stop, and only when all applications are down', async () => {
+  const lines: string[] = [];
+  const options = { ...QUIET, exit: (code: number) => void lines.push(`exit ${code}`) };
+  const stopped = (): Promise<unknown> => delay(20).then(() => lines.push('down'));
+  const slow = await Application.start({ name: 'slow', children: [], stopped }, options);
+  await Application.start({ name: 'quick', children: [] }, options);
+  void slow.stop();
+  process.emit('SIGUSR2', 'SIGUSR2');
+  await until(
+    () => lines.length === 3,
+    () => lines.join(),
+    20_000,
+  );
+  assert.deepEqual(lines, ['down', 'exit 0', 'exit 0']);
+});
+
+test('a hook that ends by a link has failed; a time that is none is refused', async () => {
+  const prepareStop = (): Promise<unknown> => Task.await(Task.async(() => assert.fail()));
+  const application = await Application.start({ name: 'one', children: [], prepareStop }, QUIET);
+  assert.equal((await application.stop()).exitCode, 1);
+  await assert.rejects(Application.start({ name: 'one', children: [], stopTimeoutMs: NaN }), { code: 'badarg' });
+});
+
+test('an application whose node stops has ended, and leaves signals alone', async () => {
+  const application = await Application.start({ name: 'one', children: [] }, QUIET);
+  scheduler().stop(atom('shutdown'));
+  assert.equal((await application.ended).cause, 'stop');
+  assert.equal(process.listenerCount('SIGUSR2'), 0);
 });

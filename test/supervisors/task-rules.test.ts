@@ -136,3 +136,22 @@ test('what is undefined in the options of a child has its default', () => {
   const { id, restart } = Task.childSpec(() => 1, { id: undefined, restart: undefined as never });
   assert.deepEqual([id, restart, Agent.childSpec(() => 1, { id: undefined }).id], ['Task', 'temporary', 'Agent']);
 });
+
+test('who leaves a stream waits for its source to close, and hears of a failure', () =>
+  node.run(async () => {
+    const source = {
+      [Symbol.asyncIterator]: () => ({
+        next: async () => ({ value: 1 }),
+        return: () => Promise.reject(new Error('not closed')),
+      }),
+    };
+    await assert.rejects(async () => {
+      for await (const _ of Task.asyncStream(source, String, { maxConcurrency: 1 })) {
+        await new Promise(setImmediate);
+        break;
+      }
+    }, /not closed/);
+    await assert.rejects(Task.asyncStream('ab', String, { onTimeout: 'kill_task' as never }).next(), {
+      code: 'badarg',
+    });
+  }));
