@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { AcceptorServer } from '../../kv/bucket/acceptor/acceptor-server.ts';
 import { Feed, Learned } from '../../kv/bucket/learner/learner.ts';
 import { isDisputed, Lister, PART_MS, readPart } from '../../kv/bucket/listing.ts';
 import { entryText, readHeadText } from '../../kv/bucket/redis/texts.ts';
@@ -11,6 +12,7 @@ import { encodeKey } from '../../kv/key.ts';
 import { makeCell, NOTHING_HELD, TOMBSTONE } from '../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../kv/paxos/messages.ts';
 import { simulate } from '../../kv/testing/index.ts';
+import { LOOKS_AT_ONCE } from '../../kv/watch/looks.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { atom, tuple } from '../../runtime/index.ts';
 import { GEN_CALL } from '../../runtime/process/message.ts';
@@ -211,3 +213,19 @@ test('a list believes neither a fast value that not all have, nor at first sight
   assert.deepEqual(looks(chosen, NOTHING_HELD), [true, false]);
   assert.deepEqual(looks(chosen, chosen, NOTHING_HELD), [false, false]);
 });
+
+test('however many watches begin, a member has only so many of their questions at a time', (t) =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await PaxosKV.put('key', 1);
+      const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
+      let [open, most] = [0, 0];
+      t.mock.method(AcceptorServer, 'call', async (...args: unknown[]) => {
+        most = Math.max(most, ++open);
+        await new Promise((resolve) => setTimeout(resolve, 100));
+        return call(...args).finally(() => open--);
+      });
+      await Promise.all(Array.from({ length: 2 * LOOKS_AT_ONCE }, () => PaxosKV.watch({ prefix: 'k' }).next()));
+      assert.equal(most, LOOKS_AT_ONCE);
+    }),
+  ));
