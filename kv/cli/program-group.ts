@@ -72,11 +72,12 @@ export class ProgramGroup {
     // looking for groups takes long where there are many processes: those that are known do not wait for it
     const first = withinMs > 0 ? 'SIGTERM' : 'SIGKILL';
     let left = [...killAll([leader], first), ...killAll(furtherGroups(leader), first)];
-    if (left.length === 0) return;
     while (left.length > 0 && this.#env.now() < deadline) {
       await pause(this.#env, Math.min(LOOK_MS, deadline - this.#env.now()));
       left = killAll(left, 0);
+      if (left.length === 0) left = killAll(furtherGroups(leader), 0);
     }
+    if (left.length === 0) return;
     killAll(left, 'SIGKILL');
     killAll(furtherGroups(leader), 'SIGKILL');
   }

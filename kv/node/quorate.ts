@@ -54,7 +54,7 @@ import type { ObserveOptions } from '../observe/options.ts';
 import { Register } from '../keys/register.ts';
 import { startNamesServer } from '../singletons/names-server.ts';
 import { explainUnknownVariables, withEnvironment } from './settings.ts';
-import { endOnSignals, forgetAfter, stopOnSignals } from './signals.ts';
+import { endOnSignals, forget, forgetAfter, stopOnSignals } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
@@ -235,6 +235,7 @@ class RunningQuorate implements Quorate {
     );
     this.#finder = finder;
     node.afterStop(() => probes?.close());
+    node.afterStop(() => forget(this));
     // for who stops only the node; not awaited, as that stop waits for the node's
     node.afterStop(() => void this.stop().catch(() => undefined));
     this.#events.on('status', (status) => {

@@ -22,7 +22,7 @@ const IS_FIRST = process.pid === 1;
 const running: Set<Stoppable> = new Set();
 let hasSignalCome = false;
 
-/** Until `forgetAfter`. */
+/** Until `forget`. */
 export function stopOnSignals(node: Stoppable): void {
   if (!isMainThread) return;
   // first of all: those who listen once are no longer there when they have been called
@@ -37,13 +37,13 @@ export function endOnSignals(): () => void {
   return () => forget(nothing);
 }
 
-/** A signal waits for a stop that the program has begun; not when one has come before, which the program handled. */
+/** A signal waits for a stop that the program has begun; after one that the program has handled, only its echo. */
 export function forgetAfter(node: Stoppable, stopped: Promise<void>): Promise<void> {
-  if (hasSignalCome) forget(node);
+  if (hasSignalCome) realEnv.setTimer(ECHO_MS, () => forget(node), true);
   return stopped.finally(() => forget(node));
 }
 
-function forget(node: Stoppable): void {
+export function forget(node: Stoppable): void {
   if (running.delete(node) && running.size === 0) for (const signal of SIGNALS) process.off(signal, onSignal);
 }
 

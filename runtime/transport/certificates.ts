@@ -28,7 +28,8 @@ type Part = (typeof PARTS)[number];
 /** With texts in the place of paths. */
 export type Pems = TlsOptions & Readonly<Record<Part, string>> & { readonly files: Partial<Record<Part, string>> };
 
-export type Report = (code: 'tls_unreadable' | 'tls_expires' | 'tls_expired', message: string) => void;
+type ReportCode = 'tls_unreadable' | 'tls_expires' | 'tls_expired';
+export type Report = (code: ReportCode, message: string) => void;
 
 const PEM = '-----BEGIN ';
 /** Each up to the next, whole or not. */

@@ -22,6 +22,7 @@
  */
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { constants } from 'node:os';
+import { sleep } from '../../runtime/env.ts';
 import { writeLog, writeOrLose, type Logger, type LogLevel } from '../../runtime/log.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
@@ -62,9 +63,11 @@ const SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT'];
 /** What a program exits with that ended with an error. */
 const FAILED = 1;
 const SIGNAL_BASE = 128;
+/** For whoever has stopped the node under the trees, to get to the end of that. */
+const NODE_STOP_MS = 5000;
 
-/** The ends of those that a signal has told to stop. */
-const draining: Set<Promise<ApplicationEnd>> = new Set();
+/** Those that a signal has told to stop. */
+const draining: Set<Application> = new Set();
 
 /**
  * A program's trees: started in order, ended in reverse.
@@ -82,6 +85,9 @@ export class Application {
   #self: Self | null = null;
   #cause: Cause | null = null;
   #signalled = false;
+  #treesDown: Promise<StopReport> | null = null;
+  /** Its node was stopped under it. */
+  #isCutShort = false;
   readonly #onSignal = (signal: NodeJS.Signals): void => this.#signal(signal);
 
   private constructor(trees: ApplicationTrees, options: ApplicationOptions, started: (error: unknown) => void) {
@@ -140,7 +146,10 @@ export class Application {
     return this.#trees.supervisor(name);
   }
 
-  /** Ends the trees, last started first, and resolves when they are down. The program goes on. */
+  /**
+   * Ends the trees, last started first, and resolves when they are down. The program goes on, unless one of `signals`
+   * has come: who calls this from a handler of his own gives `signals: []`.
+   */
   stop(): Promise<ApplicationEnd> {
     this.#tellToStop({ cause: 'stop', reason: undefined });
     return this.ended;
@@ -157,7 +166,7 @@ export class Application {
       return;
     }
     this.#signalled = true;
-    draining.add(this.ended);
+    draining.add(this);
     this.#log('info', `${signal}: stopping`);
     this.#tellToStop({ cause: 'signal', reason: signal });
   }
@@ -187,9 +196,13 @@ export class Application {
         }),
       ),
     );
-    const { killed, failures } = await Promise.race([cutShort, this.#drainWhenTold(self)]);
+    this.#treesDown = Promise.race([cutShort, this.#drainWhenTold(self)]);
+    const { killed, failures } = await this.#treesDown;
+    this.#isCutShort = self.signal.aborted;
+    // `afterStop` may stop the node, which the others need
+    if (this.#signalled) for (const other of draining) await other.#treesDown;
     try {
-      await this.#options.afterStop?.();
+      if (!this.#isCutShort) await this.#options.afterStop?.();
     } catch (error) {
       failures.push(error);
     }
@@ -209,8 +222,9 @@ export class Application {
   }
 
   async #exitWithOthers(): Promise<void> {
-    const ends = await Promise.all([this.ended, ...draining]);
-    draining.delete(this.ended);
+    const ends = await Promise.all([this, ...draining].map(({ ended }) => ended));
+    draining.delete(this);
+    if (this.#isCutShort) await sleep(this.#scheduler.env, NODE_STOP_MS, true);
     this.#scheduler.env.yieldTurn(() => this.#exit(Math.max(...ends.map(({ exitCode }) => exitCode))));
   }
 

@@ -187,7 +187,7 @@ class Stream<Item, Result> {
   }
 
   async #closeSource(): Promise<void> {
-    if (this.#isSourceClosed) return;
+    if (this.#isSourceClosed || this.#exhausted) return;
     this.#isSourceClosed = true;
     await this.#iterator.return?.();
   }

@@ -146,15 +146,15 @@ test('a signal ends the program also during a stop, and only when all applicatio
   const options = { ...QUIET, exit: (code: number) => void lines.push(`exit ${code}`) };
   const stopped = (): Promise<unknown> => delay(20).then(() => lines.push('down'));
   const slow = await Application.start({ name: 'slow', children: [], stopped }, options);
-  await Application.start({ name: 'quick', children: [] }, options);
+  await Application.start({ name: 'quick', children: [] }, { ...options, afterStop: () => lines.push('after') });
   void slow.stop();
   process.emit('SIGUSR2', 'SIGUSR2');
   await until(
-    () => lines.length === 3,
+    () => lines.length === 4,
     () => lines.join(),
     20_000,
   );
-  assert.deepEqual(lines, ['down', 'exit 0', 'exit 0']);
+  assert.deepEqual(lines, ['down', 'after', 'exit 0', 'exit 0']);
 });
 
 test('a hook that ends by a link has failed; a time that is none is refused', async () => {
