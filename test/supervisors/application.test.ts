@@ -139,7 +139,8 @@ test('of a tree that is killed nothing is left, however deep, also when it traps
   assert.equal(signal?.aborted, true);
 });
 
-const QUIET = { signals: ['SIGUSR2'], logger: false } as const;
+// not SIGUSR2: under the test runner of Node 24 that writes a diagnostic report
+const QUIET = { signals: ['SIGHUP'], logger: false } as const;
 
 test('a signal ends the program also during a stop, and only when all applications are down', async () => {
   const lines: string[] = [];
@@ -148,7 +149,7 @@ test('a signal ends the program also during a stop, and only when all applicatio
   const slow = await Application.start({ name: 'slow', children: [], stopped }, options);
   await Application.start({ name: 'quick', children: [] }, { ...options, afterStop: () => lines.push('after') });
   void slow.stop();
-  process.emit('SIGUSR2', 'SIGUSR2');
+  process.emit('SIGHUP', 'SIGHUP');
   await until(
     () => lines.length === 4,
     () => lines.join(),
@@ -168,5 +169,5 @@ test('an application whose node stops has ended, and leaves signals alone', asyn
   const application = await Application.start({ name: 'one', children: [] }, QUIET);
   scheduler().stop(atom('shutdown'));
   assert.equal((await application.ended).cause, 'stop');
-  assert.equal(process.listenerCount('SIGUSR2'), 0);
+  assert.equal(process.listenerCount('SIGHUP'), 0);
 });
