@@ -19,6 +19,7 @@ import type { Selector } from './selector.ts';
 import type { Names } from './partition.ts';
 import { SHARDS, shardAt } from './memory/sealed-table.ts';
 import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
+import { lookInTurn } from './looks.ts';
 import { runShielded } from '../server/gate.ts';
 
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
@@ -28,6 +29,13 @@ const SLOWEST_MS = 100;
 const AGAIN_MS_MIN = 5;
 const AGAIN_MS_MAX = 500;
 
+export interface Asker {
+  /** He has given up: nobody is asked for him when his turn comes. */
+  readonly signal?: AbortSignal | undefined;
+  /** He has to wait for other listings. */
+  readonly onWait?: () => void;
+}
+
 /**
  * The live keys, decoded, a part at a time; null, and nothing more, when fewer than a quorum of the members answer, of
  * any partition.
@@ -36,8 +44,9 @@ export async function* streamKeys(
   at: Scheduler,
   bucket: string,
   selector: Selector | null,
+  asker: Asker,
 ): AsyncGenerator<unknown[] | null> {
-  for await (const cells of streamCells(at, bucket, selector)) {
+  for await (const cells of streamCells(at, bucket, selector, asker)) {
     if (cells === null) return yield null;
     yield cells.filter(([, cell]) => cell.live).map(([key]) => decodeKey(key));
   }
@@ -48,9 +57,10 @@ export async function collectCells(
   at: Scheduler,
   bucket: string,
   selector: Selector | null,
+  asker: Asker = {},
 ): Promise<Map<Key, Cell> | null> {
   const all = new KeyMap<Cell>();
-  for await (const cells of streamCells(at, bucket, selector)) {
+  for await (const cells of streamCells(at, bucket, selector, asker)) {
     if (cells === null) return null;
     for (const [key, cell] of cells) all.set(key, cell);
   }
@@ -68,14 +78,21 @@ interface Told {
  * of their lifetimes only the queues of locks, and of their histories only the newest change. Where they differ on
  * whether a key is live that is settled; the rest may turn out otherwise. Null, and nothing more, without a quorum.
  */
-async function* streamCells(at: Scheduler, bucket: string, selector: Selector | null): AsyncGenerator<Cells | null> {
-  const layout = await layoutOf(at, bucket);
+async function* streamCells(
+  at: Scheduler,
+  bucket: string,
+  selector: Selector | null,
+  { signal, onWait }: Asker,
+): AsyncGenerator<Cells | null> {
+  const layout = signal?.aborted === true ? null : await layoutOf(at, bucket);
   if (layout === null) return yield null;
   if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector);
   for (let partition = 0; partition < layout.partitions; partition++) {
     for (let from = 0; from < SHARDS;) {
+      const look = async (): Promise<Asked | null> =>
+        signal?.aborted === true ? null : askMembers(at, bucket, partition, selector, from);
       const askPart = (isAgain: boolean): Promise<Told | null> =>
-        askQuorum(at, isAgain, () => askMembers(at, bucket, partition, selector, from));
+        askQuorum(at, isAgain, () => lookInTurn(at, `parts of ${bucket}`, look, onWait));
       const told = await askPart(false);
       if (told === null) return yield null;
       const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart(true))?.newest ?? null);

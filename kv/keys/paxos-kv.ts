@@ -13,7 +13,7 @@ import { presentEnv } from '../../runtime/node/default.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isBucketHere } from '../bucket/client.ts';
-import { streamKeys } from '../bucket/collect-keys.ts';
+import { streamKeys, type Asker } from '../bucket/collect-keys.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, noBucket, noQuorum, StoreError, writeOnce } from '../errors.ts';
 import { instanceStatus } from './instance-status.ts';
@@ -170,15 +170,22 @@ async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions)
 async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: number): Promise<unknown[] | null | 'late'> {
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   if (options.signal?.aborted === true) throw aborted('not-applied');
-  const parts = partsOf(at, options);
+  const over = new AbortController();
+  // who has not had a part, nor waited for others, has had all his time for a quorum that was not there
+  let isSlow = options.timeoutMs !== undefined;
+  const parts = partsOf(at, options, { signal: over.signal, onWait: () => (isSlow = true) });
   const all: unknown[] = [];
-  for (let isFirst = true; ; isFirst = false) {
-    const leftMs = Math.max(0, Math.min(timeoutMs, deadlineMs - at.env.now()));
-    const next = await within(parts.next(), at.env, leftMs, options.signal);
-    if (next === null) return isFirst && options.timeoutMs === undefined ? null : 'late';
-    if (next.done === true) return all;
-    if (next.value === null) return null;
-    for (const key of next.value) all.push(key);
+  try {
+    for (; ; isSlow = true) {
+      const leftMs = Math.max(0, Math.min(timeoutMs, deadlineMs - at.env.now()));
+      const next = await within(parts.next(), at.env, leftMs, options.signal);
+      if (next === null) return isSlow ? 'late' : null;
+      if (next.done === true) return all;
+      if (next.value === null) return null;
+      for (const key of next.value) all.push(key);
+    }
+  } finally {
+    over.abort();
   }
 }
 
@@ -198,7 +205,7 @@ function scan(options: ScanOptions = {}): AsyncGenerator<unknown, void> {
 }
 
 async function* scanFrom(at: Scheduler, bucket: string, options: ScanOptions): AsyncGenerator<unknown, void> {
-  for (const parts = partsOf(at, options); ;) {
+  for (const parts = partsOf(at, options, { signal: options.signal }); ;) {
     const next = await within(parts.next(), at.env, Infinity, options.signal);
     if (next?.done === true) return;
     const part = next?.value ?? null;
@@ -210,10 +217,10 @@ async function* scanFrom(at: Scheduler, bucket: string, options: ScanOptions): A
   }
 }
 
-async function* partsOf(at: Scheduler, options: ScanOptions): AsyncGenerator<readonly unknown[] | null> {
+async function* partsOf(at: Scheduler, options: ScanOptions, asker: Asker): AsyncGenerator<readonly unknown[] | null> {
   const { bucket, selector, limit } = accepted('keys', readScanOptions(options));
   let left = limit;
-  for await (const part of streamKeys(at, bucket, selector)) {
+  for await (const part of streamKeys(at, bucket, selector, asker)) {
     if (part === null) return yield null;
     const some = part.filter((key) => !isOfVersions(key)).slice(0, left);
     left -= some.length;

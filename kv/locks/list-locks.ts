@@ -61,7 +61,9 @@ export async function listLocks(options: LockQueryOptions = {}): Promise<LockSta
   const { timeoutMs } = accepted(of, readWaitOptions(LOCK_BUCKET, rest));
   const selector = prefix === undefined ? null : accepted(of, createPrefix(prefix, 'options.prefix'));
   const at = presentScheduler();
-  const cells = await within(collectCells(at, LOCK_BUCKET, selector), at.env, timeoutMs, options.signal);
+  const over = new AbortController();
+  const listing = collectCells(at, LOCK_BUCKET, selector, { signal: over.signal });
+  const cells = await within(listing, at.env, timeoutMs, options.signal).finally(() => over.abort());
   if (cells === null) throw isBucketHere(at, LOCK_BUCKET) ? noQuorum(LOCK_BUCKET) : noBucket(LOCK_BUCKET);
   return [...cells].flatMap(([key, cell]) => {
     const tickets = ticketsOf(cell);

@@ -36,7 +36,7 @@ import { sameIncarnation } from '../paxos/quorum.ts';
 import { plain } from '../operations/results.ts';
 import { pause, runRequest } from '../operations/run-request.ts';
 import type { EventQueue } from './event-queue.ts';
-import { lookInTurn } from './looks.ts';
+import { lookInTurn } from '../bucket/looks.ts';
 import { Tracks, type Told } from './tracks.ts';
 
 /** How late a change is told whose hint was lost, at most, while there is a quorum. */
@@ -242,8 +242,9 @@ export class Watcher {
   async #news(isCalm: boolean): Promise<Key[]> {
     const { bucket, selector } = this.#plan;
     for (;;) {
-      const cells = await lookInTurn(this.#at, bucket, async () =>
-        this.#self.signal.aborted ? null : collectCells(this.#at, bucket, selector),
+      // a line before that for each part, so that other listings have only so many watches before them
+      const cells = await lookInTurn(this.#at, `watches of ${bucket}`, () =>
+        collectCells(this.#at, bucket, selector, { signal: this.#self.signal }),
       );
       if (cells !== null) return this.#tracks.news(cells, isCalm);
       if (!isBucketHere(this.#at, bucket)) throw noBucket(bucket);

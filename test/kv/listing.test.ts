@@ -12,7 +12,7 @@ import { encodeKey } from '../../kv/key.ts';
 import { makeCell, NOTHING_HELD, TOMBSTONE } from '../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../kv/paxos/messages.ts';
 import { simulate } from '../../kv/testing/index.ts';
-import { LOOKS_AT_ONCE } from '../../kv/watch/looks.ts';
+import { LOOKS_AT_ONCE } from '../../kv/bucket/looks.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { atom, tuple } from '../../runtime/index.ts';
 import { GEN_CALL } from '../../runtime/process/message.ts';
@@ -227,5 +227,22 @@ test('however many watches begin, a member has only so many of their questions a
       });
       await Promise.all(Array.from({ length: 2 * LOOKS_AT_ONCE }, () => PaxosKV.watch({ prefix: 'k' }).next()));
       assert.equal(most, LOOKS_AT_ONCE);
+    }),
+  ));
+
+test('of more lists than a member answers in time none is empty, and those that were given up keep nobody waiting', (t) =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await PaxosKV.put('key', 1);
+      const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
+      let open = 0;
+      t.mock.method(AcceptorServer, 'call', async (...args: unknown[]) => {
+        await new Promise((resolve) => setTimeout(resolve, 7 * ++open));
+        return call(...args).finally(() => open--);
+      });
+      const list = (): Promise<unknown> => PaxosKV.keys().then(String, (error: NodeJS.ErrnoException) => error.code);
+      const lists = await Promise.all(Array.from({ length: 8 * LOOKS_AT_ONCE }, list));
+      assert.deepEqual(new Set(lists), new Set(['key', 'timeout']));
+      assert.equal(await list(), 'key');
     }),
   ));

@@ -106,3 +106,15 @@ test('a program that stops its node at a signal, and raises that again, ends by 
   });`;
   assert.equal((await end(t, again))[0], 'SIGTERM');
 });
+
+test('the echo of a signal that the program handles once does not cut its stop short', async (t) => {
+  const own = `process.once('SIGTERM', () => void quorate.stop());
+  await new Promise((held) => Paxtor.withLock('other', async ({ signal }) => {
+    held();
+    await new Promise((resolve) => signal.addEventListener('abort', resolve));
+    process.kill(process.pid, 'SIGTERM');
+    await new Promise(setImmediate);
+    console.log('goes on');
+  }).catch(() => undefined));`;
+  assert.match((await end(t, own)).join(), /^SIGTERM,.*goes on/s);
+});

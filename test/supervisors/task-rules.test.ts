@@ -155,3 +155,12 @@ test('who leaves a stream waits for its source to close, and hears of a failure'
       code: 'badarg',
     });
   }));
+
+test('a source that has ended by itself is not closed', (t) =>
+  node.run(async () => {
+    const source = Object.assign([1].values(), {
+      return: t.mock.fn(() => ({ done: true, value: undefined }) as const),
+    });
+    for await (const _ of Task.asyncStream(source, String));
+    assert.equal(source.return.mock.callCount(), 0);
+  }));

@@ -207,3 +207,18 @@ test(
     assert.doesNotMatch(nodes.map((node) => node.output).join(), /quorate-/);
   },
 );
+
+test('--wait is also the time for a quorum', { skip: unlessThorough }, async (context) => {
+  const machine = await Machine.create(context);
+  const start = (number: string): RunningCommand => machine.start(['node', number, '--no-repl']);
+  const nodes = ['1', '2'].map(start);
+  await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\]/)));
+  nodes[1]?.child.kill('SIGSTOP');
+  const ask = (...options: string[]): RunningCommand =>
+    lockShell(machine, 'true', '--name', 'n1@127.0.0.1', ...PATIENT, ...options);
+  const patient = ask('--wait', '60000');
+  assert.equal((await ask('--wait', '7000').ended).status, EXIT_CODES.unreachable.code);
+  nodes[1]?.child.kill('SIGCONT');
+  const { status, stderr } = await patient.ended;
+  assert.equal(status, 0, stderr);
+});
