@@ -39,5 +39,13 @@ export async function runObserveCommand({ serve, mayAct, json, ...asked }: Obser
 async function bucketsOf({ node, name }: Asking): Promise<readonly BucketSpec[]> {
   const figures = await new Collector(node.scheduler, name).ask<NodeFigures>(name, { kind: 'figures' });
   if (figures.ok) return figures.value.buckets.map(({ bucket, partitions }) => ({ bucket, partitions }));
-  throw new CommandError('unreachable', `${name} does not say how it is: it may run an older version of quorate`);
+  const why = {
+    stranger: 'it is starting, or runs an older version of quorate',
+    late: 'its main thread is busy',
+    gone: 'it is gone',
+  };
+  throw new CommandError(
+    'unreachable',
+    `${name} does not say how it is: ${why[figures.silent]}; try again, or another node`,
+  );
 }

@@ -1,5 +1,5 @@
 /** Figures of a node, as plain data. Nothing is counted for them while nobody asks. */
-import type { Self, ThreadStats } from '../../runtime/index.ts';
+import type { LocalNode, Self, ThreadStats } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
@@ -7,7 +7,7 @@ import { CallError, callServer } from '../../supervisors/index.ts';
 import type { PartitionMetrics } from '../bucket/proposer/proposer-server.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { proposerName } from '../cluster/messages/view.ts';
-import type { NodeBucket } from './quorate-options.ts';
+import { runShielded } from '../server/gate.ts';
 
 export interface BucketMetrics extends PartitionMetrics {
   readonly bucket: string;
@@ -24,36 +24,68 @@ export interface PeerMetrics {
 }
 
 export interface Metrics {
-  /** Null until the cluster's part of this node has said how it is. */
+  /** Null until the cluster's part of this node has said how it is. No quorum while that is stopped or stuck. */
   readonly cluster: ClusterStatus | null;
+  /** One that stands still is missing, and tells of its delay afterwards. */
   readonly threads: readonly ThreadStats[];
   readonly peers: readonly PeerMetrics[];
   /** Of what is running: a bucket that does not answer is missing. */
   readonly buckets: readonly BucketMetrics[];
 }
 
-/** A partition that is being started again is left out. */
-export async function bucketMetrics(self: Self, specs: readonly NodeBucket[]): Promise<readonly BucketMetrics[]> {
-  const all: BucketMetrics[] = [];
-  for (const { bucket, partitions = 1 } of specs) {
-    for (let partition = 0; partition < partitions; partition++) {
-      try {
-        const proposer = nameAtom(proposerName(bucket, partition));
-        const own = (await callServer(self, proposer, { kind: 'metrics' })) as PartitionMetrics;
-        all.push({ bucket, partition, ...own });
-      } catch (error) {
-        if (!(error instanceof CallError)) throw error;
-      }
+/** Each is told the longest delays since he asked last, whoever has asked meanwhile. */
+export type Reader = 'scraper' | 'page';
+
+export class Meter {
+  readonly #node: LocalNode;
+  readonly #untoldMs: Record<Reader, number[]> = { scraper: [], page: [] };
+
+  constructor(node: LocalNode) {
+    this.#node = node;
+  }
+
+  async threads(): Promise<readonly ThreadStats[]> {
+    const threads = await this.#node.stats();
+    for (const untoldMs of Object.values(this.#untoldMs))
+      for (const { thread, loopDelayMs } of threads) untoldMs[thread] = Math.max(untoldMs[thread] ?? 0, loopDelayMs);
+    return threads;
+  }
+
+  async measure(reader: Reader, names: readonly string[]): Promise<Omit<Metrics, 'cluster'>> {
+    const { scheduler } = this.#node;
+    const buckets = Promise.all([...new Set(names)].flatMap((bucket) => this.#askPartitions(bucket)));
+    const threads = (await this.threads()).map((one) => {
+      const loopDelayMs = this.#untoldMs[reader][one.thread] ?? 0;
+      this.#untoldMs[reader][one.thread] = 0;
+      return { ...one, loopDelayMs };
+    });
+    const queued = threads.flatMap(({ queuedBytes }) => Object.entries(queuedBytes));
+    const peers = queued.map(([name, bytes]) => runShielded(scheduler, (self) => peerMetrics(self, name, bytes)));
+    return { threads, peers: await Promise.all(peers), buckets: (await buckets).filter((one) => one !== null) };
+  }
+
+  /** As far as they run here. */
+  #askPartitions(bucket: string): Promise<BucketMetrics | null>[] {
+    const asked: Promise<BucketMetrics | null>[] = [];
+    for (let partition = 0; ; partition++) {
+      const proposer = this.#node.whereis(proposerName(bucket, partition));
+      if (proposer === undefined) return asked;
+      const answer = runShielded(this.#node.scheduler, (self) => callServer(self, proposer, { kind: 'metrics' }));
+      asked.push(
+        answer.then(
+          (own) => ({ bucket, partition, ...(own as PartitionMetrics) }),
+          () => null,
+        ),
+      );
     }
   }
-  return all;
 }
 
 const PING_MS = 1000;
 const IS_AUTH = nameAtom('is_auth');
 
 /** Asks what every node answers, also one of Erlang. */
-export async function peerMetrics(self: Self, node: string, queuedBytes: number): Promise<PeerMetrics> {
+async function peerMetrics(self: Self, node: string, queuedBytes: number): Promise<PeerMetrics> {
   const { env } = innerOf(self).scheduler;
   const sinceMs = env.now();
   try {

@@ -44,7 +44,7 @@ import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts'
 import { explainStopped, isServing, isSettled, STARTING, type Health } from './health.ts';
 import { serveHealth } from './health-server.ts';
 import { metricsText } from './metric-families.ts';
-import { bucketMetrics, peerMetrics, type Metrics } from './metrics.ts';
+import { Meter, type Metrics, type Reader } from './metrics.ts';
 import { leaveWaiting } from '../locks/lock-client.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { whenReady, type Ready } from './ready.ts';
@@ -206,6 +206,7 @@ class RunningQuorate implements Quorate {
   readonly #env: Env | undefined;
   readonly #finder: Finder | null;
   readonly #observatory: Observatory;
+  readonly #meter: Meter;
   readonly #store: StoreKeeper;
   #wasReady = false;
   #stopped: Promise<void> | null = null;
@@ -247,7 +248,8 @@ class RunningQuorate implements Quorate {
       this.#store.onStatus(status);
       this.#noteReady();
     });
-    this.#observatory = new Observatory(node, () => this.#measure(tree.buckets));
+    this.#meter = new Meter(node);
+    this.#observatory = new Observatory(node, () => this.#measure('page'));
     this.#events.on('log', (level, text) => {
       writeLog(logger, level, text, { node: node.name });
       this.#observatory.onLog(level, text);
@@ -265,7 +267,7 @@ class RunningQuorate implements Quorate {
     this.node.send(follower, null);
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
     if (this.#tree.locks !== null) await runShielded(this.node.scheduler, (self) => startNamesServer(self));
-    await this.#observatory.start();
+    await this.#observatory.start(() => this.#meter.threads());
     const caller = await startCaller(this.node);
     this.kv = boundTo(caller, PaxosKV);
     this.registers = boundTo(caller, Register);
@@ -327,8 +329,7 @@ class RunningQuorate implements Quorate {
 
   /** What no status tells. */
   #explainBuckets(): string[] {
-    const isMeantToRun = this.#store.trouble === null && !this.isStopping;
-    const stopped = isMeantToRun ? explainStopped(this.node, this.#tree.buckets) : [];
+    const stopped = this.#trouble === null ? explainStopped(this.node, this.#tree.buckets) : [];
     return [...stopped, ...explainForeign(this.node, this.#foreign)];
   }
 
@@ -337,10 +338,13 @@ class RunningQuorate implements Quorate {
     this.#wasReady ||= status !== null && this.#isServing() && isSettled(status);
   }
 
+  get #trouble(): string | null {
+    return this.isStopping ? `${this.node.name} was told to stop` : this.#store.trouble;
+  }
+
   health(): Health {
     this.#noteReady(); // no status tells of buckets that are not the cluster's
-    const trouble = this.isStopping ? `${this.node.name} was told to stop` : this.#store.trouble;
-    const waits = trouble === null ? (this.status?.waits ?? STARTING.waits) : [trouble];
+    const waits = this.#trouble === null ? (this.status?.waits ?? STARTING.waits) : [this.#trouble];
     return {
       live: this.#store.isLive,
       started: this.#wasReady,
@@ -350,16 +354,18 @@ class RunningQuorate implements Quorate {
   }
 
   metrics(): Promise<Metrics> {
-    return this.#measure([...this.#tree.buckets, ...this.#foreign]);
+    return this.#measure('scraper', this.#foreign);
   }
 
-  async #measure(of: readonly NodeBucket[]): Promise<Metrics> {
-    const { node } = this;
-    const buckets = runShielded(node.scheduler, (self) => bucketMetrics(self, of));
-    const threads = await node.stats();
-    const queued = threads.flatMap(({ queuedBytes }) => Object.entries(queuedBytes));
-    const peers = queued.map(([name, bytes]) => runShielded(node.scheduler, (self) => peerMetrics(self, name, bytes)));
-    return { cluster: this.status, threads, peers: await Promise.all(peers), buckets: await buckets };
+  async #measure(reader: Reader, more: readonly NodeBucket[] = []): Promise<Metrics> {
+    const buckets = this.#store.trouble === null ? [...this.#tree.buckets, ...(this.status?.buckets ?? [])] : [];
+    const measured = await this.#meter.measure(
+      reader,
+      [...buckets, ...more].map(({ bucket }) => bucket),
+    );
+    // a store that is away tells of no change
+    const away = this.#trouble === null ? {} : { hasQuorum: false, waits: [this.#trouble] };
+    return { cluster: this.status && { ...this.status, ...away }, ...measured };
   }
 
   async metricsText(): Promise<string> {

@@ -47,9 +47,8 @@ function aboutGone(
   const left = members.length - gone.length;
   if (!hasQuorum) {
     const needed = quorum - left;
-    const text = `The store waits: ${left} of ${seats} members are here, ${quorum} are needed. Start ${
-      needed >= gone.length ? names : `${needed} of ${names}`
-    } again.`;
+    const why = needed > 0 ? `${left} of ${seats} members are here, ${quorum} are needed` : 'too few members vote';
+    const text = `The store waits: ${why}. Start ${needed > 0 && needed < gone.length ? `${needed} of ` : ''}${names} again.`;
     return { level: 'broken', title, text, command: null };
   }
   const spare = left - quorum;
@@ -86,7 +85,8 @@ function listed(names: readonly string[]): string {
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
 }
 
-const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+/** Not of a node's name. */
+const capital = (text: string): string => text.replace(/^.(?!\S*@)/, (first) => first.toUpperCase());
 
 function commandIn(text: string): string | null {
   return REMEDY.exec(text)?.[0] ?? null;

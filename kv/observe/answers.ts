@@ -67,6 +67,7 @@ interface Seats {
 /** How a node sees its cluster: the part of `ClusterStatus` that is shown. */
 export interface StoreStatus {
   readonly cluster: string | null;
+  /** Enough members vote: that they are connected is not enough. */
   readonly hasQuorum: boolean;
   readonly connected: number;
   readonly clusterSize: number;

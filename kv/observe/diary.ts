@@ -93,8 +93,10 @@ export class Diary {
   }
 
   #onSlow({ node, thread, durationMs, ended }: LongScheduleReport): void {
-    if (node !== this.#node.name || !ended) return;
-    const text = `did not get to its event loop for ${Math.round(durationMs)} ms`;
+    if (node !== this.#node.name) return;
+    const text = ended
+      ? `did not get to its event loop for ${Math.round(durationMs)} ms`
+      : 'stands still: its processes are not shown until it goes on';
     this.add({ kind: 'slow', subject: `thread ${thread}`, text });
   }
 }

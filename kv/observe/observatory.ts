@@ -6,7 +6,7 @@ import { Diary } from './diary.ts';
 import { nodeFigures, type Measured } from './figures.ts';
 import { serveObserver, type ObserverPage } from './observe.ts';
 import type { ObserveOptions } from './options.ts';
-import { startReporter } from './reporter.ts';
+import { startReporter, type ReporterArgs } from './reporter.ts';
 import { runShielded } from '../server/gate.ts';
 
 /** How many nodes are here the page shows itself. */
@@ -25,8 +25,8 @@ export class Observatory {
     this.#diary = new Diary(node, () => node.scheduler.env.systemTime());
   }
 
-  start(): Promise<void> {
-    const reporter = { node: this.#node, diary: this.#diary, figures: () => this.#figures() };
+  start(threads: ReporterArgs['threads']): Promise<void> {
+    const reporter = { threads, diary: this.#diary, figures: () => this.#figures() };
     return runShielded(this.#node.scheduler, (self) => startReporter(self, reporter));
   }
 

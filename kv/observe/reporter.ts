@@ -3,7 +3,7 @@
  * what it says is bounded, and while nobody asks it does nothing but keep the diary.
  */
 import { innerOf } from '../../runtime/process/inner.ts';
-import type { LocalNode } from '../../runtime/index.ts';
+import type { ThreadStats } from '../../runtime/index.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -65,7 +65,7 @@ function keyOf(question: Question): string {
 }
 
 export interface ReporterArgs {
-  readonly node: LocalNode;
+  readonly threads: () => Promise<readonly ThreadStats[]>;
   readonly diary: Diary;
   readonly figures: () => Promise<NodeFigures>;
 }
@@ -89,7 +89,8 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
   protected override onCall(question: Question, from: From<never>): CallResult<null, null> {
     const { self } = this;
     const answer = (found: unknown): void => void (self.signal.aborted || replyTo(self, from as From, found));
-    this.#fresh.get(keyOf(question), () => this.#find(question)).then(answer, () => answer(null));
+    const timesLonger = question.kind === 'figures' ? 1 : undefined;
+    this.#fresh.get(keyOf(question), () => this.#find(question), timesLonger).then(answer, () => answer(null));
     return Next.noreply(null);
   }
 
@@ -104,7 +105,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
     this.#looking += 1;
     const { scheduler } = innerOf(this.self);
     return runShielded<unknown>(scheduler, async (own) => {
-      const threads = (await this.#args.node.stats()).map(({ thread }) => thread);
+      const threads = (await this.#args.threads()).map(({ thread }) => thread);
       switch (question.kind) {
         case 'trees':
           return treesOf(own, threads);

@@ -9,47 +9,51 @@ const OBJECT_BYTES = 24;
 const SLOT_BYTES = 8;
 const SAMPLED_MAX = 8;
 const DEPTH_MAX = 6;
+/** After so many objects one element stands for its collection. */
+const SEEN_MANY = 100;
 /** An object with so many fields is a dictionary, whose keys take long to list: that is done at each 60th look. */
 const FIELDS_MANY = 10_000;
 const LOOKS = 60;
 const dictionaries: WeakMap<object, { readonly bytes: number; looks: number }> = new WeakMap();
 
-/** In bytes. What is shared with others counts fully. */
-export function sizeOf(value: unknown, depth: number = DEPTH_MAX): number {
+/** In bytes. What is shared with other values counts fully. */
+export function sizeOf(value: unknown, depth: number = DEPTH_MAX, seen: Set<object> = new Set()): number {
   if (typeof value === 'string') return OBJECT_BYTES + value.length;
   if (typeof value === 'bigint') return OBJECT_BYTES;
   if (typeof value !== 'object' || value === null) return SLOT_BYTES;
+  if (seen.has(value)) return 0;
+  seen.add(value);
   if (ArrayBuffer.isView(value)) return OBJECT_BYTES + value.byteLength;
   // a proxy may do anything, as may a getter
   if (depth === 0 || types.isProxy(value)) return OBJECT_BYTES;
-  if (Array.isArray(value)) return OBJECT_BYTES + sampled(value, value.length, depth);
-  if (value instanceof Set) return OBJECT_BYTES + sampled(value, value.size, depth);
+  const inner = (one: unknown): number => sizeOf(one, depth - 1, seen);
+  const most = seen.size < SEEN_MANY ? SAMPLED_MAX : 1;
+  if (Array.isArray(value)) return OBJECT_BYTES + sampled(value, value.length, most, inner);
+  if (value instanceof Set) return OBJECT_BYTES + sampled(value, value.size, most, inner);
   if (value instanceof Map)
-    return OBJECT_BYTES + sampled(value.keys(), value.size, depth) + sampledValues(value, depth);
-  return OBJECT_BYTES + sampledFields(value, depth);
+    return (
+      OBJECT_BYTES + sampled(value.keys(), value.size, most, inner) + sampled(value.values(), value.size, most, inner)
+    );
+  return OBJECT_BYTES + sampledFields(value, inner);
 }
 
 /** Their names are shared. */
-function sampledFields(value: object, depth: number): number {
+function sampledFields(value: object, inner: (one: unknown) => number): number {
   const known = dictionaries.get(value);
   if (known !== undefined && ++known.looks < LOOKS) return known.bytes;
   const names = Object.keys(value);
   const some = names.slice(0, SAMPLED_MAX).map((name): unknown => Object.getOwnPropertyDescriptor(value, name)?.value);
-  const bytes = sampled(some, names.length, depth);
+  const bytes = sampled(some, names.length, SAMPLED_MAX, inner);
   if (names.length >= FIELDS_MANY) dictionaries.set(value, { bytes, looks: 0 });
   return bytes;
 }
 
-function sampledValues(map: ReadonlyMap<unknown, unknown>, depth: number): number {
-  return sampled(map.values(), map.size, depth);
-}
-
-function sampled(values: Iterable<unknown>, count: number, depth: number): number {
+function sampled(values: Iterable<unknown>, count: number, most: number, inner: (one: unknown) => number): number {
   let [looked, bytes] = [0, 0];
   for (const value of values) {
-    if (looked === SAMPLED_MAX) break;
+    if (looked === most) break;
     looked += 1;
-    bytes += SLOT_BYTES + sizeOf(value, depth - 1);
+    bytes += SLOT_BYTES + inner(value);
   }
   return looked === 0 ? 0 : Math.round((bytes / looked) * count);
 }

@@ -2,6 +2,7 @@
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { describeName } from './ids.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import { pidCount, pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { Supervisor, type ChildInfo } from '../../supervisors/index.ts';
 import { within } from '../operations/within.ts';
@@ -17,6 +18,7 @@ const ANSWER_MS = 1000;
 
 interface Children {
   readonly shown: readonly ChildInfo[];
+  readonly all: readonly ChildInfo[];
   readonly more: number;
 }
 
@@ -31,7 +33,9 @@ export async function treesOf(self: Self, threads: readonly number[]): Promise<r
   await Promise.all(supervisors.map(ask));
   const pids = [...children.values()].flatMap((one) => one?.shown.flatMap(({ pid }) => pid ?? []) ?? []);
   const infos = new Map((await infosOf(self, pids)).concat(supervisors).map((row) => [row.id, row]));
-  const below = new Set(pids.map(idOf));
+  const below = new Set(
+    [...children.values()].flatMap((one) => one?.all.flatMap(({ pid }) => (pid ? idOf(pid) : [])) ?? []),
+  );
   const branchOf = (row: ObservedProcess, child: string | null): Branch => {
     const list = children.get(row.id);
     const { id, pid, name, runs, kind, mailbox } = row;
@@ -61,18 +65,20 @@ function childBranch(
 /** In the order of start; null when it does not answer. */
 async function childrenOf(self: Self, supervisor: Pid): Promise<Children | null> {
   const { scheduler } = innerOf(self);
+  let asker: Pid | undefined;
   const asked = runShielded(scheduler, async (own): Promise<Children> => {
+    asker = own.pid;
     const { specs, active } = await Supervisor.countChildren(supervisor, { self: own });
     const count = Math.max(specs, active);
-    if (count > LISTED_MAX) return { shown: [], more: count };
+    if (count > LISTED_MAX) return { all: [], shown: [], more: count };
     const all = (await Supervisor.whichChildren(supervisor, { self: own })).reverse();
-    return { shown: all.slice(0, CHILDREN_MAX), more: Math.max(0, all.length - CHILDREN_MAX) };
+    return { all, shown: all.slice(0, CHILDREN_MAX), more: Math.max(0, all.length - CHILDREN_MAX) };
   });
   return within(
     asked.catch(() => null),
     scheduler.env,
     ANSWER_MS,
-  );
+  ).finally(() => asker && self.exit(asker, Exit.kill));
 }
 
 /** Children may live on other nodes; those are known by their pid only. */

@@ -7,7 +7,7 @@ import { probeKeys, readiness } from '../bucket/routes.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
 import type { Style } from './results.ts';
-import { pause, presentScheduler, RETRY_MS, runRequest } from './run-request.ts';
+import { asOperation, pause, presentScheduler, RETRY_MS, runRequest } from './run-request.ts';
 import { within } from './within.ts';
 
 const PROBE_MS = 500;
@@ -59,6 +59,8 @@ async function isAnswered(
 ): Promise<boolean> {
   const options = signal === undefined ? {} : { signal };
   const probes = probeKeys(partitions).map((key): OperationRequest => ({ kind: 'get', key, timeoutMs }));
-  const answers = probes.map((probe) => runRequest(bucket, probe, options, IS_ANSWERED));
-  return (await Promise.all(answers.map((answer) => answer.catch(() => false)))).every((isOk) => isOk);
+  const ask = (probe: OperationRequest): Promise<boolean> =>
+    runRequest(bucket, probe, options, IS_ANSWERED).catch(() => false);
+  // their keys are no terms, which a span could show
+  return (await asOperation(bucket, 'probe', null, () => Promise.all(probes.map(ask)))).every((isOk) => isOk);
 }

@@ -38,7 +38,7 @@ const HISTOGRAM_PARTS = ['_bucket', '_sum', '_count'];
  * round trip.
  */
 export function observeMetrics<Instrument>(
-  quorate: Pick<Quorate, 'health' | 'metrics'>,
+  quorate: Pick<Quorate, 'node' | 'metrics'>,
   meter: ObservingMeter<Instrument>,
 ): () => void {
   const instruments = new Map<string, Instrument>();
@@ -54,7 +54,8 @@ export function observeMetrics<Instrument>(
   }
   const all = [...instruments.values()];
   const observe = async (observer: Observer<Instrument>): Promise<void> => {
-    if (!quorate.health().live) return stop();
+    // once more: the SDK goes on with what it was told last
+    if (quorate.node.isStopping) stop();
     for (const { name, samples } of familiesOf(await quorate.metrics())) {
       for (const { value, labels, suffix } of samples) {
         const instrument = instruments.get(name + suffix);

@@ -142,8 +142,9 @@ export class Threads {
   }
 
   async stats(): Promise<readonly ThreadStats[]> {
-    const asked = [...this.#controls.keys()].map((thread) => this.call(thread, (control) => control.stats()));
     // One that ends meanwhile, or is stuck, has nothing to say.
+    const going = [...this.#controls.keys()].filter((thread) => this.#watcher?.isStuck(thread) !== true);
+    const asked = going.map((thread) => this.call(thread, (control) => control.stats()));
     const told: ThreadStats[] = this.#own === null ? [] : [statsOf(this.#own)];
     for (const stats of asked) void stats.then((its) => told.push(its)).catch(() => undefined);
     await this.#withPatience(Promise.allSettled(asked));

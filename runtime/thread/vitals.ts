@@ -99,6 +99,10 @@ export class ThreadWatcher {
     this.#vitals[thread * FIELDS + AWAY] = 1;
   }
 
+  isStuck(thread: number): boolean {
+    return this.#watched.get(thread)?.isStuck === true;
+  }
+
   stop(): void {
     this.#timer.cancel();
   }

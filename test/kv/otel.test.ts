@@ -36,13 +36,14 @@ class Reader extends MetricReader {
   }
 }
 
-test('the SDK of OpenTelemetry collects what the text for Prometheus says, until the node stops', () =>
+test('the SDK of OpenTelemetry collects what the text for Prometheus says, until the node stops', (t) =>
   withInside(async (cluster) => {
     const [first, second] = (await cluster.startSettled(1, 2)) as [Quorate, Quorate];
     const reader = new Reader();
     const provider = new MeterProvider({ readers: [reader] });
     const stop = observeMetrics(first, provider.getMeter('quorate'));
     await first.kv.put('k', 1);
+    t.mock.method(first, 'health', () => ({ live: false }));
     const samples = (await first.metricsText()).split('\n').filter((line) => /^\w.* [\d.e-]+$/.test(line));
     const seen = await reader.read();
     assert.equal(seen.get('quorate_quorum {}'), 1);
@@ -57,13 +58,13 @@ test('the SDK of OpenTelemetry collects what the text for Prometheus says, until
     assert.equal((await reader.read()).get(`quorate_operation_seconds_count ${JSON.stringify(of)}`), 1);
     observeMetrics(second, provider.getMeter('second'));
     await second.stop();
-    await reader.read();
+    assert.equal((await reader.read()).get('quorate_quorum {}'), 0);
     await provider.shutdown();
   }));
 
-test('operations of the store are spans; what they need of other processes and nodes is none', () =>
+test('operations of the store are spans; what they need of other processes and nodes is none', (t) =>
   withInside(async (cluster) => {
-    await cluster.startSettled(1, 2, 3);
+    const [first] = await cluster.startSettled(1, 2, 3);
     const exporter = collectSpans();
     const stop = traceCalls(api);
     await inSpan('request', async () => {
@@ -92,4 +93,8 @@ test('operations of the store are spans; what they need of other processes and n
       'SERVER Echo.handleCall < CLIENT call < INTERNAL request',
     ]);
     assert.equal(spans.find(({ name }) => name.startsWith('get'))?.key, '["no", "such"]');
+    await inSpan('start', async () => {
+      t.after(traceCalls(api));
+      await first?.ready();
+    });
   }));

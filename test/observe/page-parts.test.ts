@@ -145,3 +145,9 @@ test('many who ask at once cause one look, and what fails is looked at again', a
   await assert.rejects(fresh.get('c', () => Promise.reject(new Error('no'))));
   assert.equal(await fresh.get('c', look), 3);
 });
+
+test('what refers to each other is counted once', () => {
+  const players: object[] = [];
+  for (let i = 0; i < 8; i++) players.push({ players });
+  assert.ok(sizeOf(players) < 1000);
+});
