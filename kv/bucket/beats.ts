@@ -55,7 +55,7 @@ export function isBeatTerm(term: unknown, from: string): boolean {
 }
 
 export function isBeatenTerm(term: unknown): boolean {
-  return isTuple(term) && term[1] === BEATEN;
+  return isTuple(term) && typeof term[0] === 'number' && term[1] === BEATEN;
 }
 
 /** Null for another message. Throws `bad_frame`. */
@@ -90,7 +90,7 @@ export function movedTerm({ proof, config }: Moved): unknown {
 }
 
 export function isMovedTerm(term: unknown): term is readonly unknown[] {
-  return isTuple(term) && term[1] === MOVED;
+  return isTuple(term) && typeof term[0] === 'number' && term[1] === MOVED;
 }
 
 /** Throws `bad_frame`. */

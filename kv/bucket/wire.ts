@@ -134,7 +134,7 @@ export function isRequestTerm(term: unknown, from: string): boolean {
 }
 
 export function isReplyTerm(term: unknown): boolean {
-  return isTuple(term) && term[1] === REPLY;
+  return isTuple(term) && typeof term[0] === 'number' && term[1] === REPLY;
 }
 
 /**

@@ -32,7 +32,8 @@ export function castTerm(message: unknown): unknown {
 
 /** Dropped when nobody has the name: whoever takes it asks again when it is back. */
 export function castTo(self: Self, name: Atom, message: unknown): void {
-  if (self.whereis(name) !== undefined) self.send(name, castTerm(message));
+  const pid = self.whereis(name);
+  if (pid !== undefined) self.send(pid, castTerm(message));
 }
 
 /** For the log of the node, sparingly, from code without a process. */

@@ -5,6 +5,8 @@
  */
 import { availableParallelism } from 'node:os';
 import { messageOf, QuorateError } from '../errors.ts';
+import { Fifo } from '../fifo.ts';
+import { onAbort } from '../on-abort.ts';
 import { createNoThreadsError, type OffloadWork } from '../process/outside.ts';
 import type { ThreadHost } from '../thread/host.ts';
 import type { OffloadAnswer } from '../thread/offload-answer.ts';
@@ -28,9 +30,15 @@ const IDLE_MS = 10_000;
 export class Offloading {
   readonly #options: OffloadingOptions;
   #pool: Promise<Workers> | null = null;
+  readonly #threads: number;
+  /** Not in the pool's own queue, which gets no new thread when one is terminated. */
+  readonly #waiting = new Fifo<() => boolean>();
+  #running = 0;
+  #isClosed = false;
 
   constructor(options: OffloadingOptions) {
     this.#options = options;
+    this.#threads = options.threads ?? Math.max(1, availableParallelism() - 1);
   }
 
   /** @throws (rejects) `aborted`, `thread_ended` when the thread died of the work (out of memory, `process.exit`) */
@@ -38,7 +46,10 @@ export class Offloading {
     if (signal.aborted) throw createAbortedError(work, signal);
     const { resolveFrom, entry } = this.#options;
     const task: OffloadTask = { ...work, resolveFrom, entry, required: isRequired };
+    if (this.#running < this.#threads) this.#running += 1;
+    else await this.#turn(work, signal);
     try {
+      if (this.#isClosed) throw new Error('the node has stopped');
       this.#pool ??= this.#open();
       return (await (await this.#pool).run(task, { signal })) as OffloadAnswer;
     } catch (error) {
@@ -47,12 +58,30 @@ export class Offloading {
       throw new QuorateError('thread_ended', `offload of ${work.module} ${work.exported}: its thread ended: ${why}`, {
         cause: error,
       });
+    } finally {
+      this.#passTurn();
     }
   }
 
+  #turn(work: OffloadWork, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const unlisten = onAbort(signal, () => reject(createAbortedError(work, signal)));
+      this.#waiting.push(() => {
+        unlisten();
+        resolve();
+        return !signal.aborted;
+      });
+    });
+  }
+
+  #passTurn(): void {
+    for (let takes; (takes = this.#waiting.shift()) !== undefined;) if (takes()) return;
+    this.#running -= 1;
+  }
+
   async close(): Promise<void> {
+    this.#isClosed = true;
     await (await this.#pool?.catch(() => null))?.destroy();
-    this.#pool = null;
   }
 
   async #open(): Promise<Workers> {
@@ -63,7 +92,7 @@ export class Offloading {
     return open({
       entry: this.#options.entry,
       firstThreads: 0,
-      maxThreads: this.#options.threads ?? Math.max(1, availableParallelism() - 1),
+      maxThreads: this.#threads,
       idleMs: IDLE_MS,
     });
   }

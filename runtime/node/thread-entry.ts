@@ -16,6 +16,7 @@ import type { ModuleTable } from '../process/spawn/load-function.ts';
 import { nameAtom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import {
+  catchingUp,
   ENDED_IN_ORDER,
   exposeControl,
   wrapControl,
@@ -78,6 +79,7 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof
     placement,
     vitals,
     modules,
+    catchUp: catchingUp(task),
     load: createModuleLoader(task.resolveFrom),
     ...(task.atomsMax === undefined ? {} : { atomsMax: task.atomsMax }),
   });
@@ -123,7 +125,7 @@ const UNUSED_MS = 30_000;
 function endWithProcesses(scheduler: Scheduler, stopped: AbortController): void {
   const isLeft = (): boolean => {
     for (const { duty } of scheduler.processes()) if (duty !== 'servant') return false;
-    return true;
+    return scheduler.spawner.waitingCount === 0;
   };
   const unused = realEnv.setTimer(UNUSED_MS, () => isLeft() && stopped.abort(), true);
   scheduler.onEnded = () => {
@@ -142,11 +144,15 @@ function createControl(
 ): ThreadControl {
   const { scheduler } = thread;
   let network: StartedNetwork | null = null;
+  let isLoaded = false;
+  void unloaded.then(() => (isLoaded = true));
+  const whenLoaded = async (work: () => void | Promise<void>): Promise<void> =>
+    isLoaded ? work() : unloaded.then(work);
   return {
     ready: () => unloaded,
     // after the ports that this thread began with, some of which may be those of threads that have ended since
-    attach: (other, port, table) => unloaded.then(() => thread.attach(other, port, table)),
-    threadLost: (other, reason) => unloaded.then(() => thread.threadLost(other, decodeOwn(reason))),
+    attach: (other, port, table) => whenLoaded(() => thread.attach(other, port, table)),
+    threadLost: (other, reason) => whenLoaded(() => thread.threadLost(other, decodeOwn(reason))),
     processes: () => encodeOwn(processList(scheduler)),
     stats: () => statsOf(thread),
     async startNetwork(options, resolver) {

@@ -85,6 +85,7 @@ export class Threads {
   readonly #tables: SharedArrayBuffer[];
   readonly #names: SharedArrayBuffer = createSharedNames();
   readonly #vitals: SharedArrayBuffer = createVitals(THREADS_MAX);
+  readonly #unheard = new Int32Array(new SharedArrayBuffer(4));
   readonly #pool: ThreadPool;
   /** Of isolated processes, each with one thread. */
   readonly #pools = new Map<number, ThreadPool>();
@@ -301,14 +302,16 @@ export class Threads {
       names: this.#names,
       ...(atomsMax === undefined ? {} : { atomsMax }),
       control,
+      unheard: this.#unheard,
       ports,
     });
     const joined = joins.map(([other, port]) =>
       this.call(other, (remote) => remote.attach(thread, moved(port), table)),
     );
     const ready = this.call(thread, (remote) => remote.ready());
-    const [unloaded] = await Promise.all([ready, this.#withPatience(Promise.allSettled(joined))]);
+    const [unloaded, allTold] = await Promise.all([ready, this.#withPatience(Promise.allSettled(joined))]);
     if (unloaded !== null) throw fromPlainError(unloaded);
+    if (!allTold) Atomics.add(this.#unheard, 0, 1);
     this.#watcher?.add(thread);
   }
 

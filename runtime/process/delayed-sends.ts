@@ -11,6 +11,7 @@ import { assertDestination } from './assert-options.ts';
 import type { Places, Refs, Ways } from './home.ts';
 import type { ProcessState } from './process-state.ts';
 import type { Destination } from './self.ts';
+import { toName } from './targets.ts';
 import type { Timer, TimerQueue } from './timers.ts';
 
 interface Sender extends Refs, Places, Pick<Ways, 'outside'> {
@@ -38,6 +39,7 @@ export class DelayedSends {
       throw new BadArgumentError(`sendAfter: delayMs must be a number >= 0, not ${typeof delayMs} ${String(delayMs)}`);
     }
     assertDestination(to, 'sendAfter');
+    const name = isAtom(to) || typeof to === 'string' ? toName(to, 'sendAfter') : null;
     const scheduler = this.#scheduler;
     const ref = scheduler.makeRef();
     const count = scheduler.countOf(ref);
@@ -46,8 +48,9 @@ export class DelayedSends {
     if (isPid(to) && receiver === undefined && scheduler.locate(to) === scheduler.thread) return ref;
     const timer = scheduler.timers.add(delayMs, () => {
       this.#take(count);
-      const isName = isAtom(to) || typeof to === 'string';
-      if (!isName || scheduler.whereis(to) !== undefined) scheduler.send(from, to, copy);
+      // looked up once: another thread may free the name at any moment
+      const found = name === null ? to : scheduler.whereis(name);
+      if (found !== undefined) scheduler.send(from, found, copy);
     });
     this.#delayed.set(count, { timer, receiver });
     if (receiver !== undefined) (receiver.delayed ??= new Set()).add(count);

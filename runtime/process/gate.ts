@@ -12,6 +12,7 @@ import { Exit } from '../term/exit-reason.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import type { DownSignal, Signal } from '../term/signal.ts';
 import type { Places, Refs, Ways } from './home.ts';
+import { answeredBy } from './message.ts';
 import type { Gate, HeldMonitor, ProcessState } from './process-state.ts';
 import type { Relations } from './relations/relations.ts';
 
@@ -52,19 +53,14 @@ export function giverOf(signal: Signal): Atom | null {
 /** Whether a signal from `node`, or in its name, may act here. */
 export function isLetIn(scheduler: Guarded, signal: Signal, node: Atom): boolean {
   switch (signal.kind) {
-    case 'send': {
-      const gate = scheduler.find(signal.to)?.gate ?? null;
-      return gate === null || gate(signal.message, node);
-    }
+    case 'send':
+      return takes(scheduler, scheduler.find(signal.to), signal.message, node);
     case 'sendName': {
       const pid = scheduler.whereis(signal.name);
-      const gate = (pid === undefined ? undefined : scheduler.find(pid)?.gate) ?? null;
-      return gate === null || gate(signal.message, node);
+      return takes(scheduler, pid && scheduler.find(pid), signal.message, node);
     }
-    case 'sendAlias': {
-      const gate = scheduler.relations.ownerOf(signal.alias)?.gate ?? null;
-      return gate === null || gate(signal.message, node);
-    }
+    case 'sendAlias':
+      return takes(scheduler, scheduler.relations.ownerOf(signal.alias), signal.message, node);
     case 'exit':
     case 'linkExit':
       return (scheduler.find(signal.to)?.gate ?? null) === null;
@@ -81,12 +77,19 @@ export function isLetIn(scheduler: Guarded, signal: Signal, node: Atom): boolean
   }
 }
 
-/** Only the node of a process can say that it ended. */
-function isOfWatched(scheduler: Guarded, { to, ref }: DownSignal, node: Atom): boolean {
-  const held = scheduler.find(to)?.monitors?.get(scheduler.countOf(ref));
-  return held !== undefined && isAt(held, node);
+/** Whatever else a gate takes it for: what would answer a call comes from the node that was called. */
+function takes(scheduler: Guarded, process: ProcessState | undefined, message: unknown, node: Atom): boolean {
+  if (process?.gate == null) return true;
+  if (!process.gate(message, node)) return false;
+  const ref = answeredBy(message);
+  return ref === null || isAt(process.monitors?.get(scheduler.countOf(ref)), node);
 }
 
-function isAt(held: HeldMonitor, node: Atom): boolean {
-  return (held.target?.nodeAtom ?? held.node) === node;
+/** Only the node of a process can say that it ended. */
+function isOfWatched(scheduler: Guarded, { to, ref }: DownSignal, node: Atom): boolean {
+  return isAt(scheduler.find(to)?.monitors?.get(scheduler.countOf(ref)), node);
+}
+
+function isAt(held: HeldMonitor | undefined, node: Atom): boolean {
+  return (held?.target?.nodeAtom ?? held?.node) === node;
 }

@@ -8,10 +8,12 @@ import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 
 export interface NameTable {
-  /** False when the name is taken. */
+  /** False when the name is taken, or the process has one. */
   register(name: Atom, pid: Pid): boolean;
   /** False when nobody has the name. */
   unregister(name: Atom): boolean;
+  /** Frees the name of a process that has ended, unless another one has taken it since. */
+  release(pid: Pid): void;
   whereis(name: Atom): Pid | undefined;
   nameOf(pid: Pid): Atom | undefined;
   names(): readonly Atom[];
@@ -22,7 +24,7 @@ export function createNameTable(): NameTable {
   const names = new SteadyMap<string, Atom>();
   return {
     register(name, pid) {
-      if (pids.has(name)) return false;
+      if (pids.has(name) || names.has(pid.key)) return false;
       pids.set(name, pid);
       names.set(pid.key, name);
       return true;
@@ -32,6 +34,10 @@ export function createNameTable(): NameTable {
       if (pid === undefined) return false;
       names.delete(pid.key);
       return pids.delete(name);
+    },
+    release(pid) {
+      const name = names.get(pid.key);
+      if (name !== undefined) this.unregister(name);
     },
     whereis: (name) => pids.get(name),
     nameOf: (pid) => names.get(pid.key),

@@ -25,7 +25,7 @@ import type { ProcessState, Resident } from './process-state.ts';
 import type { Receiver } from './receiver.ts';
 import { Relations } from './relations/relations.ts';
 import type { SchedulerOptions } from './scheduler-options.ts';
-import { assertPid, assertRegistrable, toName } from './targets.ts';
+import { assertPid, giveName, toName } from './targets.ts';
 import { dispatchOwn } from './dispatch.ts';
 import { sendAway, sendExit, sendToAlias, sendToName } from './send-away.ts';
 import { DelayedSends } from './delayed-sends.ts';
@@ -166,8 +166,7 @@ export class Scheduler {
   register(name: Atom | string, pid: Pid): void {
     const asked = toName(name, 'register');
     assertPid(pid, 'register');
-    const refuse = assertRegistrable(this, asked, pid);
-    if (!this.names.register(asked, pid)) refuse('the name is taken by another process; unregister it first');
+    giveName(this, asked, pid);
     const process = this.find(pid);
     if (process !== undefined) process.named = true;
   }
@@ -337,8 +336,7 @@ export class Scheduler {
     this.exits[kindOfExit(reason)] += 1;
     process.pid.target = null;
     this.#table.delete(process.count);
-    const name = process.named ? this.names.nameOf(process.pid) : undefined;
-    if (name !== undefined) this.names.unregister(name);
+    if (process.named) this.names.release(process.pid);
     process.close();
     this.#delayed.onEnd(process);
     this.relations.onEnd(process, reason);

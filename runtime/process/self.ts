@@ -84,6 +84,7 @@ export type Placement = number | 'caller' | 'roundRobin' | 'leastLoaded';
 
 export interface PlacedSpawnOptions {
   readonly link?: boolean;
+  /** Not on another node. */
   readonly name?: string | Atom;
   /**
    * The scheduler thread, 0 being the one that started the node; or how to choose one. Default: the node's `placement`.

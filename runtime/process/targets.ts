@@ -84,14 +84,15 @@ export function createNoProcError(what: string, pid: Pid): QuorateError {
   return new QuorateError('noproc', `${what}: ${pid.toString()} is not alive`, { details: { pid: pid.toString() } });
 }
 
-/** Refuses a pid that cannot get a name. Returns how a name is refused. @throws `badarg` */
-export function assertRegistrable(scheduler: Registrar, asked: Atom, pid: Pid): (why: string) => never {
+/** @throws `badarg` */
+export function giveName(scheduler: Registrar, asked: Atom, pid: Pid): void {
   const refuse = (why: string): never => {
     throw new BadArgumentError(`register ${asked.name}: ${why}`, { details: { name: asked.name } });
   };
   if (scheduler.locate(pid) === ELSEWHERE) refuse(`${pid.toString()} is a process of another node`);
   if (!scheduler.isAlive(pid)) refuse(`${pid.toString()} is not alive`);
+  if (scheduler.names.register(asked, pid)) return;
   const other = scheduler.names.nameOf(pid);
   if (other !== undefined) refuse(`${pid.toString()} is registered as ${other.name} already; a process has one name`);
-  return refuse;
+  refuse('the name is taken by another process; unregister it first');
 }

@@ -6,7 +6,7 @@
 import type { ExitKind } from '../process/crash.ts';
 import * as Comlink from 'comlink';
 import adapter from 'comlink/dist/umd/node-adapter.js';
-import type { MessagePort } from 'node:worker_threads';
+import { receiveMessageOnPort, type MessagePort } from 'node:worker_threads';
 import type { Admission } from '../admission.ts';
 import type { PlainError } from '../errors.ts';
 import type { Pems } from '../transport/certificates.ts';
@@ -41,6 +41,8 @@ export interface ThreadTask {
   /** New atoms that one connection may make the thread hold; absent for the usual number. */
   readonly atomsMax?: number;
   readonly control: MessagePort;
+  /** Shared: how often a thread has begun to take part before all others had heard of it. */
+  readonly unheard: Int32Array;
   /** To the node's other threads, by number. */
   readonly ports: readonly (readonly [number, MessagePort])[];
 }
@@ -145,6 +147,19 @@ const nodeEndpoint = adapter as unknown as (port: MessagePort) => Comlink.Endpoi
 
 export function exposeControl(api: object, port: MessagePort): void {
   Comlink.expose(api, nodeEndpoint(port));
+}
+
+/**
+ * For a thread that was too busy to hear of a new one: before it can come by a pid of that, the result serves the calls
+ * that wait. Else it would take the process for dead, or for one of the thread that was replaced.
+ */
+export function catchingUp({ control, unheard }: ThreadTask): () => void {
+  let heard = Atomics.load(unheard, 0);
+  return () => {
+    if (heard === Atomics.load(unheard, 0)) return;
+    heard = Atomics.load(unheard, 0);
+    for (let next; (next = receiveMessageOnPort(control)) !== undefined;) control.emit('message', next.message);
+  };
 }
 
 export function wrapControl<T>(port: MessagePort): Comlink.Remote<T> {

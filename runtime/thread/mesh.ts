@@ -12,7 +12,6 @@ import { receiveMessageOnPort, type MessagePort } from 'node:worker_threads';
 import { AtomBudget, CONNECTION_ATOMS_MAX, OWN_ATOMS } from '../codec/atom-budget.ts';
 import { readControl, readForeign, type PendingSignal } from '../codec/control.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
-import { readLatin1 } from '../codec/latin1.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
 import type { Env } from '../env.ts';
@@ -22,6 +21,7 @@ import { dispatchForeign } from '../process/dispatch.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Atom } from '../term/atom.ts';
 import { senderNode, type Signal } from '../term/signal.ts';
+import { BATCH_BYTES_FIRST, BATCH_BYTES_MAX, bytesOf, post, type Batch } from './batches.ts';
 import * as Kind from './record-kinds.ts';
 import {
   UNREADABLE,
@@ -56,31 +56,18 @@ export interface MeshEvents {
   onAnswer(id: number, answer: unknown): void;
   /** The port to a thread closed: all it sent has been delivered, and nothing more will come. */
   onClosed(thread: number): void;
+  /** May attach and detach threads, also the one that the batch is of. */
+  readonly beforeBatch: (() => void) | undefined;
 }
 
 interface Connection {
   readonly port: MessagePort;
   writer: TermWriter;
+  /** Taken from the port, and not read yet. */
+  taken: Batch | null;
   /** On the system thread: how many losses of each node that thread is still to hear of. */
   readonly unseen: Map<Atom, number>;
 }
-
-const BATCH_BYTES_FIRST = 4096;
-/**
- * A batch is sent before the turn ends when it is larger than this, so that in a flood the receiver works while the
- * sender goes on.
- */
-const BATCH_BYTES_MAX = 1 << 16;
-/**
- * A larger batch, that of a large message, is handed over with its buffer instead of being copied; small ones leave the
- * buffer in use.
- */
-const BATCH_BYTES_COPIED = 1 << 18;
-
-/** Up to this size a batch travels as a string, a character per byte: to make and to transfer a buffer costs more. */
-const TEXT_BYTES_MAX = 1024;
-
-type Batch = ArrayBuffer | Uint8Array | string;
 
 export class Mesh {
   readonly #scheduler: Scheduler;
@@ -115,8 +102,13 @@ export class Mesh {
 
   attach(thread: number, port: MessagePort): void {
     this.detach(thread);
-    this.#connections.set(thread, { port, writer: new TermWriter(BATCH_BYTES_FIRST), unseen: new Map() });
-    port.on('message', (batch: Batch) => this.#onBatch(thread, bytesOf(batch)));
+    const connection: Connection = { port, writer: new TermWriter(BATCH_BYTES_FIRST), taken: null, unseen: new Map() };
+    this.#connections.set(thread, connection);
+    port.on('message', (batch: Batch) => {
+      connection.taken = batch;
+      this.#events.beforeBatch?.();
+      this.#readTaken(thread, connection);
+    });
     const onClose = (): void => {
       if (this.#connections.get(thread)?.port !== port) return;
       this.#connections.delete(thread);
@@ -135,6 +127,7 @@ export class Mesh {
   detach(thread: number): void {
     const former = this.#connections.get(thread);
     if (former === undefined) return;
+    this.#readTaken(thread, former);
     this.catchUp(thread);
     this.#connections.delete(thread);
     former.port.close();
@@ -240,7 +233,7 @@ export class Mesh {
       throw error;
     }
     const size = writer.position - before;
-    if (writer.position > BATCH_BYTES_MAX) this.#post(connection);
+    if (writer.position > BATCH_BYTES_MAX) post(connection);
     else if (before === 0) this.#arm(connection);
     return size;
   }
@@ -254,27 +247,14 @@ export class Mesh {
 
   readonly flush: () => void = () => {
     this.#armed = false;
-    for (const connection of this.#waiting) this.#post(connection);
+    for (const connection of this.#waiting) post(connection);
     this.#waiting.length = 0;
   };
 
-  #post(connection: Connection): void {
-    const { port, writer } = connection;
-    const { position } = writer;
-    if (position === 0) return;
-    if (position > BATCH_BYTES_COPIED) {
-      connection.writer = new TermWriter(BATCH_BYTES_FIRST);
-      port.postMessage(writer.buffer.subarray(0, position), [writer.buffer.buffer as ArrayBuffer]);
-      return;
-    }
-    writer.position = 0;
-    if (position <= TEXT_BYTES_MAX) {
-      port.postMessage(readLatin1(writer.buffer, 0, position));
-      return;
-    }
-    // A Buffer's own slice would be a view of the writer's memory.
-    const { buffer } = Uint8Array.prototype.slice.call(writer.buffer, 0, position);
-    port.postMessage(buffer, [buffer as ArrayBuffer]);
+  #readTaken(source: number, connection: Connection): void {
+    const { taken } = connection;
+    connection.taken = null;
+    if (taken !== null) this.#onBatch(source, bytesOf(taken));
   }
 
   #onBatch(source: number, batch: Uint8Array): void {
@@ -391,9 +371,4 @@ export class Mesh {
     const payload = end === middle ? null : batch.subarray(middle, end);
     this.#events.onForward(source, end - start, node, batch.subarray(from, middle), payload);
   }
-}
-
-function bytesOf(batch: Batch): Uint8Array {
-  if (typeof batch === 'string') return Buffer.from(batch, 'latin1');
-  return batch instanceof Uint8Array ? batch : new Uint8Array(batch);
 }

@@ -10,7 +10,7 @@ import type { Env } from '../env.ts';
 import { fromPlainError, toPlainError, type PlainError } from '../errors.ts';
 import type { ModuleLoader, ModuleTable } from '../process/spawn/load-function.ts';
 import { createNameTable } from '../process/names.ts';
-import { createNoThreadsError, type OffloadWork, type Outside, type Unreachable } from '../process/outside.ts';
+import type { OffloadWork, Outside, Unreachable } from '../process/outside.ts';
 import { createScheduler } from '../process/process.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
@@ -26,7 +26,8 @@ import { answerForDead, ThreadLosses } from './dead-thread.ts';
 import { FarRelations, isOfRelation } from './far-relations.ts';
 import { Mesh } from './mesh.ts';
 import type { Network } from './network.ts';
-import { failedAnswer, readOffloadAnswer, type OffloadAnswer } from './offload-answer.ts';
+import { readOffloadAnswer, type OffloadAnswer } from './offload-answer.ts';
+import { Offloaded } from './offloaded.ts';
 import { answerTo, ask, OpenQuestions, type Answers } from './questions.ts';
 import type { Origin } from './records.ts';
 import { sendable } from './reports.ts';
@@ -48,6 +49,8 @@ export interface NodeThreadOptions {
   readonly vitals?: SharedArrayBuffer;
   /** On the thread that started the node. */
   readonly host?: ThreadHost;
+  /** On the others: `catchingUp`. */
+  readonly catchUp?: () => void;
   /** Only with several threads. */
   readonly tables?: readonly SharedArrayBuffer[];
   readonly names?: SharedArrayBuffer;
@@ -63,8 +66,7 @@ export class NodeThread implements Outside {
   readonly #options: NodeThreadOptions;
   readonly #views: Float64Array[];
   readonly #placer: Placer;
-  /** Work that other threads have offloaded through this one. */
-  readonly #offloaded = new Map<string, AbortController>();
+  readonly #offloaded = new Offloaded();
   /** With whether they run processes. */
   readonly #nodes = new Map<Atom, boolean>();
   /** Those that the system thread was asked to reach, connected or not: they are lost with it. */
@@ -78,7 +80,7 @@ export class NodeThread implements Outside {
   readonly #answers: Answers;
 
   constructor(options: NodeThreadOptions) {
-    const { nodeName, creation, thread, env, tables, names } = options;
+    const { nodeName, creation, thread, env, tables, names, catchUp } = options;
     this.#options = options;
     this.#views = (tables ?? []).map((table) => new Float64Array(table));
     this.#answers = this.#createAnswers();
@@ -93,7 +95,7 @@ export class NodeThread implements Outside {
       names:
         names === undefined
           ? createNameTable()
-          : new SharedNames({ shared: names, nodeName, creation, thread, isAlive }),
+          : new SharedNames({ shared: names, nodeName, creation, thread, isAlive, catchUp }),
       ...(sharedTable === undefined ? {} : { sharedTable }),
       ...(options.modules === undefined ? {} : { modules: options.modules }),
       load: options.load,
@@ -123,6 +125,7 @@ export class NodeThread implements Outside {
         onQuestion: (question) => answerTo(question, this.#answers),
         onAnswer: (id, answer) => this.#questions.answer(id, answer),
         onClosed: (lost) => this.#losses.onClosed(lost),
+        beforeBatch: catchUp,
       },
       options.atomsMax,
     );
@@ -282,16 +285,6 @@ export class NodeThread implements Outside {
     }
   }
 
-  async #offloadFor(id: Ref, work: OffloadWork): Promise<OffloadAnswer> {
-    const { host } = this.#options;
-    if (host === undefined) return failedAnswer(createNoThreadsError('offload'));
-    const controller = new AbortController();
-    this.#offloaded.set(id.key, controller);
-    const answer = await host.offload(work, controller.signal).catch(failedAnswer);
-    this.#offloaded.delete(id.key);
-    return answer;
-  }
-
   // From the network, on the system thread
 
   /** Gives a signal from another node to the thread it is for. The payload is decoded there. */
@@ -357,8 +350,8 @@ export class NodeThread implements Outside {
       isolate: (memoryLimitMb) => this.isolate(memoryLimitMb).catch(toPlainError),
       enforceKill: (pid) => this.#options.host?.enforceKill(pid),
       explain: (ref, error) => this.scheduler.spawner.explainRefusal(ref, error as PlainError),
-      offload: (id, work) => this.#offloadFor(id, work as OffloadWork),
-      abort: (id) => this.#offloaded.get(id.key)?.abort(),
+      offload: (id, work) => this.#offloaded.run(this.#options.host, id, work as OffloadWork),
+      abort: (id) => this.#offloaded.abort(id),
     };
   }
 
@@ -390,6 +383,7 @@ export class NodeThread implements Outside {
       this.network?.sendEncoded(node, control, payload);
     this.scheduler.spawner.onLost(thread);
     if (thread === this.#options.systemThread) this.#window.lostAll();
+    this.#offloaded.onThreadLost(thread);
     this.#questions.onThreadLost(thread);
     if (thread === this.#options.systemThread)
       for (const node of new Set([...this.nodes(), ...this.#wanted])) this.onNodeLost(node);

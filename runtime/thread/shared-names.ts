@@ -40,10 +40,16 @@ export interface SharedNamesOptions {
   readonly thread: number;
   /** A name whose process is not alive counts as free. */
   isAlive(pid: Pid): boolean;
+  /** Before that is asked: names may be of threads that this one has not heard of yet. */
+  readonly catchUp: (() => void) | undefined;
 }
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+/** Stands for the empty name, as a length of 0 is a free slot. No text has this byte. */
+const EMPTY = 0xff;
+
+const bytesOf = ({ name }: Atom): Uint8Array => (name === '' ? Uint8Array.of(EMPTY) : encoder.encode(name));
 
 export class SharedNames implements NameTable {
   readonly #ints: Int32Array;
@@ -59,8 +65,10 @@ export class SharedNames implements NameTable {
   }
 
   register(name: Atom, pid: Pid): boolean {
-    const bytes = encoder.encode(name.name);
+    this.#options.catchUp?.();
+    const bytes = bytesOf(name);
     return this.#locked(() => {
+      if (this.#slotOf(pid) !== null) return false;
       if ((this.#ints[USED] as number) >= NAMES_MAX) this.#sweep();
       const hash = hashOf(bytes);
       const slot = this.#probe(bytes, hash);
@@ -74,9 +82,9 @@ export class SharedNames implements NameTable {
     });
   }
 
-  /** Also frees the name of a process that has ended, though it counted as free already. */
   unregister(name: Atom): boolean {
-    const bytes = encoder.encode(name.name);
+    this.#options.catchUp?.();
+    const bytes = bytesOf(name);
     return this.#locked(() => {
       const slot = this.#probe(bytes, hashOf(bytes));
       if (this.#length(slot) === 0) return false;
@@ -87,6 +95,7 @@ export class SharedNames implements NameTable {
   }
 
   whereis(name: Atom): Pid | undefined {
+    this.#options.catchUp?.();
     const version = Atomics.load(this.#ints, VERSION);
     let cached = this.#cache.get(name);
     if (cached === undefined || cached.version !== version) {
@@ -97,19 +106,32 @@ export class SharedNames implements NameTable {
     return cached.pid !== undefined && this.#options.isAlive(cached.pid) ? cached.pid : undefined;
   }
 
-  nameOf(pid: Pid): Atom | undefined {
-    return this.#locked(() => {
-      const directory = this.#ints.subarray(HEADER_INTS, NAMES_AT / 4);
-      for (let at = directory.indexOf(pid.id | 0); at >= 0; at = directory.indexOf(pid.id | 0, at + 1)) {
-        if (at % SLOT_INTS !== 2 || directory[at + 1] !== (pid.serial | 0)) continue;
-        const slot = Math.floor(at / SLOT_INTS);
-        if (this.#length(slot) !== 0) return nameAtom(this.#nameAt(slot));
-      }
-      return undefined;
+  release(pid: Pid): void {
+    this.#locked(() => {
+      const slot = this.#slotOf(pid);
+      if (slot !== null) this.#remove(slot);
     });
   }
 
+  nameOf(pid: Pid): Atom | undefined {
+    return this.#locked(() => {
+      const slot = this.#slotOf(pid);
+      return slot === null ? undefined : nameAtom(this.#nameAt(slot));
+    });
+  }
+
+  #slotOf(pid: Pid): number | null {
+    const directory = this.#ints.subarray(HEADER_INTS, NAMES_AT / 4);
+    for (let at = directory.indexOf(pid.id | 0); at >= 0; at = directory.indexOf(pid.id | 0, at + 1)) {
+      if (at % SLOT_INTS !== 2 || directory[at + 1] !== (pid.serial | 0)) continue;
+      const slot = Math.floor(at / SLOT_INTS);
+      if (this.#length(slot) !== 0) return slot;
+    }
+    return null;
+  }
+
   names(): readonly Atom[] {
+    this.#options.catchUp?.();
     return this.#locked(() => {
       const names: Atom[] = [];
       for (let slot = 0; slot < SLOTS; slot++) {
@@ -121,7 +143,7 @@ export class SharedNames implements NameTable {
   }
 
   #read(name: Atom): Cached {
-    const bytes = encoder.encode(name.name);
+    const bytes = bytesOf(name);
     return this.#locked(() => {
       const slot = this.#probe(bytes, hashOf(bytes));
       const pid = this.#length(slot) === 0 ? undefined : this.#pidAt(slot);
@@ -162,7 +184,7 @@ export class SharedNames implements NameTable {
 
   #nameAt(slot: number): string {
     const from = NAMES_AT + slot * NAME_BYTES;
-    return decoder.decode(this.#bytes.slice(from, from + this.#length(slot)));
+    return this.#bytes[from] === EMPTY ? '' : decoder.decode(this.#bytes.slice(from, from + this.#length(slot)));
   }
 
   /** The slot that has the name, or the free one where it belongs. */

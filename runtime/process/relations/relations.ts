@@ -64,7 +64,9 @@ export class Relations {
       return;
     }
     const place = scheduler.locate(pid);
-    if (place === scheduler.thread || place === GONE || (place !== ELSEWHERE && !scheduler.outside.isAlive(pid))) {
+    // an exit message has to come from the thread of the dead, behind what that has sent
+    const isRefused = place !== ELSEWHERE && !self.trapping && !scheduler.outside.isAlive(pid);
+    if (place === scheduler.thread || place === GONE || isRefused) {
       if (!self.trapping) throw createNoProcError('link', pid);
       self.deliver(createExitMessage(pid, Exit.noproc));
       return;

@@ -4,7 +4,7 @@
  * application registered by name, and an unregistered one is refused with `notsup`, never loaded.
  */
 import { sleep, type Env } from '../../env.ts';
-import { QuorateError, toPlainError, type PlainError } from '../../errors.ts';
+import { BadArgumentError, QuorateError, toPlainError, type PlainError } from '../../errors.ts';
 import { atom, isAtom, nameAtom, type Atom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
 import { markForeign } from '../../term/foreign.ts';
@@ -73,6 +73,8 @@ export class Spawner {
   nextWorker: () => number = () => this.#scheduler.thread;
   /** Is that thread being replaced? Set by the node. */
   isAway: (thread: number) => boolean = () => false;
+  /** Spawns that wait for a thread or a module: they do not end with who has asked. */
+  waitingCount = 0;
 
   constructor(scheduler: Nursery, modules: ModuleTable = {}, load: ModuleLoader = (specifier) => import(specifier)) {
     this.#scheduler = scheduler;
@@ -144,15 +146,28 @@ export class Spawner {
     const scheduler = this.#scheduler;
     const node = options.node === undefined ? scheduler.nodeName : toName(options.node, 'spawn');
     const name = options.name === undefined ? undefined : toName(options.name, 'spawn');
-    if (node !== scheduler.nodeName) return this.#requests.send(wanted, node, module, exported, args);
-    const isolated = options.isolated === true;
-    if (isolated) void copyTerm(args);
-    const thread = isolated ? await scheduler.outside.isolate(options.memoryLimitMb) : this.place(options.thread);
-    if (thread !== scheduler.thread) {
-      const given = this.isAway(thread) ? await this.#whenBack(thread, wanted.process, copyTerm(args)) : args;
-      return this.#requests.send(wanted, thread, module, exported, given as unknown[], name);
+    if (node !== scheduler.nodeName) {
+      if (name === undefined) return this.#requests.send(wanted, node, module, exported, args);
+      throw new BadArgumentError('spawn: name is for this node; on another one the process has to register itself');
     }
+    const placed = options.isolated === true ? null : this.place(options.thread);
+    if (placed !== null && placed !== scheduler.thread && !this.isAway(placed))
+      return this.#requests.send(wanted, placed, module, exported, args, name);
     const copies = copyTerm(args) as unknown[];
+    this.waitingCount += 1;
+    try {
+      const thread = placed ?? (await scheduler.outside.isolate(options.memoryLimitMb));
+      if (thread === scheduler.thread) return await this.#startHere(wanted, module, exported, copies, name);
+      await this.#whenBack(thread, wanted.process);
+      this.#requests.send(wanted, thread, module, exported, copies, name);
+    } finally {
+      this.waitingCount -= 1;
+      scheduler.onEnded?.();
+    }
+  }
+
+  async #startHere(wanted: Wanted, module: string, exported: string, copies: unknown[], name?: Atom): Promise<void> {
+    const scheduler = this.#scheduler;
     const fn = await this.loadFunction(module, exported, 'spawn');
     const { process, ref, link, monitor } = wanted;
     const pid = this.#begin(fn, exported, copies, name, (made) => {
@@ -167,10 +182,9 @@ export class Spawner {
   }
 
   /** A supervisor whose child died with its thread would use up its restarts in no time. */
-  async #whenBack<T>(thread: number, process: ProcessState, result: T): Promise<T> {
+  async #whenBack(thread: number, process: ProcessState): Promise<void> {
     for (let leftMs = AWAY_MS_MAX; leftMs > 0 && process.alive && this.isAway(thread); leftMs -= AWAY_LOOK_MS)
       await sleep(this.#scheduler.env, AWAY_LOOK_MS);
-    return result;
   }
 
   onReply(signal: SpawnReplySignal, from: Atom | null): void {
