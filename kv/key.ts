@@ -3,7 +3,7 @@
  * its caller's thread, travels and lies as that, and is decoded by who reads it.
  */
 import { canonicalKey, decodeCanonicalKey } from '../runtime/codec/canonical.ts';
-import { termToText, textToTerm } from '../runtime/codec/terms.ts';
+import { hasTooManyPatterns, termToText, textToTerm } from '../runtime/codec/terms.ts';
 import { hasCode, stringOf, type NotSendableError } from '../runtime/errors.ts';
 import { canBeName } from '../runtime/term/atom.ts';
 
@@ -79,6 +79,13 @@ function storable(
   const bytes = encoded.length;
   if (bytes > VALUE_BYTES_MAX)
     return invalid(root, `the ${root} has ${bytes} bytes when encoded, at most ${VALUE_BYTES_MAX} are stored`);
-  if (bytes > SURELY_READ_BYTES && typeof given === 'object' && !ArrayBuffer.isView(given)) decode(encoded);
+  if (typeof given === 'object' && !ArrayBuffer.isView(given)) {
+    if (bytes > SURELY_READ_BYTES) decode(encoded);
+    if (hasTooManyPatterns(encoded))
+      return invalid(
+        root,
+        `the ${root} has more regular expressions than are read back: store their sources as strings`,
+      );
+  }
   return { ok: true, value: encoded };
 }

@@ -2,7 +2,7 @@
  * Which keys somebody watches: one, or all that begin with a prefix. Decided on the canonical encoding, in which the
  * first elements of a tuple or list are the first bytes after its head: every element says where it ends.
  *
- * - a string: the keys that are strings (or bytes) and begin with it;
+ * - a string: the keys that are strings and begin with it; not bytes, nor strings with half a surrogate pair;
  * - a tuple: the tuples whose first elements are those of the prefix; a tuple of nothing: all tuples;
  * - an array: the arrays whose first elements are those of the prefix; an empty one: all arrays.
  */

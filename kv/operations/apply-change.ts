@@ -72,7 +72,11 @@ export function refusedBy(cell: Cell | null, guard: Guard | null): Applied {
 function isAsBefore(next: unknown, given: unknown, before: string | null): boolean {
   if (typeof next !== 'object' || next === null) return next === given;
   const encoded = encodeValue(next);
-  return encoded.ok && encoded.value === before; // whoever stores what cannot be stored any more says why
+  if (!encoded.ok) return false; // whoever stores what cannot be stored any more says why
+  if (encoded.value === before) return true;
+  // not all that is read is written the same again: `float(1)` is read as 1
+  const read = encodeValue(decodeValue(before));
+  return read.ok && read.value === encoded.value;
 }
 
 function checkNext(next: unknown): Applied {

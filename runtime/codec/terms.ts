@@ -74,6 +74,14 @@ export function textToTerm(text: string): unknown {
   return value;
 }
 
+/** Whether a reader of that text would leave some of its regular expressions as they are on the wire. */
+export function hasTooManyPatterns(text: string): boolean {
+  if (!text.includes('regexp')) return false;
+  const reader = new TermReader(Buffer.from(text, 'latin1'));
+  reader.term();
+  return reader.patternsLeft < 0;
+}
+
 /**
  * The term that the bytes are, exactly. Takes the compressed form too.
  *

@@ -18,6 +18,7 @@ import { PartQueue } from './part-queue.ts';
 import type { EncodedSignal, PartSink } from './part-queue.ts';
 import { isPid } from '../term/pid.ts';
 import type { Signal } from '../term/signal.ts';
+import { createNestedSendError } from '../errors.ts';
 import type { Env } from '../env.ts';
 import type { Connection } from '../transport/transport.ts';
 
@@ -67,6 +68,7 @@ export class Outbox {
   #writer = new TermWriter(BUFFER_BYTES);
   #scheduled = false;
   #closed = false;
+  #isWriting = false;
   /** What waited in the socket when it was last looked at. */
   #behindBytes = 0;
   #waiters: Waiter[] = [];
@@ -87,6 +89,8 @@ export class Outbox {
     const writer = this.#writer;
     const start = writer.position;
     let controlEnd = 0;
+    if (this.#isWriting) throw createNestedSendError();
+    this.#isWriting = true;
     try {
       this.#beginFrame();
       const isPlain = this.#options.contexts || !('context' in signal);
@@ -100,6 +104,8 @@ export class Outbox {
     } catch (error) {
       writer.position = start;
       throw error;
+    } finally {
+      this.#isWriting = false;
     }
     if (this.#mustQueue(writer.position - start)) return this.#takeBack(start, controlEnd, senderOf(signal));
     return this.#endFrame(start);

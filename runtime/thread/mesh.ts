@@ -16,7 +16,7 @@ import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
 import type { Env } from '../env.ts';
 import { reportFault } from '../channels.ts';
-import { hasCode } from '../errors.ts';
+import { createNestedSendError, hasCode } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Atom } from '../term/atom.ts';
@@ -87,6 +87,7 @@ export class Mesh {
     atoms: OWN_ATOMS,
   };
   #armed = false;
+  #isWriting = false;
 
   constructor(scheduler: Scheduler, endOfTurn: Env['endOfTurn'], events: MeshEvents, atomsMax?: number) {
     this.#scheduler = scheduler;
@@ -226,11 +227,15 @@ export class Mesh {
     if (connection === undefined) return 0;
     const { writer } = connection;
     const before = writer.position;
+    if (this.#isWriting) throw createNestedSendError();
+    this.#isWriting = true;
     try {
       record(writer, a, b, c);
     } catch (error) {
       writer.position = before;
       throw error;
+    } finally {
+      this.#isWriting = false;
     }
     const size = writer.position - before;
     if (writer.position > BATCH_BYTES_MAX) post(connection);
@@ -246,6 +251,7 @@ export class Mesh {
   }
 
   readonly flush: () => void = () => {
+    if (this.#isWriting) return;
     this.#armed = false;
     for (const connection of this.#waiting) post(connection);
     this.#waiting.length = 0;
