@@ -33,7 +33,7 @@ export interface Asker {
   /** He has given up: nobody is asked for him when his turn comes. */
   readonly signal?: AbortSignal | undefined;
   /** He has to wait for other listings. */
-  readonly onWait?: () => void;
+  readonly onWait?: (() => void) | undefined;
 }
 
 /**
@@ -86,13 +86,13 @@ async function* streamCells(
 ): AsyncGenerator<Cells | null> {
   const layout = signal?.aborted === true ? null : await layoutOf(at, bucket);
   if (layout === null) return yield null;
-  if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector);
+  if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector, { signal, onWait });
   for (let partition = 0; partition < layout.partitions; partition++) {
     for (let from = 0; from < SHARDS;) {
       const look = async (): Promise<Asked | null> =>
         signal?.aborted === true ? null : askMembers(at, bucket, partition, selector, from);
       const askPart = (isAgain: boolean): Promise<Told | null> =>
-        askQuorum(at, isAgain, () => lookInTurn(at, `parts of ${bucket}`, look, onWait));
+        askQuorum(at, isAgain, () => lookInTurn(at, `${partition} of ${bucket}`, look, onWait, isByQuorum));
       const told = await askPart(false);
       if (told === null) return yield null;
       const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart(true))?.newest ?? null);
@@ -101,6 +101,10 @@ async function* streamCells(
       from = told.next;
     }
   }
+}
+
+function isByQuorum(asked: Asked | null): boolean {
+  return asked !== null && asked.parts.filter(([, part]) => part !== null).length >= quorumSize(asked.config.seats);
 }
 
 /** Those who are there are waited for, as by a read: after each change of the members none votes for a moment. */
@@ -122,14 +126,21 @@ async function askQuorum(
 }
 
 /** Of members that are no nodes, which have no shards: their keys come in any order, and some of them again. */
-async function* streamForeign(at: Scheduler, bucket: string, selector: Selector | null): AsyncGenerator<Cells | null> {
+async function* streamForeign(
+  at: Scheduler,
+  bucket: string,
+  selector: Selector | null,
+  { signal, onWait }: Asker,
+): AsyncGenerator<Cells | null> {
   const proposer = nameAtom(proposerName(bucket));
+  const askInTurn = <T>(call: (self: Self) => Promise<T>): Promise<T | null> =>
+    lookInTurn(at, `servers of ${bucket}`, async () => (signal?.aborted === true ? null : ask(at, call)), onWait);
   const namesAfter = (after: string): Promise<Names | null> =>
-    ask(at, (self) =>
+    askInTurn((self) =>
       ProposerServer.call(proposer, { kind: 'names', selector, after }, { self, timeoutMs: FOREIGN_MS }),
     );
   const agreedOn = (keys: readonly Key[], isAgain: boolean): Promise<Uint8Array | null> =>
-    ask(at, (self) =>
+    askInTurn((self) =>
       ProposerServer.call(proposer, { kind: 'agreedOn', keys, isAgain }, { self, timeoutMs: FOREIGN_MS }),
     );
   const known = new KeyMap<true>();

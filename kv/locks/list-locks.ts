@@ -51,7 +51,8 @@ export interface LockStatus {
  *
  * Asks the members and agrees on nothing: a lock that is taken or released meanwhile may be there or not. Holders of a
  * node that died are there until others are let in. Rejects with `no_quorum` when fewer than a quorum of the members
- * answer in time, `no_bucket` where this node keeps no locks, `aborted`, `invalid_value`.
+ * answer in time, `timeout` behind too many other listings, `no_bucket` where this node keeps no locks, `aborted`,
+ * `invalid_value`.
  */
 export async function listLocks(options: LockQueryOptions = {}): Promise<LockStatus[]> {
   const of = 'Paxtor.query';
@@ -62,8 +63,12 @@ export async function listLocks(options: LockQueryOptions = {}): Promise<LockSta
   const selector = prefix === undefined ? null : accepted(of, createPrefix(prefix, 'options.prefix'));
   const at = presentScheduler();
   const over = new AbortController();
-  const listing = collectCells(at, LOCK_BUCKET, selector, { signal: over.signal });
+  let isBehindOthers = false;
+  const asker = { signal: over.signal, onWait: () => (isBehindOthers = true) };
+  const listing = collectCells(at, LOCK_BUCKET, selector, asker).finally(() => (isBehindOthers = false));
   const cells = await within(listing, at.env, timeoutMs, options.signal).finally(() => over.abort());
+  if (cells === null && isBehindOthers)
+    throw new StoreError('timeout', 'not-applied', `${of}: ${timeoutMs} ms went by behind other listings`);
   if (cells === null) throw isBucketHere(at, LOCK_BUCKET) ? noQuorum(LOCK_BUCKET) : noBucket(LOCK_BUCKET);
   return [...cells].flatMap(([key, cell]) => {
     const tickets = ticketsOf(cell);

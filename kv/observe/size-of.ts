@@ -51,7 +51,8 @@ function sampledFields(value: object, inner: (one: unknown) => number): number {
 function sampled(values: Iterable<unknown>, count: number, most: number, inner: (one: unknown) => number): number {
   let [looked, bytes] = [0, 0];
   for (const value of values) {
-    if (looked === most) break;
+    // not one that was counted elsewhere
+    if (looked === SAMPLED_MAX || (looked >= most && bytes > looked * SLOT_BYTES)) break;
     looked += 1;
     bytes += SLOT_BYTES + inner(value);
   }

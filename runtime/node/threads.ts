@@ -144,7 +144,7 @@ export class Threads {
 
   async stats(): Promise<readonly ThreadStats[]> {
     // One that ends meanwhile, or is stuck, has nothing to say.
-    const going = [...this.#controls.keys()].filter((thread) => this.#watcher?.isStuck(thread) !== true);
+    const going = [...this.#controls.keys()].filter((thread) => (this.#watcher?.silentMs(thread) ?? 0) < PATIENCE_MS);
     const asked = going.map((thread) => this.call(thread, (control) => control.stats()));
     const told: ThreadStats[] = this.#own === null ? [] : [statsOf(this.#own)];
     for (const stats of asked) void stats.then((its) => told.push(its)).catch(() => undefined);

@@ -246,6 +246,7 @@ export class NodeThread implements Outside {
   }
 
   #place(placement: Placement): number {
+    this.#options.catchUp?.();
     if (typeof placement === 'number') return placement;
     if (placement === 'caller' || this.#options.workers === 0) return this.scheduler.thread;
     return placement === 'roundRobin' ? this.#placer.roundRobin() : this.#placer.leastLoaded();

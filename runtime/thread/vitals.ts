@@ -99,8 +99,8 @@ export class ThreadWatcher {
     this.#vitals[thread * FIELDS + AWAY] = 1;
   }
 
-  isStuck(thread: number): boolean {
-    return this.#watched.get(thread)?.isStuck === true;
+  silentMs(thread: number): number {
+    return this.#watched.get(thread)?.silentMs ?? 0;
   }
 
   stop(): void {

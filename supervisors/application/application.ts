@@ -37,7 +37,7 @@ import { ApplicationTrees, type ApplicationSpec, type StopReport } from './appli
 export interface ApplicationOptions {
   /** Which signals drain and end the program. Default SIGTERM and SIGINT; an empty list for none. */
   readonly signals?: readonly NodeJS.Signals[];
-  /** After the trees: for example `() => node.stop()`. Its failure makes the exit code 1. */
+  /** After the trees, unless their node has stopped: as `() => node.stop()`. Its failure makes the exit code 1. */
   readonly afterStop?: () => unknown;
   /** Ends the program; default `process.exit`. */
   readonly exit?: (code: number) => void;
@@ -224,8 +224,11 @@ export class Application {
   async #exitWithOthers(): Promise<void> {
     const ends = await Promise.all([this, ...draining].map(({ ended }) => ended));
     draining.delete(this);
+    const code = Math.max(...ends.map(({ exitCode }) => exitCode));
+    // with its node the program may have lost all that keeps it running
+    if (this.#options.exit === undefined) process.exitCode = code;
     if (this.#isCutShort) await sleep(this.#scheduler.env, NODE_STOP_MS, true);
-    this.#scheduler.env.yieldTurn(() => this.#exit(Math.max(...ends.map(({ exitCode }) => exitCode))));
+    this.#scheduler.env.yieldTurn(() => this.#exit(code));
   }
 
   #log(level: LogLevel, line: string): void {

@@ -64,21 +64,26 @@ export const registryNames: NameRegistry = {
     const server = RegistryServer.onThisThread(nodeWhereis(registry));
     if (server !== undefined) return server.whereis(key);
     return runProcess(scheduler(), async (own) => {
-      const found = await callServer(own, registryOf(name), ['whereis', key]);
+      const found = await callRegistry(own, registryOf(name), ['whereis', key]);
       if (isTagged(found, ERROR, 2)) throw notUnique();
       return isPid(found) ? found : undefined;
     });
   },
   async register(name, self) {
     const [, key, value] = name as ViaKey;
-    const answer = await callServer(self, registryOf(name), ['register', key, value]);
+    const answer = await callRegistry(self, registryOf(name), ['register', key, value]);
     return !isTagged(answer, ERROR, 2);
   },
   async unregister(name, self) {
     const [, key] = name as ViaKey;
-    await callServer(self, registryOf(name), ['unregister', key]);
+    await callRegistry(self, registryOf(name), ['unregister', key]);
   },
 };
+
+/** Its thread is waited for, however busy; not what another node has named, which may be no registry. */
+function callRegistry(self: Self, registry: RegistryRef | Pid, request: unknown): Promise<unknown> {
+  return callServer(self, registry, request, isPid(registry) && registry.giver !== null ? undefined : Infinity);
+}
 
 /** Another node may call anything its registry: what is asked of that counts as the doing of another node. */
 function registryOf(name: unknown): RegistryRef | Pid {
@@ -151,7 +156,7 @@ export class Registry {
    */
   static async register(registry: RegistryRef, key: unknown, value?: unknown, options?: CallerOptions): Promise<void> {
     const self = requireCaller(options, 'Registry.register');
-    const answer = await callServer(self, registry, ['register', key, value]);
+    const answer = await callRegistry(self, registry, ['register', key, value]);
     if (!isTagged(answer, ERROR, 2)) return;
     if (isAtom(answer[1])) throw tooDeep('register');
     const why = answer[1] as readonly unknown[];
@@ -169,7 +174,7 @@ export class Registry {
    */
   static async unregister(registry: RegistryRef, key: unknown, options?: CallerOptions): Promise<void> {
     const self = requireCaller(options, 'Registry.unregister');
-    await callServer(self, registry, ['unregister', key]);
+    await callRegistry(self, registry, ['unregister', key]);
   }
 
   /**
@@ -271,11 +276,11 @@ async function update<Value>(
   key: unknown,
   change: (value: Value) => Value,
 ): Promise<Value | undefined> {
-  if (isTagged(await callServer(self, registry, ['whereis', key]), ERROR, 2)) throw notUnique('update a value');
+  if (isTagged(await callRegistry(self, registry, ['whereis', key]), ERROR, 2)) throw notUnique('update a value');
   const [entry] = await Registry.lookup(registry, key, { self });
   if (entry?.pid.equals(self.pid) !== true) return undefined;
   const value = change(entry.value as Value);
-  if (isTagged(await callServer(self, registry, ['update', key, value]), ERROR, 2)) throw tooDeep('updateValue');
+  if (isTagged(await callRegistry(self, registry, ['update', key, value]), ERROR, 2)) throw tooDeep('updateValue');
   return value;
 }
 
@@ -303,6 +308,6 @@ function read<T>(
     if (typeof registry !== 'string' && !isAtom(registry)) {
       throw new BadArgumentError('a registry is known by its name on this node');
     }
-    return (await callServer(self, registry, request)) as T;
+    return (await callRegistry(self, registry, request)) as T;
   });
 }

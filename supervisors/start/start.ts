@@ -20,6 +20,8 @@ const ACK: Atom = nameAtom('ack');
 const ALREADY_STARTED: Atom = nameAtom('already_started');
 /** The name was taken, and free again when asked who has it. */
 const NAME_REFUSED: Atom = nameAtom('name_refused');
+/** Who had a name may have ended before it is asked who that is. */
+const CLAIMS_MAX = 20;
 
 export interface StartOptions extends CallerOptions {
   /**
@@ -187,20 +189,22 @@ export function releaseName(self: Self, name: ServerName): unknown {
 
 /** Takes the name, or says who has it. */
 export async function claimName(self: Self, name: ServerName): Promise<StartResult | null> {
-  if (isKeptName(name)) {
-    let holder = await claimKept(self, name);
-    // who had it has ended just now
-    if (holder === undefined && 'global' in name) holder = await claimKept(self, name);
-    if (holder === null) return null;
-    return holder === undefined ? failedStart(NAME_REFUSED) : alreadyStarted(holder);
+  for (let left = CLAIMS_MAX; left > 0; left--) {
+    const holder = isKeptName(name) ? await claimKept(self, name) : claimLocal(self, name, left === 1);
+    if (holder !== undefined) return holder && alreadyStarted(holder);
   }
+  return failedStart(NAME_REFUSED);
+}
+
+/** As `claimKept`. */
+function claimLocal(self: Self, name: string | Atom, isLast: boolean): Pid | null | undefined {
   try {
     self.register(name);
     return null;
   } catch (error) {
     const holder = self.whereis(name);
-    if (holder === undefined) throw error;
-    return alreadyStarted(holder);
+    if (holder === undefined && isLast) throw error;
+    return holder;
   }
 }
 

@@ -246,3 +246,14 @@ test('of more lists than a member answers in time none is empty, and those that 
       assert.equal(await list(), 'key');
     }),
   ));
+
+test('who is not answered while others are asks again', (t) =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await PaxosKV.put('key', 1);
+      const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
+      const deaf = n1.quorate.node.spawn((self) => self.receive(() => false));
+      t.mock.method(AcceptorServer, 'call', (_: unknown, ...rest: unknown[]) => call(deaf, ...rest), { times: 1 });
+      assert.deepEqual(await Promise.all([PaxosKV.keys(), PaxosKV.keys()]), [['key'], ['key']]);
+    }),
+  ));

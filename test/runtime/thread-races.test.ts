@@ -66,8 +66,8 @@ test('a spawn outlives the isolated process that has asked for it, and then its 
     await until(async () => (await node.stats()).length === 3);
   }));
 
-for (const by of ['name', 'message'])
-  for (const place of [{ isolated: true }, { thread: 2 }])
+for (const by of ['name', 'message', 'spawn'])
+  for (const place of [{ isolated: true }, { thread: 2 }].slice(by === 'spawn' ? 1 : 0))
     test(`a thread that was busy takes a new one's process for alive: by ${by}, ${JSON.stringify(place)}`, () =>
       node.run(async (self) => {
         const path = join(folder, `${by}-${place.thread}`);
@@ -84,6 +84,7 @@ for (const by of ['name', 'message'])
         node.scheduler.outside.hurry(self.nodeAtom);
         writeFileSync(`${path}.go`, '');
         assert.equal(await self.receive(SOON), 'alive');
+        self.send(pid, late);
         await until(() => !self.isAlive(pid));
       }));
 
