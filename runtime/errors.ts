@@ -105,8 +105,3 @@ export function stringOf(thrown: unknown): string {
 export function messageOf(thrown: unknown): string {
   return stringOf(thrown instanceof Error ? thrown.message : thrown);
 }
-
-/** The buffer that it would go into has half of another message. */
-export function createNestedSendError(): BadArgumentError {
-  return new BadArgumentError('send: a getter or proxy sends while its own message is being sent: read it before that');
-}

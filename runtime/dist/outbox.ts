@@ -13,12 +13,18 @@ import { PART_BYTES } from '../codec/fragments.ts';
 import type { Fragment } from '../codec/fragments.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
-import { readControl, signalPayload, withoutContext, writeControl } from '../codec/control.ts';
+import {
+  encodeSignal,
+  readControl,
+  signalPayload,
+  withoutContext,
+  writeControl,
+  type EncodedMessage,
+} from '../codec/control.ts';
 import { PartQueue } from './part-queue.ts';
 import type { EncodedSignal, PartSink } from './part-queue.ts';
 import { isPid } from '../term/pid.ts';
 import type { Signal } from '../term/signal.ts';
-import { createNestedSendError } from '../errors.ts';
 import type { Env } from '../env.ts';
 import type { Connection } from '../transport/transport.ts';
 
@@ -68,7 +74,9 @@ export class Outbox {
   #writer = new TermWriter(BUFFER_BYTES);
   #scheduled = false;
   #closed = false;
+  /** The writer has half a frame: what runs now is a getter in its term, and what that sends goes behind it. */
   #isWriting = false;
+  readonly #nested: EncodedMessage[] = [];
   /** What waited in the socket when it was last looked at. */
   #behindBytes = 0;
   #waiters: Waiter[] = [];
@@ -86,10 +94,19 @@ export class Outbox {
   /** @throws `not_sendable`; nothing has been sent then. */
   send(signal: Signal): boolean {
     if (this.#closed) return true;
+    if (this.#isWriting) return this.#nested.push(encodeSignal(signal)) > 0;
+    try {
+      return this.#write(signal);
+    } finally {
+      if (this.#nested.length > 0)
+        for (const { control, payload } of this.#nested.splice(0)) this.sendEncoded(control, payload);
+    }
+  }
+
+  #write(signal: Signal): boolean {
     const writer = this.#writer;
     const start = writer.position;
     let controlEnd = 0;
-    if (this.#isWriting) throw createNestedSendError();
     this.#isWriting = true;
     try {
       this.#beginFrame();
@@ -142,6 +159,7 @@ export class Outbox {
   }
 
   flush(): void {
+    if (this.#isWriting) return;
     this.#scheduled = false;
     if (this.#closed) return;
     while (!this.#parts.idle && this.#hasWindow()) this.#parts.round(this.#sink);

@@ -20,8 +20,20 @@ const TEXT_BYTES_MAX = 1024;
 
 export type Batch = ArrayBuffer | Uint8Array | string;
 
-export function post(connection: { readonly port: MessagePort; writer: TermWriter }): void {
-  const { port, writer } = connection;
+export interface Outgoing {
+  readonly port: MessagePort;
+  writer: TermWriter;
+  /** The writer has half a record: what runs now is a getter in its term. */
+  isWriting: boolean;
+  /** What that has sent. Not null: the batch is to be posted after the record. */
+  nested: Uint8Array[] | null;
+}
+
+export function post(connection: Outgoing): void {
+  if (connection.isWriting) return void (connection.nested ??= []);
+  const { port, writer, nested } = connection;
+  if (nested !== null) for (const record of nested) writer.bytes(record);
+  connection.nested = null;
   const { position } = writer;
   if (position === 0) return;
   if (position > BATCH_BYTES_COPIED) {

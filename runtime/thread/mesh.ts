@@ -16,12 +16,12 @@ import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
 import type { Env } from '../env.ts';
 import { reportFault } from '../channels.ts';
-import { createNestedSendError, hasCode } from '../errors.ts';
+import { hasCode } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Atom } from '../term/atom.ts';
 import { senderNode, type Signal } from '../term/signal.ts';
-import { BATCH_BYTES_FIRST, BATCH_BYTES_MAX, bytesOf, post, type Batch } from './batches.ts';
+import { BATCH_BYTES_FIRST, BATCH_BYTES_MAX, bytesOf, post, type Batch, type Outgoing } from './batches.ts';
 import * as Kind from './record-kinds.ts';
 import {
   UNREADABLE,
@@ -60,9 +60,7 @@ export interface MeshEvents {
   readonly beforeBatch: (() => void) | undefined;
 }
 
-interface Connection {
-  readonly port: MessagePort;
-  writer: TermWriter;
+interface Connection extends Outgoing {
   /** Taken from the port, and not read yet. */
   taken: Batch | null;
   /** On the system thread: how many losses of each node that thread is still to hear of. */
@@ -87,7 +85,6 @@ export class Mesh {
     atoms: OWN_ATOMS,
   };
   #armed = false;
-  #isWriting = false;
 
   constructor(scheduler: Scheduler, endOfTurn: Env['endOfTurn'], events: MeshEvents, atomsMax?: number) {
     this.#scheduler = scheduler;
@@ -103,7 +100,14 @@ export class Mesh {
 
   attach(thread: number, port: MessagePort): void {
     this.detach(thread);
-    const connection: Connection = { port, writer: new TermWriter(BATCH_BYTES_FIRST), taken: null, unseen: new Map() };
+    const connection: Connection = {
+      port,
+      writer: new TermWriter(BATCH_BYTES_FIRST),
+      isWriting: false,
+      nested: null,
+      taken: null,
+      unseen: new Map(),
+    };
     this.#connections.set(thread, connection);
     port.on('message', (batch: Batch) => {
       connection.taken = batch;
@@ -225,22 +229,26 @@ export class Mesh {
   ): number {
     const connection = this.#connections.get(thread);
     if (connection === undefined) return 0;
+    if (connection.isWriting) {
+      const own = new TermWriter();
+      record(own, a, b, c);
+      (connection.nested ??= []).push(own.copy());
+      return own.position;
+    }
     const { writer } = connection;
     const before = writer.position;
-    if (this.#isWriting) throw createNestedSendError();
-    this.#isWriting = true;
+    connection.isWriting = true;
     try {
       record(writer, a, b, c);
+      return writer.position - before;
     } catch (error) {
       writer.position = before;
       throw error;
     } finally {
-      this.#isWriting = false;
+      connection.isWriting = false;
+      if (writer.position > BATCH_BYTES_MAX || connection.nested !== null) post(connection);
+      else if (before === 0) this.#arm(connection);
     }
-    const size = writer.position - before;
-    if (writer.position > BATCH_BYTES_MAX) post(connection);
-    else if (before === 0) this.#arm(connection);
-    return size;
   }
 
   #arm(connection: Connection): void {
@@ -251,7 +259,6 @@ export class Mesh {
   }
 
   readonly flush: () => void = () => {
-    if (this.#isWriting) return;
     this.#armed = false;
     for (const connection of this.#waiting) post(connection);
     this.#waiting.length = 0;

@@ -31,7 +31,8 @@ export interface StartOptions extends CallerOptions {
   readonly name?: ServerName;
   /**
    * How long init may take; then the process is killed and the start fails with `timeout`. Default: for ever. A thread
-   * or node that stands still is waited for besides, until it goes on or is lost: to spawn there, and to kill.
+   * or node that stands still is waited for besides, until it goes on or is lost: to spawn there, to kill, and
+   * for a `Registry`; that of who has the name, for a second.
    */
   readonly timeoutMs?: number;
   /** The scheduler thread to run on, or how to choose one; needs `static module`. Default: the caller's. */
