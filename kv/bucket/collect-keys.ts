@@ -25,6 +25,8 @@ import { runShielded } from '../server/gate.ts';
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;
 const VOTES_MS = 10_000;
+/** No member is waited for so long: a thread of this node has stood still, which says nothing of a quorum. */
+const STALLED_MS = PART_MS + 500;
 const SLOWEST_MS = 100;
 const AGAIN_MS_MIN = 5;
 const AGAIN_MS_MAX = 500;
@@ -32,7 +34,7 @@ const AGAIN_MS_MAX = 500;
 export interface Asker {
   /** He has given up: nobody is asked for him when his turn comes. */
   readonly signal?: AbortSignal | undefined;
-  /** He has to wait for other listings. */
+  /** He has to wait for other listings or, if he gives this, for a thread that stands still. */
   readonly onWait?: (() => void) | undefined;
 }
 
@@ -82,17 +84,17 @@ async function* streamCells(
   at: Scheduler,
   bucket: string,
   selector: Selector | null,
-  { signal, onWait }: Asker,
+  asker: Asker,
 ): AsyncGenerator<Cells | null> {
-  const layout = signal?.aborted === true ? null : await layoutOf(at, bucket);
+  const layout = await despiteStalls(at, asker, () => layoutOf(at, bucket), Boolean);
   if (layout === null) return yield null;
-  if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector, { signal, onWait });
+  if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector, asker);
   for (let partition = 0; partition < layout.partitions; partition++) {
     for (let from = 0; from < SHARDS;) {
-      const look = async (): Promise<Asked | null> =>
-        signal?.aborted === true ? null : askMembers(at, bucket, partition, selector, from);
+      const look = (): Promise<Asked | null> =>
+        despiteStalls(at, asker, () => askMembers(at, bucket, partition, selector, from), isByQuorum);
       const askPart = (isAgain: boolean): Promise<Told | null> =>
-        askQuorum(at, isAgain, () => lookInTurn(at, `${partition} of ${bucket}`, look, onWait, isByQuorum));
+        askQuorum(at, isAgain, () => lookInTurn(at, `${partition} of ${bucket}`, look, asker.onWait, isByQuorum));
       const told = await askPart(false);
       if (told === null) return yield null;
       const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart(true))?.newest ?? null);
@@ -101,6 +103,21 @@ async function* streamCells(
       from = told.next;
     }
   }
+}
+
+async function despiteStalls<T>(
+  { env }: Scheduler,
+  { signal, onWait }: Asker,
+  look: () => Promise<T | null>,
+  isAnswer: (seen: T | null) => boolean,
+): Promise<T | null> {
+  while (signal?.aborted !== true) {
+    const sinceMs = env.now();
+    const seen = await look();
+    if (isAnswer(seen) || onWait === undefined || env.now() - sinceMs < STALLED_MS) return seen;
+    onWait();
+  }
+  return null;
 }
 
 function isByQuorum(asked: Asked | null): boolean {

@@ -170,6 +170,7 @@ export function pushRun(writer: TermWriter, id: number, request: OperationReques
   const value = 'value' in request ? request.value : null;
   const lifetime = 'lifetime' in request ? request.lifetime : null;
   const guard = 'guard' in request ? request.guard : null;
+  const isForEver = timeoutMs > Number.MAX_SAFE_INTEGER;
   writeCount(writer, id);
   writer.u8(KINDS.indexOf(kind));
   writer.u8(
@@ -177,10 +178,10 @@ export function pushRun(writer: TermWriter, id: number, request: OperationReques
       (value !== null ? VALUE : 0) |
       (lifetime === 'kept' ? KEPT : lifetime !== null ? LIFETIME : 0) |
       (guard !== null ? GUARD : 0) |
-      (timeoutMs === Infinity ? FOR_EVER : 0),
+      (isForEver ? FOR_EVER : 0),
   );
   writeText(writer, key);
-  if (timeoutMs !== Infinity) writeCount(writer, Math.max(0, Math.ceil(timeoutMs)));
+  if (!isForEver) writeCount(writer, Math.max(0, Math.ceil(timeoutMs)));
   if (value !== null) writeText(writer, value);
   if (lifetime !== null && lifetime !== 'kept') writeLifetime(writer, lifetime);
   if (guard !== null) writeGuard(writer, guard);

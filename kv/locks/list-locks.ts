@@ -68,7 +68,11 @@ export async function listLocks(options: LockQueryOptions = {}): Promise<LockSta
   const listing = collectCells(at, LOCK_BUCKET, selector, asker).finally(() => (isBehindOthers = false));
   const cells = await within(listing, at.env, timeoutMs, options.signal).finally(() => over.abort());
   if (cells === null && isBehindOthers)
-    throw new StoreError('timeout', 'not-applied', `${of}: ${timeoutMs} ms went by behind other listings`);
+    throw new StoreError(
+      'timeout',
+      'not-applied',
+      `${of}: ${timeoutMs} ms went by behind other listings, or a busy thread`,
+    );
   if (cells === null) throw isBucketHere(at, LOCK_BUCKET) ? noQuorum(LOCK_BUCKET) : noBucket(LOCK_BUCKET);
   return [...cells].flatMap(([key, cell]) => {
     const tickets = ticketsOf(cell);

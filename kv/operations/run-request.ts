@@ -108,10 +108,10 @@ export async function runHere<T>(
     if (options.signal?.aborted === true) throw aborted('not-applied');
     if (wasHere && !isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
     const engine = engineHere(at, bucket, request.key);
-    if (engine === null && !wasHere) return null;
-    const settled =
-      engine && (await runOn(engine, at, { ...request, timeoutMs: deadline - env.now() }, options.signal));
-    if (settled === null || settled.kind === 'ended') {
+    // also after its restart, which may be on another thread
+    if (engine === null) return null;
+    const settled = await runOn(engine, at, { ...request, timeoutMs: deadline - env.now() }, options.signal);
+    if (settled.kind === 'ended') {
       await pauseBefore(deadline, RESTART_MS, env, options.signal, () => restarting(bucket));
       continue;
     }
