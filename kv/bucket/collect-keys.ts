@@ -25,8 +25,9 @@ import { runShielded } from '../server/gate.ts';
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;
 const VOTES_MS = 10_000;
-/** No member is waited for so long: a thread of this node has stood still, which says nothing of a quorum. */
+/** No other member is waited for so long: a thread of this node has stood still, which says nothing of a quorum. */
 const STALLED_MS = PART_MS + 500;
+const OWN_PART_MS = STALLED_MS + 100;
 const SLOWEST_MS = 100;
 const AGAIN_MS_MIN = 5;
 const AGAIN_MS_MAX = 500;
@@ -238,7 +239,8 @@ async function askMembers(
     const answer = await ask(at, async (self) => {
       if (view.isForeign !== true || selector?.kind !== 'key') {
         const wish = { kind: 'keys', selector, from, epoch: config.epoch } as const;
-        const part = await AcceptorServer.call(acceptor, wish, { self, timeoutMs: PART_MS });
+        const timeoutMs = name === self.node ? OWN_PART_MS : PART_MS;
+        const part = await AcceptorServer.call(acceptor, wish, { self, timeoutMs });
         if (part === null) idleCount += 1;
         return part;
       }

@@ -7,7 +7,8 @@ import { after, test } from 'node:test';
 import { startQuorate } from '../../kv/index.ts';
 import { freePort } from '../kit/ports.ts';
 
-const fixture = (name: string): string => new URL(`../fixtures/${name}.js`, import.meta.url).href;
+const RACING = new URL('../fixtures/racing.js', import.meta.url).href;
+const CHANGING = new URL('../fixtures/changing.js', import.meta.url).href;
 const stateDir = mkdtempSync(join(tmpdir(), 'quorate-'));
 const quorate = await startQuorate({
   name: 'a@127.0.0.1',
@@ -30,14 +31,14 @@ test('the largest number is a time like any other', { timeout: 30_000 }, async (
 });
 
 test('a list waits for the busy thread of a partition', async () => {
-  await node.spawn(fixture('racing'), 'holdFor', [6000], { thread: 2 });
+  await node.spawn(RACING, 'holdFor', [6000], { thread: 2 });
   assert.deepEqual(await kv.keys({ timeoutMs: 60_000 }), ['key']);
 });
 
 test('changes follow their partition to another thread', () =>
   node.run(async (self) => {
     const pids = await Promise.all(
-      [1, 2].map((thread) => self.spawn(fixture('changing'), 'keepChanging', [self.pid], { thread, link: true })),
+      [1, 2].map((thread) => self.spawn(CHANGING, 'keepChanging', [self.pid], { thread, link: true })),
     );
     for (const _ of pids) await self.receive();
     await new Promise<void>((resolve) => node.on('thread', (_, what) => what === 'lost' || resolve()).killThread(3));

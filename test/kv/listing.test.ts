@@ -247,13 +247,21 @@ test('of more lists than a member answers in time none is empty, and those that 
     }),
   ));
 
-test('who is not answered while others are asks again', (t) =>
-  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
-    n1.run(async () => {
-      await PaxosKV.put('key', 1);
-      const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
-      const deaf = n1.quorate.node.spawn((self) => self.receive(() => false));
-      t.mock.method(AcceptorServer, 'call', (_: unknown, ...rest: unknown[]) => call(deaf, ...rest), { times: 1 });
-      assert.deepEqual(await Promise.all([PaxosKV.keys(), PaxosKV.keys()]), [['key'], ['key']]);
-    }),
-  ));
+for (const [member, lists] of [
+  ['n1', 1],
+  ['n2', 2],
+] as const)
+  test(`who is not answered by his own member, or while others are, asks again: ${member}`, (t) =>
+    simulate({ nodes: 2 }, ({ nodes: [n1] }) =>
+      n1.run(async () => {
+        await PaxosKV.put('key', 1);
+        const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
+        const deaf = [n1.quorate.node.spawn((self) => self.receive(() => false))];
+        t.mock.method(AcceptorServer, 'call', (to: unknown, ...rest: unknown[]) =>
+          call(String(to).includes(`${member}@`) ? (deaf.pop() ?? to) : to, ...rest),
+        );
+        for (const keys of await Promise.all(Array.from({ length: lists }, () => PaxosKV.keys())))
+          assert.deepEqual(keys, ['key']);
+        assert.equal(deaf.length, 0);
+      }),
+    ));

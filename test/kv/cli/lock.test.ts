@@ -211,7 +211,10 @@ test(
 test('--wait is also the time for a quorum', { skip: unlessThorough }, async (context) => {
   const machine = await Machine.create(context);
   const start = (number: string): RunningCommand => machine.start(['node', number, '--no-repl']);
-  const nodes = ['1', '2'].map(start);
+  // the first serves as EPMD, which has to go on
+  const first = start('1');
+  await first.until(/is ready/);
+  const nodes = [first, start('2')];
   await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\]/)));
   nodes[1]?.child.kill('SIGSTOP');
   const ask = (...options: string[]): RunningCommand =>
