@@ -84,7 +84,7 @@ function storable(
     if (hasTooManyPatterns(encoded))
       return invalid(
         root,
-        `the ${root} has more regular expressions than are read back: store their sources as strings`,
+        `the ${root} has regular expressions that count for over 4,096 characters: store their sources as strings`,
       );
   }
   return { ok: true, value: encoded };

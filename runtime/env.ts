@@ -34,6 +34,8 @@ export interface Env {
   endOfTurn(fn: () => void): void;
   /** The folder of that path, for what must be there after a restart. Default: the real one. */
   readonly folder?: (path: string) => Folder;
+  /** Default: those of the machine. */
+  readonly processors?: number;
 }
 
 /**
@@ -78,6 +80,12 @@ export const realEnv: Env = {
 /** Resolves after about that many milliseconds; `unref` as for `setTimer`. */
 export function sleep(env: Env, delayMs: number, unref?: boolean): Promise<void> {
   return new Promise((resolve) => env.setTimer(delayMs, resolve, unref));
+}
+
+/** How long somebody else has to answer. In two halves: a standstill of this thread takes only one of them away. */
+export function setPatience(env: Env, delayMs: number, fn: () => void): TimerHandle {
+  let timer = env.setTimer(delayMs / 2, () => (timer = env.setTimer(delayMs / 2, fn)));
+  return { cancel: () => timer.cancel() };
 }
 
 /** Runs `fn` again and again, which costs less than a new timer each time. Does not keep the program alive. */

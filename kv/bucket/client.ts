@@ -40,6 +40,8 @@ interface Waiting {
   readonly settle: Settle;
   readonly isRead: boolean;
   readonly untilMs: number;
+  /** Of its grace. Not by the clock: if it was this thread that stood still, the outcome may be at the door. */
+  looksLeft: number;
 }
 
 /** Ends one operation; its outcome still comes. */
@@ -115,8 +117,8 @@ class StoreClient {
   run(request: OperationRequest, isCancellable: boolean, settle: Settle): number {
     const { env } = this.#scheduler;
     const id = ++this.#ids;
-    const untilMs = env.now() + request.timeoutMs + GRACE_MS;
-    this.#waiting.set(id, { settle, isRead: request.kind === 'get', untilMs });
+    const untilMs = env.now() + request.timeoutMs;
+    this.#waiting.set(id, { settle, isRead: request.kind === 'get', untilMs, looksLeft: GRACE_MS / LOOK_MS });
     pushRun(this.#writer, id, request, isCancellable);
     this.#armFlush();
     this.#look ??= env.setTimer(LOOK_MS, this.#onLook, true);
@@ -174,8 +176,8 @@ class StoreClient {
   readonly #onLook = (): void => {
     this.#look = null;
     const now = this.#scheduler.env.now();
-    for (const [id, { isRead, untilMs }] of this.#waiting) {
-      if (now >= untilMs) this.#settle(id, isRead ? NO_QUORUM : UNKNOWN);
+    for (const [id, waiting] of this.#waiting) {
+      if (now >= waiting.untilMs && waiting.looksLeft-- === 0) this.#settle(id, waiting.isRead ? NO_QUORUM : UNKNOWN);
     }
     if (this.#waiting.size > 0) this.#look = this.#scheduler.env.setTimer(LOOK_MS, this.#onLook, true);
   };

@@ -4,6 +4,7 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
+import { StoreError } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import { acceptorName, proposerName } from '../cluster/messages/view.ts';
@@ -28,6 +29,8 @@ const VOTES_MS = 10_000;
 /** No other member is waited for so long: a thread of this node has stood still, which says nothing of a quorum. */
 const STALLED_MS = PART_MS + 500;
 const OWN_PART_MS = STALLED_MS + 100;
+/** How long such a thread is waited for, for who has no limit of his own. */
+const STALLS_MS_MAX = 30_000;
 const SLOWEST_MS = 100;
 const AGAIN_MS_MIN = 5;
 const AGAIN_MS_MAX = 500;
@@ -35,7 +38,7 @@ const AGAIN_MS_MAX = 500;
 export interface Asker {
   /** He has given up: nobody is asked for him when his turn comes. */
   readonly signal?: AbortSignal | undefined;
-  /** He has to wait for other listings or, if he gives this, for a thread that stands still. */
+  /** He has to wait for other listings, or for a thread that stands still. Who gives this keeps the time himself. */
   readonly onWait?: (() => void) | undefined;
 }
 
@@ -112,11 +115,18 @@ async function despiteStalls<T>(
   look: () => Promise<T | null>,
   isAnswer: (seen: T | null) => boolean,
 ): Promise<T | null> {
+  const untilMs = env.now() + STALLS_MS_MAX;
   while (signal?.aborted !== true) {
     const sinceMs = env.now();
     const seen = await look();
-    if (isAnswer(seen) || onWait === undefined || env.now() - sinceMs < STALLED_MS) return seen;
-    onWait();
+    if (isAnswer(seen) || env.now() - sinceMs < STALLED_MS) return seen;
+    if (onWait !== undefined) onWait();
+    else if (sinceMs >= untilMs)
+      throw new StoreError(
+        'timeout',
+        'not-applied',
+        'no list in time: a thread of this node stands still, see health()',
+      );
   }
   return null;
 }

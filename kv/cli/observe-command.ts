@@ -41,7 +41,7 @@ async function bucketsOf({ node, name }: Asking): Promise<readonly BucketSpec[]>
   if (figures.ok) return figures.value.buckets.map(({ bucket, partitions }) => ({ bucket, partitions }));
   const why = {
     stranger: 'it is starting, or runs an older version of quorate',
-    late: 'its main thread is busy',
+    late: 'one of its threads is busy',
     gone: 'it is gone',
   };
   throw new CommandError(

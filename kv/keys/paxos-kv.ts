@@ -139,7 +139,8 @@ function node<D = never>(
  * The keys of a bucket, asked of all its members that vote; with `prefix` those that begin so, as for `watch`,
  * with `limit` so many at most. Empty also without a quorum or such a bucket, unless `strict`: the result says so.
  * Wrong options reject with `invalid_value`, and a list that is not whole within `timeoutMs`, if that is given, with
- * `timeout`; with `strict` these are the result. Of very many keys use `scan`.
+ * `timeout`, as does one that waits too long behind other listings or a busy thread; with `strict` these are the
+ * result. Of very many keys use `scan`.
  *
  * ```ts
  * const jobs = await PaxosKV.keys({ prefix: 'job ', limit: 100 });
@@ -197,7 +198,7 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
  * ```
  *
  * A key that is there all the time comes once; one that comes or goes meanwhile may be among them. Throws `no_quorum`
- * when too few members answer, `invalid_value`, and `aborted`.
+ * when too few members answer, `timeout` when a thread of this node stands still for 30 s, `invalid_value`, `aborted`.
  */
 function scan(options: ScanOptions = {}): AsyncGenerator<unknown, void> {
   const { bucket } = accepted('scan', readScanOptions(options));

@@ -9,7 +9,7 @@
  * Every function that writes takes `holding`, a lock under which it is done. It rejects with `fenced` when a later
  * holder of that lock has been there, with `lock_lost` when the lock is over already, and nothing is written then.
  */
-import { Anew, type ChangeFunction } from '../operations/apply-change.ts';
+import { Anew, AS_IT_IS, type ChangeFunction } from '../operations/apply-change.ts';
 import { changeRegister } from './cas-paxos.ts';
 import { StoreError, writeOnce } from '../errors.ts';
 import { fenced, type UnderLock } from '../operations/holding.ts';
@@ -108,7 +108,7 @@ async function compareAndSet(
   if (expected === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: expected is undefined`);
   // as they are now: the caller may change them while this waits
   const [before, after] = [expected, value].map((one) => one && decodeValue(accepted(of, encodeValue(one))));
-  const fn: ChangeFunction = (present) => (equalTerms(present, before) ? new Anew(after) : present);
+  const fn: ChangeFunction = (present) => (equalTerms(present, before) ? new Anew(after) : AS_IT_IS);
   const changed = await changeRegister(of, key, fn, options);
   return changed.kind === 'write' || equalTerms(decodeValue(changed.value), before);
 }

@@ -2,17 +2,19 @@
  * A holder hears of the loss of its lock when its thread gets to it. One with a thread of its own may be in a loop that
  * never ends: so somebody outside of that thread sees to its end, the lock server, or its stand-in when that is gone.
  */
+import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { nobodyOf, samePid, type Pid } from '../../runtime/term/pid.ts';
+import { givenBy, nobodyOf, samePid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple } from '../../runtime/term/tuple.ts';
 import { tellTrouble } from '../server/cast.ts';
 import { guard } from '../server/gate.ts';
 import { LOCK_STAND_IN, type AcquireCast } from './messages.ts';
+import { leastTakeoverMs, type LockTimes } from './times.ts';
 
 /** `{holding, Client, Server, IsHolding}` */
 const HOLDING: Atom = nameAtom('holding');
@@ -22,19 +24,24 @@ type Which = Pick<AcquireCast, 'pid' | 'id'>;
 /** Those whose locks are lost, while they have time to stop. */
 export class Losers {
   readonly #tickets: Set<string> = new Set();
+  /** By the pids of holders, who works for them on another thread: they may be too busy to end him. */
+  readonly wards: Map<string, Pid> = new Map();
 
   /** `onStopped` comes after `stopMs`, and not while an isolated thread may work under the lock. */
-  stop(server: Self, wish: AcquireCast, stopMs: number, onStopped: () => void): void {
+  stop(server: Self, wish: AcquireCast, times: LockTimes, onStopped: () => void): void {
     const { scheduler: at } = innerOf(server);
     const { client, pid } = wish;
-    const heard = at.outside.isIsolated(client) ? endIfDeaf(at, client, stopMs) : null;
+    const ward = this.wards.get(pid.key);
+    // a peer may have had a say in who that is: so not a process of the store
+    if (ward !== undefined) at.exit(nobodyOf(at), givenBy(SOMEBODY, ward), Exit.kill);
+    const heard = at.outside.isIsolated(client) ? endIfDeaf(at, client, times) : null;
     if (!samePid(pid, client)) this.#tickets.add(nameOf(wish));
     const onTime = (): void => {
       if (this.forget(wish) || (wish.isRole && !samePid(pid, client))) at.exit(nobodyOf(at), pid, Exit.kill);
       if (heard === null) onStopped();
       else void heard.then(onStopped);
     };
-    at.env.setTimer(stopMs, onTime, true);
+    at.env.setTimer(times.stopMs, onTime, true);
   }
 
   /** Who gave the lock up before he heard of the loss lives on; not a singleton's runner. False: it is none of them. */
@@ -48,8 +55,11 @@ function nameOf({ pid, id }: Which): string {
 }
 
 /** Resolves when the thread of that client has got to what was sent to it before, or is gone. */
-async function endIfDeaf(at: Scheduler, client: Pid, stopMs: number): Promise<void> {
+async function endIfDeaf(at: Scheduler, client: Pid, times: LockTimes): Promise<void> {
+  const { stopMs, takeoverMs } = times;
   const kill = (): void => {
+    // a kill has a grace of its own, which may be longer than it is until the next holder
+    if (at.outside.isAlive(client)) at.outside.enforceKill(client, (takeoverMs - leastTakeoverMs(times)) / 2);
     at.exit(nobodyOf(at), client, Exit.kill);
     tellTrouble(at, `an isolated process is killed: its lock is lost, and its thread was busy for ${stopMs} ms`);
   };
@@ -65,7 +75,7 @@ export function tellStandIn(at: Scheduler, client: Pid, server: Pid, isHolding: 
 }
 
 /** The process `LOCK_STAND_IN`. */
-export async function standInForLocks(self: Self, stopMs: number): Promise<never> {
+export async function standInForLocks(self: Self, times: LockTimes): Promise<never> {
   guard(self, 'who stands in for the locks');
   const { scheduler } = innerOf(self);
   const holders = new Map<string, readonly [client: Pid, server: Pid]>();
@@ -81,8 +91,7 @@ export async function standInForLocks(self: Self, stopMs: number): Promise<never
       const { key } = message.object as Pid;
       watched.delete(key);
       holders.delete(key);
-      for (const [client, server] of holders.values())
-        if (server.key === key) void endIfDeaf(scheduler, client, stopMs);
+      for (const [client, server] of holders.values()) if (server.key === key) void endIfDeaf(scheduler, client, times);
     }
   }
 }

@@ -65,7 +65,7 @@ export class Holds implements LockDesk, Beaters {
   readonly #self: Self;
   readonly #times: LockTimes;
   readonly #entries: Entries = new Entries();
-  readonly #losers: Losers = new Losers();
+  readonly losers: Losers = new Losers();
   readonly #room: WaitingRoom;
   readonly #queues: Queues;
   readonly #retries: Retries<Entry>;
@@ -117,7 +117,7 @@ export class Holds implements LockDesk, Beaters {
 
   /** Also for one that still waits. */
   release(which: { readonly pid: Pid; readonly id: number }): void {
-    this.#losers.forget(which);
+    this.losers.forget(which);
     const entry = this.#entries.get(which);
     if (entry !== undefined) return this.#end(entry);
     const wish = this.#room.remove(which);
@@ -242,7 +242,7 @@ export class Holds implements LockDesk, Beaters {
     }
     if (!isHeld) return;
     const keepMs = reason === 'silence' ? this.heartbeat.promisedMs() - this.#times.stopMs : 0;
-    this.#losers.stop(this.#self, entry.wish, this.#times.stopMs, () => this.#onStopped(entry, keepMs));
+    this.losers.stop(this.#self, entry.wish, this.#times, () => this.#onStopped(entry, keepMs));
   }
 
   #onStopped(entry: Entry, keepMs = 0): void {

@@ -79,6 +79,10 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
       case 'release':
         this.#holds.release(message);
         break;
+      case 'ward':
+        this.#watch(message.pid);
+        this.#holds.losers.wards.set(message.pid.key, message.ward);
+        break;
       case 'check':
         this.#holds.check(message.client);
         break;
@@ -103,6 +107,7 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
     if (isNoticeTerm(message)) return this.#holds.onNotice(readNotice(message));
     if (!isAnyDown(message)) return;
     const pid = message.object as Pid;
+    this.#holds.losers.wards.delete(pid.key);
     if (this.#watched.delete(pid.key)) this.#holds.onEnded(pid);
   }
 

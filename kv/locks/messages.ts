@@ -53,7 +53,14 @@ export interface CheckCast {
   readonly client: Pid;
 }
 
-export type LockCast = AcquireCast | ReleaseCast | CheckCast;
+/** `ward` is to be killed when `pid` loses its lock. */
+interface WardCast {
+  readonly kind: 'ward';
+  readonly pid: Pid;
+  readonly ward: Pid;
+}
+
+export type LockCast = AcquireCast | ReleaseCast | CheckCast | WardCast;
 
 const isManner: Shape = (value) => value === 'wait' || value === 'ifAvailable' || value === 'steal';
 
@@ -71,6 +78,7 @@ export const isLockCast: Shape = union({
   },
   release: { id: isCount, pid: isPid },
   check: { client: isPid },
+  ward: { pid: isPid, ward: isPid },
 });
 
 /** What happens to one that waits for a lock, or has it. */

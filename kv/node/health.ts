@@ -7,6 +7,7 @@ import type { Merging } from '../cluster/merging.ts';
 import { proposerName } from '../cluster/messages/view.ts';
 import type { BucketStatus, ClusterStatus, ConfigStatus } from '../cluster/status.ts';
 import type { BucketSpec } from './cluster-tree.ts';
+import type { StoreKeeper } from './store-keeper.ts';
 
 export interface Health {
   /** The node's part of the store runs or starts, and its thread has not stood still for 30 s. Else restart it. */
@@ -55,11 +56,15 @@ export function isServing(status: ClusterStatus, names: readonly string[]): bool
   return !isMerging(configuration) && buckets.every((bucket) => answers(bucket) && !isMerging(bucket));
 }
 
-/** Of the node's own buckets, those that are being started again. The proposer of the last partition comes last. */
-export function explainStopped(node: LocalNode, buckets: readonly BucketSpec[]): string[] {
-  return buckets
-    .filter(({ bucket, partitions = 1 }) => node.whereis(proposerName(bucket, partitions - 1)) === undefined)
-    .map(
-      ({ bucket }) => `bucket ${bucket} does not run on this node, and is being started: if that lasts, see the log`,
-    );
+/** Of the node's own buckets, those that are being started again, or stand still in part. */
+export function explainSilent(node: LocalNode, buckets: readonly BucketSpec[], store: StoreKeeper): string[] {
+  const explain = (bucket: string, partition: number): string | null => {
+    const proposer = node.whereis(proposerName(bucket, partition));
+    if (proposer !== undefined) return store.explainStuck(bucket, proposer);
+    return `bucket ${bucket} does not run on this node, and is being started: if that lasts, see the log`;
+  };
+  const all = buckets.flatMap(({ bucket, partitions: length = 1 }) =>
+    Array.from({ length }, (_, i) => explain(bucket, i)),
+  );
+  return [...new Set(all)].filter((text) => text !== null);
 }

@@ -8,6 +8,7 @@ import type { PartitionMetrics } from '../bucket/proposer/proposer-server.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { proposerName } from '../cluster/messages/view.ts';
 import { runShielded } from '../server/gate.ts';
+import type { StoreKeeper } from './store-keeper.ts';
 
 export interface BucketMetrics extends PartitionMetrics {
   readonly bucket: string;
@@ -38,9 +39,11 @@ export type Reader = 'scraper' | 'page';
 
 export class Meter {
   readonly #node: LocalNode;
+  readonly #store: StoreKeeper;
   readonly #untoldMs: Record<Reader, number[]> = { scraper: [], page: [] };
 
-  constructor(node: LocalNode) {
+  constructor(node: LocalNode, store: StoreKeeper) {
+    this.#store = store;
     this.#node = node;
   }
 
@@ -70,6 +73,7 @@ export class Meter {
     for (let partition = 0; ; partition++) {
       const proposer = this.#node.whereis(proposerName(bucket, partition));
       if (proposer === undefined) return asked;
+      if (this.#store.explainStuck(bucket, proposer) !== null) continue;
       const answer = runShielded(this.#node.scheduler, (self) => callServer(self, proposer, { kind: 'metrics' }));
       asked.push(
         answer.then(

@@ -41,7 +41,7 @@ import {
 import { explainForeign, startForeign } from './foreign-buckets.ts';
 import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
 import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
-import { explainStopped, isServing, isSettled, STARTING, type Health } from './health.ts';
+import { explainSilent, isServing, isSettled, STARTING, type Health } from './health.ts';
 import { serveHealth } from './health-server.ts';
 import { metricsText } from './metric-families.ts';
 import { Meter, type Metrics, type Reader } from './metrics.ts';
@@ -248,7 +248,7 @@ class RunningQuorate implements Quorate {
       this.#store.onStatus(status);
       this.#noteReady();
     });
-    this.#meter = new Meter(node);
+    this.#meter = new Meter(node, this.#store);
     this.#observatory = new Observatory(node, () => this.#measure('page'));
     this.#events.on('log', (level, text) => {
       writeLog(logger, level, text, { node: node.name });
@@ -329,8 +329,8 @@ class RunningQuorate implements Quorate {
 
   /** What no status tells. */
   #explainBuckets(): string[] {
-    const stopped = this.#trouble === null ? explainStopped(this.node, this.#tree.buckets) : [];
-    return [...stopped, ...explainForeign(this.node, this.#foreign)];
+    const silent = this.#trouble === null ? explainSilent(this.node, this.#tree.buckets, this.#store) : [];
+    return [...silent, ...explainForeign(this.node, this.#foreign)];
   }
 
   #noteReady(): void {

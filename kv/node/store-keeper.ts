@@ -10,7 +10,7 @@ import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import type { Say } from '../bucket/acceptor/kept-table.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import { defaultStateDir } from '../cluster/record/state-folder.ts';
@@ -25,7 +25,7 @@ import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } 
 import { HeldFolder } from './held-folder.ts';
 
 const AGAIN_MS = 1000;
-/** A system thread that stands still for so long answers no request; and for so long, it will hardly go on. */
+/** A thread that stands still for so long answers no request; and for so long, it will hardly go on. */
 const UNREADY_MS = 2000;
 const DEAD_MS = 30_000;
 /** A node that stops has half a minute for all of it. */
@@ -50,13 +50,15 @@ export class StoreKeeper {
   #isGettingOn = false;
   #wasAlone = true;
   #isStopping = false;
-  #stuck: { readonly sinceMs: number; readonly text: string } | null = null;
+  #isStopped = false;
+  readonly #stuck: Map<number, { readonly sinceMs: number; readonly by: Pid | undefined }> = new Map();
 
   constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, say: Say) {
     this.#node = node;
     this.#tree = tree;
     this.#parts = parts;
     this.#say = say;
+    node.afterStop(() => void (this.#isStopped = true));
     const { stateDir } = tree.options;
     const hasNone = stateDir === null || parts.storage !== undefined;
     this.#folder = hasNone ? null : new HeldFolder(node, stateDir ?? defaultStateDir(node.name));
@@ -69,21 +71,19 @@ export class StoreKeeper {
     if (node.systemThread !== 0) {
       this.#standIns = names.map((name) => spawnShut(node, standIn, { name }));
       if (locks !== null)
-        this.#standIns.push(spawnShut(node, (self) => standInForLocks(self, locks.stopMs), { name: LOCK_STAND_IN }));
+        this.#standIns.push(spawnShut(node, (self) => standInForLocks(self, locks), { name: LOCK_STAND_IN }));
     }
     await this.#startRoot(this.#tree);
     if (node.systemThread !== 0) this.#unsubscribe = subscribe(distChannel, this.#onDist);
     node.on('thread', (thread, what) => {
+      this.#stuck.delete(thread);
       if (thread !== node.systemThread) return;
-      this.#stuck = null;
       if (what === 'lost') this.#threadsLost += 1;
       else this.#starts = this.#starts.then(() => this.#startAgain());
     });
     node.on('longSchedule', ({ thread, ended, durationMs, pid }) => {
-      if (thread !== node.systemThread) return;
-      const who = pid === undefined ? '' : `; ${pid.toString()} holds it up`;
-      const text = `thread ${thread}, which has the store and the connections, stands still${who}`;
-      this.#stuck = ended ? null : { sinceMs: realEnv.now() - durationMs, text };
+      if (ended) this.#stuck.delete(thread);
+      else this.#stuck.set(thread, { sinceMs: realEnv.now() - durationMs, by: pid });
     });
   }
 
@@ -99,11 +99,19 @@ export class StoreKeeper {
   }
 
   get isLive(): boolean {
-    return (this.#ended === null || this.#isGettingOn) && this.#stuckFor(DEAD_MS) === null;
+    return !this.#isStopped && (this.#ended === null || this.#isGettingOn) && this.#stuckFor(DEAD_MS) === null;
   }
 
-  #stuckFor(ms: number): string | null {
-    return this.#stuck !== null && realEnv.now() - this.#stuck.sinceMs >= ms ? this.#stuck.text : null;
+  /** Why this proposer does not answer now. */
+  explainStuck(bucket: string, proposer: Pid): string | null {
+    return this.#stuckFor(UNREADY_MS, pidThread(proposer), `a part of bucket ${bucket}`);
+  }
+
+  #stuckFor(ms: number, thread = this.#node.systemThread, has = 'the store and the connections'): string | null {
+    const stuck = this.#stuck.get(thread);
+    if (stuck === undefined || realEnv.now() - stuck.sinceMs < ms) return null;
+    const who = stuck.by === undefined ? '' : `; ${stuck.by.toString()} holds it up`;
+    return `thread ${thread}, which has ${has}, stands still${who}`;
   }
 
   onStatus({ members, clients, clusterSize }: ClusterStatus): void {
@@ -149,7 +157,7 @@ export class StoreKeeper {
     const stuck = this.#stuckFor(STOP_STUCK_MS);
     if (stuck === null) return;
     this.#say('error', `${stuck}: it is ended, and this node stops without a hand-over`);
-    this.#stuck = null;
+    this.#stuck.delete(this.#node.systemThread);
     this.#node.killThread(this.#node.systemThread);
   }
 

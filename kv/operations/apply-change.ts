@@ -34,6 +34,9 @@ export class Anew {
   }
 }
 
+/** From a change of our own: nothing is written, whatever is there. */
+export const AS_IT_IS: unique symbol = Symbol('as it is');
+
 export function applyChange(change: ChangeFunction, cell: Cell | null): Applied {
   const isThere = cell !== null && cell.live;
   const before = isThere ? (cell.value as string) : null;
@@ -42,9 +45,10 @@ export function applyChange(change: ChangeFunction, cell: Cell | null): Applied 
   try {
     const given = decodeValue(before);
     const made = change(given);
+    if (made === AS_IT_IS) return { kind: 'keep', value: before };
     const next = made instanceof Anew ? made.value : made;
     if (next === null && !isThere) return { kind: 'keep', value: null };
-    const mayBeSame = isThere && (made === given || (cell.once && made === next));
+    const mayBeSame = isThere && (Object.is(made, given) || (cell.once && !(made instanceof Anew)));
     if (mayBeSame && isAsBefore(next, given, before)) return { kind: 'keep', value: before };
     if (isThere && cell.once) return { kind: 'refused', error: writeOnce(false) };
     return checkNext(next);
@@ -70,7 +74,7 @@ export function refusedBy(cell: Cell | null, guard: Guard | null): Applied {
 
 /** Also the very thing that was given may have been changed in place. */
 function isAsBefore(next: unknown, given: unknown, before: string | null): boolean {
-  if (typeof next !== 'object' || next === null) return next === given;
+  if (typeof next !== 'object' || next === null) return Object.is(next, given);
   const encoded = encodeValue(next);
   if (!encoded.ok) return false; // whoever stores what cannot be stored any more says why
   if (encoded.value === before) return true;

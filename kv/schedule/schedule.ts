@@ -221,8 +221,8 @@ function remove(name: string, options: Pick<ScheduleOptions, 'keptIn'> = {}): Pr
  * for (const { name, next, past } of await Schedule.list()) console.log(name, next, past.at(-1)?.outcome);
  * ```
  *
- * Rejects with `no_quorum` when fewer than a quorum of the members answer, and `no_bucket` where the node keeps no
- * locks.
+ * Rejects with `no_quorum` when fewer than a quorum of the members answer, `timeout` when a thread of this node stands
+ * still for 30 s, and `no_bucket` where the node keeps no locks.
  */
 async function list(): Promise<ScheduleStatus[]> {
   const at = presentScheduler();

@@ -141,6 +141,7 @@ export class Life {
       defer: (fn) => queueMicrotask(() => this.isOver || fn()),
       endOfTurn: (fn) => clockwork.endOfTurn(inContext(() => this.isOver || fn())),
       folder: (path) => this.#folder(path),
+      processors: 4,
     };
   }
 

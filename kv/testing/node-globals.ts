@@ -7,6 +7,7 @@
  * machine it would be gone, so nobody hears of them. One that runs would be ended by such a promise, which fails the
  * test.
  */
+import type { Abortable } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers';
 import promises from 'node:timers/promises';
@@ -17,18 +18,26 @@ import { presentEnv } from '../../runtime/node/default.ts';
 type Callback = (...args: unknown[]) => void;
 type Replace = (object: object, name: string, replacement: unknown) => void;
 
+/** Those whose number was asked for, from -2 down: above are Node's own, and what programs take for none. */
+const numbered: NodeTimer[] = [];
+
 /** Stands for what `setTimeout` returns. */
 class NodeTimer {
   readonly #env: Env;
   readonly #run: () => void;
   readonly #delayMs: number;
   #timer: TimerHandle;
+  #number: number | undefined;
 
   constructor(env: Env, run: () => void, delayMs: unknown) {
     this.#env = env;
     this.#run = run;
     this.#delayMs = Math.max(1, Number(delayMs) || 0);
     this.#timer = env.setTimer(this.#delayMs, this.#run);
+  }
+
+  [Symbol.toPrimitive](): number {
+    return (this.#number ??= -numbered.push(this) - 1);
   }
 
   ref(): this {
@@ -57,7 +66,6 @@ class NodeTimer {
 
 function replaceTimers(replace: Replace): void {
   const { setTimeout, setInterval, setImmediate } = globalThis;
-  const { setTimeout: sleep } = promises;
   const replacements: Record<string, unknown> = {
     setTimeout: (run: Callback, delayMs?: number, ...args: unknown[]) => {
       const env = presentEnv();
@@ -76,23 +84,46 @@ function replaceTimers(replace: Replace): void {
   };
   for (const name of ['clearTimeout', 'clearInterval', 'clearImmediate'] as const) {
     const clear = globalThis[name] as (timer: unknown) => void;
-    replacements[name] = (timer: unknown) => (timer instanceof NodeTimer ? void timer.close() : clear(timer));
+    replacements[name] = (given: unknown) => {
+      const timer = (typeof given !== 'object' && numbered[-Number(given) - 2]) || given;
+      return timer instanceof NodeTimer ? void timer.close() : clear(timer);
+    };
   }
-  const sleepOnNode = (delayMs?: number, value?: unknown, options: { signal?: AbortSignal } = {}): Promise<unknown> => {
-    const env = presentEnv();
-    return env === realEnv ? sleep(delayMs, value, options) : sleepIn(env, delayMs, value, options.signal);
-  };
-  Object.defineProperty(replacements['setTimeout'], promisify.custom, { value: sleepOnNode });
+  for (const name of ['setTimeout', 'setImmediate'] as const)
+    Object.defineProperty(replacements[name], promisify.custom, { value: promises[name] });
   for (const [name, replacement] of Object.entries(replacements)) {
     replace(globalThis, name, replacement);
     replace(timers, name, replacement);
   }
-  replace(promises, 'setTimeout', sleepOnNode);
 }
 
-function sleepIn(env: Env, delayMs: unknown, value: unknown, signal: AbortSignal | undefined): Promise<unknown> {
+/** Those of `node:timers/promises`. */
+function replacePromisedTimers(replace: Replace): void {
+  const onNodes = (object: object, name: string, simulated: (env: Env, ...args: never[]) => unknown): void => {
+    const real = Reflect.get(object, name) as Callback;
+    replace(object, name, (...args: never[]) => {
+      const env = presentEnv();
+      return env === realEnv ? real.apply(object, args) : simulated(env, ...args);
+    });
+  };
+  onNodes(promises, 'setTimeout', sleepIn);
+  onNodes(promises, 'setInterval', tickIn);
+  onNodes(promises, 'setImmediate', (env, value, options) => sleepIn(env, 0, value, options));
+  onNodes(promises.scheduler, 'wait', (env, delayMs, options) => sleepIn(env, delayMs, undefined, options));
+  onNodes(promises.scheduler, 'yield', (env) => sleepIn(env, 0));
+}
+
+/** As in Node, who was slow gets the ticks that he has missed. */
+async function* tickIn(env: Env, delayMs: unknown, value: unknown, options?: Abortable): AsyncGenerator {
+  for (let dueMs = env.now(); ;) {
+    dueMs += Number(delayMs) || 0;
+    yield await sleepIn(env, dueMs - env.now(), value, options);
+  }
+}
+
+function sleepIn(env: Env, delayMs: unknown, value?: unknown, { signal }: Abortable = {}): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    const timer = new NodeTimer(env, () => resolve(value), delayMs);
+    const timer = new NodeTimer(env, () => (signal?.removeEventListener('abort', abort), resolve(value)), delayMs);
     const abort = (): void => {
       timer.close();
       const error = new Error('The operation was aborted', { cause: signal?.reason });
@@ -117,6 +148,7 @@ function replaceClock(replace: Replace): void {
     get: (target, name) => (name === 'now' ? now : (Reflect.get(target, name) as unknown)),
   });
   replace(globalThis, 'Date', clock);
+  replace(Date.prototype, 'constructor', clock);
   replace(AbortSignal, 'timeout', (delayMs: number) => {
     const env = presentEnv();
     if (env === realEnv) return timeout.call(AbortSignal, delayMs);
@@ -151,12 +183,14 @@ export function replaceGlobals(onRejection: OnRejection): () => void {
       if (Reflect.get(object, name) === replacement) Reflect.set(object, name, former);
     });
   };
+  replacePromisedTimers(replace);
   replaceTimers(replace);
   replaceClock(replace);
   replaceEmit(replace, onRejection);
   syncBuiltinESMExports();
   return () => {
     for (const one of undo) one();
+    numbered.length = 0;
     syncBuiltinESMExports();
   };
 }

@@ -4,6 +4,7 @@
  */
 import type { Env } from '../../runtime/env.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { isThenable } from '../../runtime/process/context.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { QuorateOptions } from '../node/quorate-options.ts';
@@ -139,7 +140,7 @@ export class TestCluster {
 
   /**
    * Lets time run until `condition` is true, which is asked after everything that happens. Rejects with what it throws,
-   * and with `timeout`.
+   * with `timeout`, and with `badarg` when it gives a promise.
    *
    * ```ts
    * await cluster.until(() => sent.length === 3);
@@ -148,7 +149,15 @@ export class TestCluster {
   async until(condition: () => boolean, options: WithinOptions = {}): Promise<void> {
     if (typeof condition !== 'function')
       throw new BadArgumentError(`until: takes a function that says whether it is so, not ${typeof condition}`);
-    await this.#wait(condition, `until ${describeFunction(condition)}`, options);
+    const isSo = (): boolean => {
+      const said: unknown = condition();
+      if (!isThenable(said)) return Boolean(said);
+      said.then(undefined, () => undefined);
+      throw new BadArgumentError(
+        'until: the function must answer at once; else: while (!(await ...)) await cluster.advance(100)',
+      );
+    };
+    await this.#wait(isSo, `until ${describeFunction(condition)}`, options);
   }
 
   /**

@@ -1,5 +1,5 @@
 /** One node of a simulated cluster, as a test sees it. */
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { BadArgumentError, hasCode, QuorateError } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/index.ts';
 import type { Quorate } from '../node/quorate.ts';
 import { describeFunction, describeResult, shorten } from './story.ts';
@@ -47,7 +47,7 @@ export class TestNode {
   }
 
   /**
-   * Runs a function as the program of this node does: what it imports from the package (`PaxosKV`, `Paxtor`,
+   * Runs a function in a process of this node: what it imports from the package (`PaxosKV`, `Paxtor`,
    * `Schedule`, `GenServer`, `spawn`, ...) is that of the node. Time runs until it has returned. What it has started,
    * and the locks that it has not given back, stay until the node ends.
    *
@@ -71,7 +71,7 @@ export class TestNode {
         await new Promise(() => undefined);
       });
       process.catch((error: unknown) => {
-        const isGone = life?.isOver === true;
+        const isGone = life?.isOver === true || (quorate.node.isStopping && hasCode(error, 'exited'));
         reject(isGone ? new QuorateError('node_down', `${this.name} ended while it ran ${what}`) : (error as Error));
       });
     });

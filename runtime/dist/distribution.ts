@@ -229,6 +229,10 @@ class DistributionShell implements Distribution, SocketOwner {
     return socket;
   }
 
+  dialledTo(node: string): NodeSocket | undefined {
+    return this.#sockets.get(this.#nodeSet.nodes.get(node)?.dialled ?? 0);
+  }
+
   onSpoke(socket: NodeSocket): void {
     this.#step({ kind: 'spoke', node: socket.node as string, socket: socket.id });
   }

@@ -13,7 +13,7 @@ import {
 import type { EpmdName, EpmdRegistration, EpmdRequest } from './epmd-messages.ts';
 import { joinBytes } from './byte-fields.ts';
 import type { Address, Connection, Transport } from '../transport/transport.ts';
-import type { Env } from '../env.ts';
+import { setPatience, type Env } from '../env.ts';
 
 export const EPMD_TIMEOUT_MS = 3_000;
 /** Longer answers (a list of thousands of nodes) are cut here. */
@@ -69,7 +69,7 @@ export function askRegister(ask: EpmdAsk, name: string, port: number, hidden: bo
     onDrain: () => undefined,
     onClose: unreachable,
   });
-  const timer = ask.env.setTimer(EPMD_TIMEOUT_MS, () => {
+  const timer = setPatience(ask.env, EPMD_TIMEOUT_MS, () => {
     connection.destroy();
     unreachable('timeout');
   });
@@ -127,7 +127,7 @@ export function askOnce(ask: EpmdAsk, request: EpmdRequest): Promise<Uint8Array>
       resolve(Buffer.concat(parts));
     },
   });
-  const timer = ask.env.setTimer(EPMD_TIMEOUT_MS, () => {
+  const timer = setPatience(ask.env, EPMD_TIMEOUT_MS, () => {
     fail('timeout');
     connection.destroy();
   });

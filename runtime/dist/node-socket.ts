@@ -12,8 +12,8 @@ import { joinBytes, withLength } from './byte-fields.ts';
 import { decideAcceptor, startAcceptor, startDialler, stepAcceptor, stepDialler } from './handshake.ts';
 import type { AcceptorState, DiallerState, HandshakeEffect, HandshakeLocal, HandshakePeer } from './handshake.ts';
 import { NONCE_BYTES } from './handshake-messages.ts';
-import type { Verdict } from './node-set.ts';
-import type { Env, TimerHandle } from '../env.ts';
+import { INBOUND_PATIENCE_MS, type Verdict } from './node-set.ts';
+import { setPatience, type Env, type TimerHandle } from '../env.ts';
 import { describeValue } from '../term/describe-value.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from '../transport/transport.ts';
 
@@ -32,6 +32,8 @@ export interface SocketOwner {
   readonly frameBytesMax: number;
   /** Of the length before a handshake message. */
   readonly handshakeLengthBytes: 2 | 4;
+  /** Our own attempt to reach that node, while it is under way. */
+  dialledTo(node: string): NodeSocket | undefined;
   onSpoke(socket: NodeSocket): void;
   /** Inbound: it says to be `socket.node`. `socket.decide` follows. */
   onClaimed(socket: NodeSocket): void;
@@ -73,6 +75,7 @@ export class NodeSocket implements ConnectionEvents {
   #state: SocketState;
   #timer: TimerHandle | null = null;
   #ended = false;
+  #hasWaited = false;
 
   /** @param node the node to dial, or null for an accepted connection. */
   constructor(id: number, node: string | null, owner: SocketOwner) {
@@ -151,8 +154,7 @@ export class NodeSocket implements ConnectionEvents {
   }
 
   onClose(reason: CloseReason, error: QuorateError | null = null): void {
-    const awaitsAck = this.#state.side === 'dialler' && this.#state.handshake.phase === 'ack';
-    if (awaitsAck && reason !== 'timeout' && error === null) {
+    if (this.#awaitsAck && reason !== 'timeout' && error === null) {
       this.fail('bad_cookie', this.#error('bad_cookie', 'it does not take our proof of the cookie'));
     } else this.#end(reason, error);
     this.#owner.onGone(this);
@@ -190,7 +192,31 @@ export class NodeSocket implements ConnectionEvents {
     else this.#close();
   }
 
+  get #awaitsAck(): boolean {
+    return this.#state.side === 'dialler' && this.#state.handshake.phase === 'ack';
+  }
+
+  /**
+   * Of proofs that cross, each side would take the other's, and drop the socket that the other has just taken. So the
+   * greater name waits for the answer to its own; not for long, as it may have dialled a stranger.
+   */
+  #waitsForOwn(body: Uint8Array): boolean {
+    if (this.#hasWaited || this.#state.side !== 'acceptor' || this.#state.handshake.phase !== 'reply') return false;
+    const { name } = this.#state.handshake.claim;
+    const own = this.#owner.dialledTo(name);
+    if (own === undefined || !own.#awaitsAck || name > this.#local.name) return false;
+    const proof = Uint8Array.from(body);
+    this.#hasWaited = true;
+    this.#timer?.cancel();
+    this.#timer = setPatience(this.#owner.env, INBOUND_PATIENCE_MS, () => {
+      if (own.proved) this.fail('outdone', null);
+      else this.onBytes(withLength(proof, this.#owner.handshakeLengthBytes));
+    });
+    return true;
+  }
+
   #takeMessage(body: Uint8Array): void {
+    if (this.#waitsForOwn(body)) return;
     if (this.#state.side === 'dialler') {
       const step = stepDialler(this.#state.handshake, body, this.#local, this.node ?? '', this.#challenge);
       this.#state = { side: 'dialler', handshake: step.state };
@@ -236,7 +262,7 @@ export class NodeSocket implements ConnectionEvents {
   /** Something whole came: the set-up timer starts anew. */
   #progress(): void {
     this.#timer?.cancel();
-    this.#timer = this.#owner.env.setTimer(SETUP_TIMEOUT_MS, () => {
+    this.#timer = setPatience(this.#owner.env, SETUP_TIMEOUT_MS, () => {
       this.#connection?.destroy();
       this.#end('setup_timeout', null);
     });

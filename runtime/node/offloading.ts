@@ -111,7 +111,7 @@ export function createHost(threads: Threads | null, offloading: Offloading): Thr
       if (threads === null) throw createNoThreadsError('spawn with isolated: true');
       return threads.isolate(memoryLimitMb);
     },
-    enforceKill: (pid) => threads?.enforceKill(pid),
+    enforceKill: (pid, withinMs) => threads?.enforceKill(pid, withinMs),
     offload: (work, signal) => offloading.run(work, signal),
   };
 }

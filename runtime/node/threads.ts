@@ -201,7 +201,7 @@ export class Threads {
     return thread;
   }
 
-  enforceKill(pid: Pid): void {
+  enforceKill(pid: Pid, withinMs: number = Infinity): void {
     const own = this.#own;
     const thread = pidThread(pid);
     const pool = this.#pools.get(thread);
@@ -210,7 +210,7 @@ export class Threads {
     const kill = (): void => {
       if (this.#pools.get(thread) === pool) pool.kill(thread);
     };
-    env.setTimer(KILL_GRACE_MS, () => {
+    env.setTimer(Math.min(withinMs, KILL_GRACE_MS), () => {
       if (own.isAlive(pid)) return kill();
       // A message that came with the kill may have set its code going: then the thread says nothing any more, not even
       // that it ended.

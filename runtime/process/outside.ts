@@ -30,6 +30,8 @@ export interface Outside {
   isAlive(pid: Pid): boolean;
   /** Whether a process of this node is on the thread of an isolated one. */
   isIsolated(pid: Pid): boolean;
+  /** Of such a one that was sent `kill`: unless it has ended within that time, its thread is terminated. */
+  enforceKill(pid: Pid, withinMs: number): void;
   /**
    * About a process of another thread, after everything that this thread has sent to it; undefined when it is not
    * alive.
@@ -88,6 +90,7 @@ export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () 
     drained: () => Promise.resolve(),
     isAlive: () => false,
     isIsolated: () => false,
+    enforceKill: () => undefined,
     processInfo: () => Promise.resolve(undefined),
     reserveNames: () => Promise.resolve([]),
     disconnect: () => Promise.resolve(false),

@@ -20,6 +20,8 @@ export class Timer {
 
 /** Milliseconds without a timer that are kept at least: looking for them has to be worth it. */
 const EMPTY_SLOTS = 1024;
+/** An idle thread is woken sooner. */
+const LATE_MS = 5;
 
 export class TimerQueue {
   readonly #env: Env;
@@ -81,13 +83,17 @@ export class TimerQueue {
     this.#armed?.cancel();
     this.#armedFor = at;
     const delayMs = Math.min(TIMER_DELAY_MAX_MS, Math.max(0, at - this.#env.now()));
-    this.#armed = this.#env.setTimer(delayMs, () => this.#run());
+    this.#armed = this.#env.setTimer(delayMs, () => {
+      const now = this.#env.now();
+      // Node rings before it reads: an answer that came in time, while this thread was busy, would lose to its timeout
+      if (now - at > LATE_MS) this.#env.yieldTurn(() => this.#run(now));
+      else this.#run(now);
+    });
   }
 
-  #run(): void {
+  #run(now: number): void {
     this.#armed = null;
     this.#armedFor = Infinity;
-    const now = this.#env.now();
     while (this.#heap.length > 0 && (this.#heap[0] as number) <= now) {
       const at = this.#pop();
       const slot = this.#slots.get(at) as Timer;

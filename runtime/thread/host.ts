@@ -13,7 +13,7 @@ export interface ThreadHost {
    * Somebody has sent `kill` to a process of an isolated thread: if it does not end by itself in no time, its thread is
    * terminated.
    */
-  enforceKill(pid: Pid): void;
+  enforceKill(pid: Pid, withinMs?: number): void;
   /** @throws (rejects) `aborted`, `thread_ended` */
   offload(work: OffloadWork, signal: AbortSignal): Promise<OffloadAnswer>;
 }

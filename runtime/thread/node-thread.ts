@@ -140,7 +140,7 @@ export class NodeThread implements Outside {
   toThread(thread: number, signal: Signal): void {
     const doomed = this.#doomedBy(thread, signal);
     if (!this.mesh.sendSignal(thread, signal)) answerForDead(this.scheduler, signal);
-    else if (doomed !== null && 'reason' in signal && signal.reason === Exit.kill) this.#enforceKill(doomed);
+    else if (doomed !== null && 'reason' in signal && signal.reason === Exit.kill) this.enforceKill(doomed);
   }
 
   /** The isolated process that an exit is for. Not one that has ended: its thread may be another's by now. */
@@ -252,10 +252,10 @@ export class NodeThread implements Outside {
     return placement === 'roundRobin' ? this.#placer.roundRobin() : this.#placer.leastLoaded();
   }
 
-  #enforceKill(pid: Pid): void {
+  enforceKill(pid: Pid, withinMs?: number): void {
     const { host } = this.#options;
-    if (host !== undefined) host.enforceKill(pid);
-    else void this.#ask(0, ask('enforceKill', pid));
+    if (host !== undefined) host.enforceKill(pid, withinMs);
+    else void this.#ask(0, ask('enforceKill', pid, withinMs));
   }
 
   async isolate(memoryLimitMb: number | undefined): Promise<number> {
@@ -305,7 +305,7 @@ export class NodeThread implements Outside {
     if (thread !== 0) this.farRelations.onIncoming(thread, origin.node, pending.signal);
     if (doomed !== null && 'reason' in pending.signal) {
       const reason = payload ? new TermReader(payload, 0, payload.length, decode).term() : pending.signal.reason;
-      if (reason === Exit.kill) this.#enforceKill(doomed);
+      if (reason === Exit.kill) this.enforceKill(doomed);
     }
   }
 
@@ -349,7 +349,7 @@ export class NodeThread implements Outside {
       connecting: () => this.network?.connecting() ?? [],
       reserveNames: (names) => this.network?.reserveNames(names) ?? [],
       isolate: (memoryLimitMb) => this.isolate(memoryLimitMb).catch(toPlainError),
-      enforceKill: (pid) => this.#options.host?.enforceKill(pid),
+      enforceKill: (pid, withinMs) => this.#options.host?.enforceKill(pid, withinMs),
       explain: (ref, error) => this.scheduler.spawner.explainRefusal(ref, error as PlainError),
       offload: (id, work) => this.#offloaded.run(this.#options.host, id, work as OffloadWork),
       abort: (id) => this.#offloaded.abort(id),

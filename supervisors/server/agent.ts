@@ -51,6 +51,8 @@ export type AgentFunction<State, Result> = ((state: State) => MaybePromise<Resul
 const GET: Atom = nameAtom('get');
 const UPDATE: Atom = nameAtom('update');
 const GET_AND_UPDATE: Atom = nameAtom('get_and_update');
+/** The answer to a function that stayed behind: who asks by a name may not know that the agent is elsewhere. */
+const ELSEWHERE: Atom = nameAtom('$agent_elsewhere');
 
 type AnyFunction = (state: unknown) => unknown;
 
@@ -67,15 +69,30 @@ class AgentServer extends GenServer<unknown, Call<unknown, unknown>, unknown, un
     if (!isTagged(request, GET, 2) && !isTagged(request, UPDATE, 2) && !isTagged(request, GET_AND_UPDATE, 2)) {
       throw new BadArgumentError('an agent takes get, update and get_and_update');
     }
+    if (stayedBehind(request[1])) return Next.reply(ELSEWHERE, state);
     const result = applyTo(this.self, request[1], state);
     const finish = (value: unknown): CallResult<unknown, unknown> => replyOf(request[0], value, state);
     return isThenable(result) ? Promise.resolve(result).then(finish) : finish(result);
   }
 
   override handleCast(message: unknown, state: unknown): MaybePromise<CastResult<unknown>> {
+    if (stayedBehind(message)) {
+      this.self.spawn(refuseFunction); // nobody waits for an answer: this crash is in the log
+      return Next.noreply(state);
+    }
     const result = applyTo(this.self, message, state);
     return isThenable(result) ? Promise.resolve(result).then((value) => Next.noreply(value)) : Next.noreply(result);
   }
+}
+
+function stayedBehind(sent: unknown): boolean {
+  return (sent instanceof NodeLocal ? sent.value : sent) === undefined;
+}
+
+function refuseFunction(): never {
+  throw new BadArgumentError(
+    'a function cannot be sent to an agent on another thread or node: give { module, exported, args }',
+  );
 }
 
 function replyOf(what: unknown, value: unknown, state: unknown): CallResult<unknown, unknown> {
@@ -91,11 +108,7 @@ function applyTo(self: Self, sent: unknown, state: unknown): unknown {
   const given = isOwn ? sent.value : sent;
   if (typeof given === 'function') return (given as AnyFunction)(state);
   const { module, exported, args = [] } = (given ?? {}) as Partial<ModuleStart>;
-  if (typeof module !== 'string' || typeof exported !== 'string') {
-    throw new BadArgumentError(
-      'a function was sent to an agent on another thread or node: give { module, exported, args }',
-    );
-  }
+  if (typeof module !== 'string' || typeof exported !== 'string') refuseFunction();
   if (isOwn) return loadFunction(self, { module, exported }, 'agent').then((fn) => fn(state, ...args));
   const registered = innerOf(self).scheduler.spawner.registered(module, exported);
   if (registered !== undefined) {
@@ -237,9 +250,13 @@ function startAgent<State>(
   options: StartOptions | undefined,
   link: boolean,
 ): Promise<AgentPid<State>> {
-  return inProcess(options, 'Agent.start', START_OPTIONS, async (self, outside) =>
-    pidOf('Agent', await startClass(self, AgentServer, create, options, link && !outside)),
-  ) as Promise<AgentPid<State>>;
+  return inProcess(options, 'Agent.start', START_OPTIONS, async (self, outside) => {
+    if ((options?.thread ?? 'caller') !== 'caller')
+      throw new BadArgumentError(
+        'Agent.start: takes no thread, as its function cannot travel: start it from a process there',
+      );
+    return pidOf('Agent', await startClass(self, AgentServer, create, options, link && !outside));
+  }) as Promise<AgentPid<State>>;
 }
 
 function ask(
@@ -248,9 +265,10 @@ function ask(
   fn: AgentFunction<never, unknown>,
   options: CallOptions | undefined,
 ): Promise<unknown> {
-  return inProcess(options, 'Agent', CALL_OPTIONS, async (self) =>
-    callServer(self, agent, tuple2(what, packFunction(self, agent, fn)), options?.timeoutMs),
-  );
+  return inProcess(options, 'Agent', CALL_OPTIONS, async (self) => {
+    const reply = await callServer(self, agent, tuple2(what, packFunction(self, agent, fn)), options?.timeoutMs);
+    return reply === ELSEWHERE ? refuseFunction() : reply;
+  });
 }
 
 function packFunction(self: Self, agent: ServerRef, fn: AgentFunction<never, unknown>): NodeLocal {
@@ -261,8 +279,5 @@ function packFunction(self: Self, agent: ServerRef, fn: AgentFunction<never, unk
   const target = resolveServer(self, agent);
   // the call asks again, and tells of a registry that fails
   if (target instanceof Promise) target.catch(() => undefined);
-  if (target instanceof Promise || placeOfTarget(self, target) === 'thread') return new NodeLocal(fn);
-  throw new BadArgumentError(
-    'a function cannot be sent to an agent on another thread or node: give { module, exported, args }',
-  );
+  return target instanceof Promise || placeOfTarget(self, target) === 'thread' ? new NodeLocal(fn) : refuseFunction();
 }

@@ -248,11 +248,12 @@ export class StateMachineProcess implements ServerCallbacks {
   #enter(oldState: unknown): MaybeLater<Outcome | null> {
     const { onEnter } = this.#machine;
     if (onEnter === null) return null;
-    return this.#repeat(REPEAT, () => {
+    const enter = (): MaybeLater<Outcome | null | typeof REPEAT> => {
       assertAlive(this.#self);
       const step = settle(() => onEnter(oldState, this.#state, this.#data));
       return this.#then(step, (found) => this.#applyEnter(found));
-    });
+    };
+    return this.#repeat(REPEAT, () => givingWay(this.#self, enter));
   }
 
   #applyEnter(step: unknown): Outcome | null | typeof REPEAT {

@@ -108,7 +108,7 @@ export class Step<Kind extends StepKind = StepKind, State = unknown, Data = unkn
     this.state = state;
     this.data = data;
     this.reason = reason;
-    this.actions = actions;
+    this.actions = Array.isArray(actions) ? actions : [actions as never]; // one alone, as OTP allows
     this.hasData = hasData;
   }
 }

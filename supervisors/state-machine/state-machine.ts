@@ -155,5 +155,5 @@ export class GenStateMachine<
 }
 
 function notImplemented(machine: object, callback: string): Error {
-  return new ProcessError([machine.constructor.name, callback]);
+  return new ProcessError(`${machine.constructor.name} has no ${callback}`);
 }

@@ -34,7 +34,7 @@ export async function runWaitingTask(self: Self, owner: Pid, fn: (self: Self) =>
 export function startPlacedTask(self: Self, start: ModuleStart, options: PlacedSpawnOptions): Promise<Pid> {
   assertOwn(start, 'task');
   const { module, exported, args = [] } = start;
-  return self.spawn(import.meta.url, 'runPlacedTask', [module, exported, args, self.pid], options);
+  return self.spawn(import.meta.url, 'runPlacedTask', [{ module, exported, args }, self.pid], options);
 }
 
 /**
@@ -42,13 +42,8 @@ export function startPlacedTask(self: Self, start: ModuleStart, options: PlacedS
  *
  * @public
  */
-export async function runPlacedTask(
-  self: Self,
-  module: string,
-  exported: string,
-  args: readonly unknown[],
-  owner: Pid,
-): Promise<void> {
-  const fn = await loadFunction(self, { module, exported }, 'task');
-  await runWaitingTask(self, owner, (own) => fn(own, ...args));
+export function runPlacedTask(self: Self, start: ModuleStart, owner: Pid | null): Promise<unknown> {
+  // loaded when the owner watches, who else would hear only `noproc` of a failure
+  const run = async (): Promise<unknown> => (await loadFunction(self, start, 'task'))(self, ...(start.args ?? []));
+  return owner === null ? run() : runWaitingTask(self, owner, run);
 }

@@ -5,7 +5,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { Fifo } from '../../runtime/fifo.ts';
-import { scheduler } from '../../runtime/node/default.ts';
+import { presentEnv, scheduler } from '../../runtime/node/default.ts';
 import { currentSelf, isThenable } from '../../runtime/process/context.ts';
 import { createDeadError } from '../../runtime/process/exit.ts';
 import { isDown } from '../../runtime/process/message.ts';
@@ -120,7 +120,8 @@ class Stream<Item, Result> {
     start: StartTask<Result>,
     options: RunOptions,
   ) {
-    const { maxConcurrency = availableParallelism(), ordered = true, timeoutMs = STREAM_TIMEOUT_MS } = options;
+    const processors = presentEnv().processors ?? availableParallelism();
+    const { maxConcurrency = processors, ordered = true, timeoutMs = STREAM_TIMEOUT_MS } = options;
     if (!(maxConcurrency >= 1)) {
       throw new BadArgumentError(`Task.asyncStream: maxConcurrency must be at least 1, not ${maxConcurrency}`);
     }

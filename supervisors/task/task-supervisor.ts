@@ -19,8 +19,8 @@ import type { ChildSpec, Shutdown } from '../start/child-spec.ts';
 import { DynamicSupervisor } from '../supervisor/dynamic-supervisor.ts';
 import { SupervisorError } from '../errors.ts';
 import type { MaybePromise, ServerRef } from '../server/gen-server-types.ts';
-import { assertOwn, loadFunction, type ModuleStart } from '../start/load.ts';
-import { runWaitingTask } from './task-process.ts';
+import { assertOwn, type ModuleStart } from '../start/load.ts';
+import { runPlacedTask, runWaitingTask } from './task-process.ts';
 import { STREAM, type StreamOptions, streamTasks } from './task-stream.ts';
 import type { TaskFunction, TaskOutcome } from './task-result.ts';
 import { awaitable, type Task } from './task.ts';
@@ -181,10 +181,5 @@ async function startChildTask(
  * @public
  */
 export function startLinkedTask(self: Self, start: ModuleStart, owner: Pid | null): Pid {
-  return self.spawnLink(async (own) => {
-    const fn = await loadFunction(own, start, 'task');
-    const run = (task: Self): unknown => fn(task, ...(start.args ?? []));
-    if (owner === null) await run(own);
-    else await runWaitingTask(own, owner, run);
-  });
+  return self.spawnLink((own) => runPlacedTask(own, start, owner));
 }

@@ -1,11 +1,15 @@
 /** Operations whose proposer is on another thread, moves there, or stands still. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { after, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { startQuorate } from '../../kv/index.ts';
+import { holdFor } from '../fixtures/racing.ts';
 import { freePort } from '../kit/ports.ts';
+import { until } from '../kit/wait.ts';
 
 const RACING = new URL('../fixtures/racing.js', import.meta.url).href;
 const CHANGING = new URL('../fixtures/changing.js', import.meta.url).href;
@@ -32,8 +36,29 @@ test('the largest number is a time like any other', { timeout: 30_000 }, async (
 
 test('a list waits for the busy thread of a partition', async () => {
   await node.spawn(RACING, 'holdFor', [6000], { thread: 2 });
-  assert.deepEqual(await kv.keys({ timeoutMs: 60_000 }), ['key']);
+  const scanned = async (): Promise<unknown> => (await Readable.from(kv.scan()).toArray()) as unknown;
+  assert.deepEqual(await Promise.all([kv.keys({ timeoutMs: 60_000 }), scanned()]), [['key'], ['key']]);
 });
+
+test('a node with a partition that stands still is not ready, says why, and has figures of the others', async (t) => {
+  const path = join(stateDir, 'thread');
+  const goOn = (): void => writeFileSync(`${path}.go`, '');
+  t.after(goOn);
+  await node.spawn(RACING, 'holdThread', [path], { thread: 2 });
+  await until(() => !quorate.health().ready);
+  assert.match(quorate.health().waits.join(), /thread 2, which has a part of bucket PaxosKV, stands still/);
+  assert.ok((await quorate.metrics()).buckets.some(({ bucket }) => bucket === 'PaxosKV'));
+  goOn();
+  await until(() => quorate.health().ready);
+});
+
+test('a caller who was busy for longer than his limit has the outcome that came meanwhile', () =>
+  node.run(async (self) => {
+    const put = kv.put('while busy', 1, { timeoutMs: 2000 });
+    await setImmediate();
+    holdFor(self, 3500);
+    assert.deepEqual(await put, { ok: true, value: 1 });
+  }));
 
 test('changes follow their partition to another thread', () =>
   node.run(async (self) => {
@@ -45,3 +70,10 @@ test('changes follow their partition to another thread', () =>
     for (const pid of pids) self.send(pid, 'stop');
     for (const _ of pids) assert.equal(await self.receive({ timeoutMs: 30_000 }), 'ended');
   }));
+
+test('a node is live while it stops, and not afterwards', async () => {
+  const stopped = quorate.stop();
+  assert.equal(quorate.health().live, true);
+  await stopped;
+  assert.equal(quorate.health().live, false);
+});

@@ -5,7 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Paxtor, startQuorate, type Hold, type Quorate } from '../../kv/index.ts';
+import { lockKeyOf } from '../../kv/singletons/messages.ts';
 import { isDown, type Pid, type Self } from '../../runtime/index.ts';
+import { Threads } from '../../runtime/node/threads.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import { GenServer, Next, type CastResult, type InitResult } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
@@ -14,12 +16,12 @@ import { standStill, waitsForEver } from './kit/busy-holder.ts';
 
 const module = new URL('./kit/busy-holder.js', import.meta.url).href;
 
-async function withNode(fn: (quorate: Quorate, log: readonly string[]) => Promise<void>): Promise<void> {
+async function withNode(fn: (quorate: Quorate, log: readonly string[]) => Promise<void>, more = {}): Promise<void> {
   const log: string[] = [];
   const logger = (_level: string, line: string): void => void log.push(line);
   const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger } as const;
   const epmd = { port: await freePort() };
-  const quorate = await startQuorate({ name: 'busy@127.0.0.1', cookie: 'secret', epmd, ...alone });
+  const quorate = await startQuorate({ name: 'busy@127.0.0.1', cookie: 'secret', epmd, ...alone, ...more });
   try {
     await fn(quorate, log);
   } finally {
@@ -165,3 +167,28 @@ test("a holder outlasts a standstill of its own thread, and ends by its own cloc
   await client.node.spawn(module, 'standStill', [3500], { thread: client.node.systemThread });
   assert.equal(await next, 'lost');
 });
+
+test('a singleton ends with its lock while the thread of its runner is busy', () =>
+  withNode(
+    ({ node }) =>
+      node.run(async (self) => {
+        await self.spawn(module, 'useDeafAndLoop', [self.pid], { thread: 2 });
+        const isGone = isDown(self.monitor((await self.receive()) as Pid));
+        await Paxtor.withLock(lockKeyOf('deaf'), { steal: true }, () =>
+          self.receive(isGone, { timeoutMs: 20_000 }),
+        ).finally(() => node.killThread(2));
+      }),
+    { threads: 2 },
+  ));
+
+test('with quick times a busy holder has less grace than is left until the next one', (t) =>
+  withNode(
+    ({ node }) =>
+      node.run(async (self) => {
+        const isGone = isDown(self.monitor((await startWork(t, self, 'withLock')).pid));
+        const { mock } = t.mock.method(Threads.prototype, 'enforceKill');
+        await Paxtor.withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
+        assert.ok(mock.calls.some(({ arguments: [, withinMs = Infinity] }) => withinMs < 10));
+      }),
+    { locks: 'quick' },
+  ));

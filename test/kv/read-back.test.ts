@@ -5,12 +5,14 @@ import { Register } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { float } from '../../runtime/index.ts';
 
-test('a register with a whole float is no match for whatever is expected', () =>
+test('a register with a whole float, or what is not equal to itself, is no match for whatever is expected', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
-      await Register.set('key', [float(10)]);
-      assert.equal(await Register.compareAndSet('key', null, 'mine'), false);
-      assert.equal(await Register.compareAndSet('key', [float(10)], 'mine'), true);
+      for (const value of [[float(10)], float(10), NaN, [NaN], -0, new Date(NaN)]) {
+        await Register.set('key', value);
+        assert.equal(await Register.compareAndSet('key', null, 'mine'), false, String(value));
+        assert.equal(await Register.compareAndSet('key', value, 'mine'), true, String(value));
+      }
     }),
   ));
 

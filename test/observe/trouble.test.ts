@@ -13,8 +13,7 @@ import { withInside } from '../kv/kit/cluster-inside.ts';
 import { createTestNode } from '../supervisors/kit.ts';
 
 const ALONE = { clusterSize: 1, join: () => [] };
-const STANDS =
-  'data:text/javascript,export const still = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)';
+const RACING = new URL('../fixtures/racing.js', import.meta.url).href;
 
 async function figuresOf({ node }: Quorate): Promise<NodeFigures> {
   const heard = await new Collector(node.scheduler, node.name).ask<NodeFigures>(node.name, { kind: 'figures' });
@@ -44,7 +43,7 @@ test('a thread that stands still keeps nobody waiting, and that of the store is 
   t.after(() => quorate.stop());
   await quorate.ready();
   const thread = quorate.node.systemThread;
-  quorate.node.run((self) => self.spawn(STANDS, 'still', [], { thread })).catch(() => undefined);
+  quorate.node.run((self) => self.spawn(RACING, 'holdFor', [Infinity], { thread })).catch(() => undefined);
   await until(() => !quorate.health().ready, undefined, 30_000);
   assert.match(await quorate.metricsText(), /^quorate_quorum 0$/m);
   assert.match((await figuresOf(quorate)).status?.waits.join() ?? '', /stands still/);

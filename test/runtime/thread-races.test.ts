@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { atom, isDown, isExit, LocalNode, offload } from '../../runtime/index.ts';
+import { hold } from '../fixtures/racing.ts';
 import { until } from '../kit/wait.ts';
 
 const RACING = new URL('../fixtures/racing.js', import.meta.url).href;
@@ -95,4 +96,12 @@ test('offloaded work ends with the thread of its process, and what waits behind 
     await held(path);
     node.killThread(2);
     assert.equal(await offload(RACING, 'one', [], { signal: AbortSignal.timeout(SOON.timeoutMs) }), 1);
+  }));
+
+test('a message that came while the thread was busy is there before the timeout', () =>
+  node.run(async (self) => {
+    const path = join(folder, 'timeout');
+    await self.spawn(RACING, 'answerTheHeld', [self.pid, path, 600], { thread: 1 });
+    setImmediate(hold, path);
+    assert.equal(await self.receive({ timeoutMs: 500 }), 'in time');
   }));

@@ -17,7 +17,7 @@ function createQueue(): { readonly queue: TimerQueue; pass(ms: number): void } {
     due = { at: now + ms, fire };
     return { cancel: () => undefined };
   };
-  const queue = new TimerQueue({ ...realEnv, now: () => now, setTimer });
+  const queue = new TimerQueue({ ...realEnv, now: () => now, setTimer, yieldTurn: (fn) => fn() });
   return { queue, pass: (ms) => void ((now += ms) >= due.at && due.fire()) };
 }
 

@@ -9,6 +9,7 @@ import {
   Registry,
   Transition,
   type CastResult,
+  type EnterResult,
   type InitResult,
   type MachineInit,
   type StepResult,
@@ -44,6 +45,12 @@ class Driven extends GenStateMachine<string, null> {
   }
 }
 
+class Entering extends GenStateMachine<string, null> {
+  override init = (): MachineInit<string, null> =>
+    Transition.start('busy', null, Action.stateTimeout(Infinity, 0) as never);
+  override handleEnter = (): EnterResult<null> => (goesOn() ? Transition.repeatAll() : Transition.keepAll());
+}
+
 async function poll(ask: () => Promise<unknown>): Promise<void> {
   while (goesOn()) await ask();
 }
@@ -59,6 +66,7 @@ const LOOPS: Record<string, () => Promise<unknown>> = {
   lookups: () =>
     Registry.startLink({ name: 'polled', keys: 'unique' }).then(() => poll(() => Registry.lookup('polled', 1))),
   continuations: async () => Batches.stop(await Batches.startLink()),
+  'entering again, with an action that is in no list': async () => Entering.stop(await Entering.startLink()),
   'state timeouts of 0': async () => Driven.stop(await Driven.startLink()),
 };
 

@@ -36,7 +36,8 @@ test('a registry that is held up is waited for as long as the caller says', () =
     await Registry.startLink({ name: 'slow', keys: 'unique' }, { thread: 1 });
     const name = Registry.via('slow', 'key');
     await Echo.start(undefined, { name });
-    await node.spawn(RACING, 'holdFor', [6000], { thread: 1 });
+    const pid = await node.spawn(RACING, 'holdWhenTold', [6000], { thread: 1 });
+    await node.run((self) => (self.send(pid, self.pid), self.receive()));
     const patient = node.run(() => GenServer.call(name, 'late', { timeoutMs: 60_000 }));
     await assert.rejects(GenServer.call(name, 1, { timeoutMs: 10 }), { code: 'timeout' });
     assert.equal(await patient, 'late');

@@ -45,8 +45,14 @@ test('a placed task that fails is told to its owner, through the link too; what 
       );
     });
     assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, 'bad');
-    const missing = await Task.asyncPlaced({ module: MODULE, exported: 'nothing' }, { thread: 1 });
-    assert.equal((await Task.yield(missing))?.kind, 'exit');
+    const missing = { module: MODULE, exported: 'nothing' };
+    const tasks = await PlacedTasks.startLink(undefined, { thread: 2 });
+    for (let i = 0; i < 20; i++) {
+      const task = await (i % 2 === 0
+        ? Task.asyncPlaced(missing, { thread: 1 })
+        : TaskSupervisor.asyncNolink(tasks, missing));
+      await assert.rejects(Task.await(task), /nothing/);
+    }
   }));
 
 test('a task supervisor on another thread runs module starts there, awaited, linked or not, and in streams of the caller', () =>

@@ -4,7 +4,7 @@
  */
 import { rm } from 'node:fs/promises';
 import type { Env } from '../../../runtime/env.ts';
-import { QuorateError } from '../../../runtime/errors.ts';
+import { messageOf, QuorateError } from '../../../runtime/errors.ts';
 import type { Folder } from '../../../runtime/files.ts';
 import { StateError } from '../../errors.ts';
 import { presentEnv } from '../../../runtime/node/default.ts';
@@ -112,9 +112,14 @@ export async function destroyKept(self: Self, bucket: string): Promise<void> {
   if (!(await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, { self })))
     throw new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
   if (home === null) return;
-  await rm(bucketFolder(home.stateDir, bucket), { recursive: true, force: true, maxRetries: 3 });
-  // its last values are in the log of the node too
-  await openPlaces(self, presentEnv(), home, bucket);
+  try {
+    await rm(bucketFolder(home.stateDir, bucket), { recursive: true, force: true, maxRetries: 3 });
+    // its last values are in the log of the node too
+    await openPlaces(self, presentEnv(), home, bucket);
+  } catch (cause) {
+    const text = `bucket ${bucket} is given up, but files of it are left (${messageOf(cause)}): destroy it again later`;
+    throw new StateError('state_unusable', text, { cause });
+  }
 }
 
 /** Null: the node has none. Rejects with `state_unusable` while it is gone, which says what it is needed `to` do. */

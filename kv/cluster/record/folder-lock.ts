@@ -109,7 +109,14 @@ function listen(server: Server, path: string): Promise<void> {
 async function findOther(folder: string, own: string | null): Promise<string | null> {
   for (const name of await readdir(folder)) {
     if (!SHOWN_NAME.test(name) || name === own) continue;
-    if (await atAddress(folder, name, answers)) return name;
+    try {
+      if (await atAddress(folder, name, answers)) return name;
+    } catch (error) {
+      if (!hasCode(error, 'ENOENT')) throw error;
+      // it may be the way there that is missing
+      if (await isLockThere(folder, name))
+        throw new Error(`without /proc its path is too long to ask who has ${name}`, { cause: error });
+    }
     await remove(join(folder, name));
   }
   return null;
@@ -123,7 +130,7 @@ function answers(path: string): Promise<boolean> {
       resolve(true);
     });
     socket.once('error', (error) => {
-      if (hasCode(error, 'ECONNREFUSED') || hasCode(error, 'ENOENT')) resolve(false);
+      if (hasCode(error, 'ECONNREFUSED')) resolve(false);
       // nobody takes its connections: it is there, and very busy; or it ended just now, and is asked again
       else if (hasCode(error, 'EAGAIN') || hasCode(error, 'ECONNRESET')) resolve(true);
       else reject(error);

@@ -1,14 +1,16 @@
 /** Each foreseeable failure of the command: one line that names the remedy, and its exit code. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, renameSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, renameSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import type { ExitName } from '../../../kv/cli/exit-codes.ts';
 import { nodeFolder } from '../../../kv/cli/local-state.ts';
+import { isLockThere, lockFolder } from '../../../kv/cluster/record/folder-lock.ts';
 import { ourFlags } from '../../../runtime/codec/flags.ts';
 import { withLength16 } from '../../../runtime/dist/byte-fields.ts';
 import { createEpmdDirectory } from '../../../runtime/dist/epmd-directory.ts';
@@ -248,6 +250,21 @@ test(
       'unreachable',
       /tried n1@/,
     );
+  },
+);
+
+test(
+  'who cannot ask for a folder, as without /proc, leaves its lock alone',
+  { skip: skipWithoutMounts() },
+  async (context) => {
+    const machine = await Machine.create(context);
+    const folder = mkdtempSync(join(tmpdir(), 'long'.repeat(25)));
+    const lock = await lockFolder(folder);
+    context.after(() => lock.release().then(() => rmSync(folder, { recursive: true })));
+    writeFileSync(join(folder, 'record.json'), '');
+    const blind = `unshare --mount sh -c 'mount -t tmpfs none /proc && exec "$@"' sh QUORATE`;
+    assertFailure(await inShell(machine, `${blind} reset --state-dir ${folder}`), 'state', /without \/proc/);
+    assert.ok(await isLockThere(folder, lock.name));
   },
 );
 

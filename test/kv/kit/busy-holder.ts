@@ -56,3 +56,10 @@ export const waitsForEver = (self: Self): Pid => self.spawnLink((own) => own.rec
 export function standStill(_self: Self, ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
+
+/** Holds its thread up for ever, when it runs a singleton on the main one. */
+export async function useDeafAndLoop(self: Self, owner: Pid): Promise<void> {
+  await useDeaf(self, owner);
+  await new Promise(setImmediate);
+  standStill(self, Infinity);
+}
