@@ -27,10 +27,23 @@ function tellAll(this: AbortSignal): void {
   for (const fn of all) fn();
 }
 
-/** Options whose signal aborts with any of these. */
-export function anyOf(...signals: readonly (AbortSignal | undefined)[]): { readonly signal?: AbortSignal } {
-  const given = signals.filter((one) => one !== undefined);
-  const [first] = given;
-  if (first === undefined) return {};
-  return { signal: given.length === 1 ? first : AbortSignal.any(given) };
+/** Until what it returns is called. With `AbortSignal.any` a signal of Node 20 keeps a little of each for ever. */
+export function abortWith(signal: AbortSignal | undefined, controller: AbortController): () => void {
+  if (signal?.aborted === true) controller.abort(signal.reason);
+  return onAbort(signal, () => controller.abort(signal?.reason));
+}
+
+/** Runs `work` with a signal that aborts with any of these meanwhile. */
+export function withAnyOf<T>(
+  signals: readonly (AbortSignal | undefined)[],
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const any = new AbortController();
+  const unlistens = signals.map((one) => abortWith(one, any));
+  return work(any.signal).finally(() => unlistens.forEach((unlisten) => unlisten()));
+}
+
+/** As options, which have no `signal` where there is none. */
+export function signalOption(signal: AbortSignal | undefined): { readonly signal?: AbortSignal } {
+  return signal === undefined ? {} : { signal };
 }

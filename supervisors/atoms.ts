@@ -25,3 +25,4 @@ export const SUPERVISOR_DATA: Atom = word('supervisor_data');
 export const BAD_RETURN: Atom = word('bad_return');
 export const TOO_MANY_RESTARTS: Atom = word('reached_max_restart_intensity');
 export const INFINITY: Atom = word('infinity');
+export const UNKNOWN_REQUEST: Atom = nameAtom('unknown_request');

@@ -88,6 +88,7 @@ function clientOf(scheduler: Scheduler, bucket: string, { proposer, partition }:
   const at = proposerName(bucket, partition);
   let client = known.get(at);
   if (client === undefined || client.isClosed || !client.proposer.equals(proposer)) {
+    for (const [name, { isClosed }] of known) if (isClosed) known.delete(name);
     client = new StoreClient(scheduler, proposer);
     known.set(at, client);
   }

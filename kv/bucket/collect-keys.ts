@@ -29,7 +29,6 @@ const VOTES_MS = 10_000;
 /** No other member is waited for so long: a thread of this node has stood still, which says nothing of a quorum. */
 const STALLED_MS = PART_MS + 500;
 const OWN_PART_MS = STALLED_MS + 100;
-/** How long such a thread is waited for, for who has no limit of his own. */
 const STALLS_MS_MAX = 30_000;
 const SLOWEST_MS = 100;
 const AGAIN_MS_MIN = 5;
@@ -38,8 +37,10 @@ const AGAIN_MS_MAX = 500;
 export interface Asker {
   /** He has given up: nobody is asked for him when his turn comes. */
   readonly signal?: AbortSignal | undefined;
-  /** He has to wait for other listings, or for a thread that stands still. Who gives this keeps the time himself. */
+  /** He has to wait for other listings, or for a thread that stands still. */
   readonly onWait?: (() => void) | undefined;
+  /** How long he waits for such a thread; default 30 s. */
+  readonly stallsMsMax?: number;
 }
 
 /**
@@ -90,13 +91,13 @@ async function* streamCells(
   selector: Selector | null,
   asker: Asker,
 ): AsyncGenerator<Cells | null> {
-  const layout = await despiteStalls(at, asker, () => layoutOf(at, bucket), Boolean);
+  const layout = await despiteStalls(at, bucket, asker, () => layoutOf(at, bucket), Boolean);
   if (layout === null) return yield null;
   if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector, asker);
   for (let partition = 0; partition < layout.partitions; partition++) {
     for (let from = 0; from < SHARDS;) {
       const look = (): Promise<Asked | null> =>
-        despiteStalls(at, asker, () => askMembers(at, bucket, partition, selector, from), isByQuorum);
+        despiteStalls(at, bucket, asker, () => askMembers(at, bucket, partition, selector, from), isByQuorum);
       const askPart = (isAgain: boolean): Promise<Told | null> =>
         askQuorum(at, isAgain, () => lookInTurn(at, `${partition} of ${bucket}`, look, asker.onWait, isByQuorum));
       const told = await askPart(false);
@@ -111,21 +112,22 @@ async function* streamCells(
 
 async function despiteStalls<T>(
   { env }: Scheduler,
-  { signal, onWait }: Asker,
+  bucket: string,
+  { signal, onWait, stallsMsMax = STALLS_MS_MAX }: Asker,
   look: () => Promise<T | null>,
   isAnswer: (seen: T | null) => boolean,
 ): Promise<T | null> {
-  const untilMs = env.now() + STALLS_MS_MAX;
+  const untilMs = env.now() + stallsMsMax;
   while (signal?.aborted !== true) {
     const sinceMs = env.now();
     const seen = await look();
     if (isAnswer(seen) || env.now() - sinceMs < STALLED_MS) return seen;
-    if (onWait !== undefined) onWait();
-    else if (sinceMs >= untilMs)
+    onWait?.();
+    if (sinceMs >= untilMs)
       throw new StoreError(
         'timeout',
         'not-applied',
-        'no list in time: a thread of this node stands still, see health()',
+        `no list of bucket ${bucket} in time: a thread of this node stands still, see health()`,
       );
   }
   return null;

@@ -5,7 +5,7 @@
  */
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
-import type { Ballot } from '../paxos/messages.ts';
+import type { Ballot, RegisterRequest } from '../paxos/messages.ts';
 import type { AcceptorDisk } from './disk/acceptor-disk.ts';
 
 export interface Table {
@@ -49,4 +49,11 @@ export function createTable(): Table {
 /** Why it cannot be written just now; null when it can, or lies in memory only. */
 export function troubleOf({ disk }: Table): string | null {
   return disk?.trouble ?? null;
+}
+
+const WAITING_BYTES_MAX = 256 * 1024 * 1024;
+
+/** The disk is far behind: what would add a value is dropped as by a network, and its proposer asks again. */
+export function isSwamped({ disk }: Table, { kind }: RegisterRequest): boolean {
+  return disk !== null && disk.waitingBytes > WAITING_BYTES_MAX && (kind === 'prepare' || kind === 'accept');
 }

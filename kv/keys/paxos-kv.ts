@@ -174,7 +174,7 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
   const over = new AbortController();
   // who has not had a part, nor waited for others, has had all his time for a quorum that was not there
   let isSlow = options.timeoutMs !== undefined;
-  const parts = partsOf(at, options, { signal: over.signal, onWait: () => (isSlow = true) });
+  const parts = partsOf(at, options, { signal: over.signal, stallsMsMax: Infinity, onWait: () => (isSlow = true) });
   const all: unknown[] = [];
   try {
     for (; ; isSlow = true) {

@@ -82,7 +82,9 @@ async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promi
  * got writes nothing, no lifetime either: `compareAndSet` and `touch` renew one. What it throws rejects, and nothing
  * is written. Rejects otherwise as `set` does.
  */
-async function change<T = unknown>(key: unknown, fn: ChangeFunction<T>, options: WriteOptions = {}): Promise<T | null> {
+function change<T = unknown>(key: unknown, fn: (value: T | null) => T, options?: WriteOptions): Promise<T>;
+function change<T = unknown>(key: unknown, fn: ChangeFunction<T>, options?: WriteOptions): Promise<T | null>;
+async function change<T>(key: unknown, fn: ChangeFunction<T>, options: WriteOptions = {}): Promise<T | null> {
   const { value } = await changeRegister('Register.change', key, fn as ChangeFunction, options);
   return decodeValue(value) as T | null;
 }

@@ -3,6 +3,7 @@
  * here.
  */
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import { isBucketHere } from '../bucket/client.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 
@@ -32,7 +33,9 @@ export class ThreadCache<V> {
     let buckets = this.#byScheduler.get(at);
     if (buckets === undefined) this.#byScheduler.set(at, (buckets = new Map()));
     let entries = buckets.get(bucket);
-    if (entries === undefined) buckets.set(bucket, (entries = new KeyMap()));
+    if (entries !== undefined) return entries;
+    for (const other of buckets.keys()) if (!isBucketHere(at, other)) buckets.delete(other);
+    buckets.set(bucket, (entries = new KeyMap()));
     return entries;
   }
 }

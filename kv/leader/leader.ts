@@ -3,7 +3,7 @@
  * observe. Leading is a lock, with all that a lock promises.
  */
 import { hasCode } from '../../runtime/errors.ts';
-import { anyOf, onAbort } from '../../runtime/on-abort.ts';
+import { onAbort, withAnyOf } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { aborted, StoreError } from '../errors.ts';
@@ -54,14 +54,15 @@ async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): 
   accepted(of, encodeKey(proclaimedKeyOf(name)));
   const election = copyTerm(name);
   const ofCaller = (options.self ?? currentSelf())?.signal;
-  const ends = anyOf(options.signal, ofCaller);
   const isFenced = options.takeover === 'fenced';
   const wanted = { key: lockKeyOf(election), owner: null, permits: 1, manner: 'wait', isFenced, onLost } as const;
   const at = presentScheduler();
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   for (;;) {
-    const wait = { ...ends, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
-    const hold = (await obtain(of, at, wait, { ...wanted, role: 'leader' })) as TicketHold;
+    const timeoutMs = Math.max(0, deadlineMs - at.env.now());
+    const hold = (await withAnyOf([options.signal, ofCaller], (signal) =>
+      obtain(of, at, { signal, timeoutMs }, { ...wanted, role: 'leader' }),
+    )) as TicketHold;
     const leadership = new Leading<T>(election, hold, ofCaller);
     try {
       await leadership.proclaim(said);

@@ -1,6 +1,6 @@
 /** Seeing who leads. */
 import { hasCode } from '../../runtime/errors.ts';
-import { anyOf } from '../../runtime/on-abort.ts';
+import { signalOption, withAnyOf } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { encodeKey } from '../key.ts';
@@ -35,10 +35,13 @@ export function observe<T = unknown>(
   name: unknown,
   { signal }: Pick<WatchOptions, 'signal'> = {},
 ): AsyncIterableIterator<Proclaimed<T>, undefined> {
-  const events: Events = PaxosKV.watch({ key: proclaimedKeyOf(name) }, { bucket: LOCK_BUCKET, ...anyOf(signal) });
+  const events: Events = PaxosKV.watch(
+    { key: proclaimedKeyOf(name) },
+    { bucket: LOCK_BUCKET, ...signalOption(signal) },
+  );
   const over = new AbortController();
   const election = encodeKey(name).ok ? copyTerm(name) : name;
-  const all = read<T>(election, events, anyOf(over.signal, signal, currentSelf()?.signal));
+  const all = read<T>(election, events, [over.signal, signal, currentSelf()?.signal]);
   return {
     [Symbol.asyncIterator]() {
       return this;
@@ -56,12 +59,12 @@ export function observe<T = unknown>(
 async function* read<T>(
   name: unknown,
   events: Events,
-  options: Pick<WatchOptions, 'signal'>,
+  signals: readonly (AbortSignal | undefined)[],
 ): AsyncGenerator<Proclaimed<T>, undefined> {
   const at = presentScheduler();
   let last: Place;
   try {
-    last = await placeBefore(name, options);
+    last = await withAnyOf(signals, (signal) => placeBefore(name, { signal }));
   } catch (error) {
     if (hasCode(error, 'aborted') || (hasCode(error, 'stopped') && at.whereis(STOPPING) !== undefined))
       return undefined;

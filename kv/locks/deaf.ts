@@ -13,7 +13,7 @@ import { givenBy, nobodyOf, samePid, type Pid } from '../../runtime/term/pid.ts'
 import { isTagged, tuple } from '../../runtime/term/tuple.ts';
 import { tellTrouble } from '../server/cast.ts';
 import { guard } from '../server/gate.ts';
-import { LOCK_STAND_IN, type AcquireCast } from './messages.ts';
+import { LOCK_STAND_IN, type AcquireCast, type WorksForCast } from './messages.ts';
 import { leastTakeoverMs, type LockTimes } from './times.ts';
 
 /** `{holding, Client, Server, IsHolding}` */
@@ -25,15 +25,23 @@ type Which = Pick<AcquireCast, 'pid' | 'id'>;
 export class Losers {
   readonly #tickets: Set<string> = new Set();
   /** By the pids of holders, who works for them on another thread: they may be too busy to end him. */
-  readonly wards: Map<string, Pid> = new Map();
+  readonly #workers: Map<string, Pid> = new Map();
+
+  addWorker({ holder, worker }: WorksForCast): void {
+    // a peer may have had a say in who that is: so not a process of the store
+    this.#workers.set(holder.key, givenBy(SOMEBODY, worker));
+  }
+
+  onEnded(holder: Pid): void {
+    this.#workers.delete(holder.key);
+  }
 
   /** `onStopped` comes after `stopMs`, and not while an isolated thread may work under the lock. */
   stop(server: Self, wish: AcquireCast, times: LockTimes, onStopped: () => void): void {
     const { scheduler: at } = innerOf(server);
     const { client, pid } = wish;
-    const ward = this.wards.get(pid.key);
-    // a peer may have had a say in who that is: so not a process of the store
-    if (ward !== undefined) at.exit(nobodyOf(at), givenBy(SOMEBODY, ward), Exit.kill);
+    const worker = this.#workers.get(pid.key);
+    if (worker !== undefined) at.exit(nobodyOf(at), worker, Exit.kill);
     const heard = at.outside.isIsolated(client) ? endIfDeaf(at, client, times) : null;
     if (!samePid(pid, client)) this.#tickets.add(nameOf(wish));
     const onTime = (): void => {

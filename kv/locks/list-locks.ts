@@ -64,7 +64,7 @@ export async function listLocks(options: LockQueryOptions = {}): Promise<LockSta
   const at = presentScheduler();
   const over = new AbortController();
   let isBehindOthers = false;
-  const asker = { signal: over.signal, onWait: () => (isBehindOthers = true) };
+  const asker = { signal: over.signal, stallsMsMax: Infinity, onWait: () => (isBehindOthers = true) };
   const listing = collectCells(at, LOCK_BUCKET, selector, asker).finally(() => (isBehindOthers = false));
   const cells = await within(listing, at.env, timeoutMs, options.signal).finally(() => over.abort());
   if (cells === null && isBehindOthers)

@@ -79,9 +79,9 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
       case 'release':
         this.#holds.release(message);
         break;
-      case 'ward':
-        this.#watch(message.pid);
-        this.#holds.losers.wards.set(message.pid.key, message.ward);
+      case 'worksFor':
+        this.#watch(message.holder);
+        this.#holds.losers.addWorker(message);
         break;
       case 'check':
         this.#holds.check(message.client);
@@ -107,7 +107,7 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
     if (isNoticeTerm(message)) return this.#holds.onNotice(readNotice(message));
     if (!isAnyDown(message)) return;
     const pid = message.object as Pid;
-    this.#holds.losers.wards.delete(pid.key);
+    this.#holds.losers.onEnded(pid);
     if (this.#watched.delete(pid.key)) this.#holds.onEnded(pid);
   }
 

@@ -53,14 +53,14 @@ export interface CheckCast {
   readonly client: Pid;
 }
 
-/** `ward` is to be killed when `pid` loses its lock. */
-interface WardCast {
-  readonly kind: 'ward';
-  readonly pid: Pid;
-  readonly ward: Pid;
+/** `worker` is to be killed when `holder` loses its lock. */
+export interface WorksForCast {
+  readonly kind: 'worksFor';
+  readonly holder: Pid;
+  readonly worker: Pid;
 }
 
-export type LockCast = AcquireCast | ReleaseCast | CheckCast | WardCast;
+export type LockCast = AcquireCast | ReleaseCast | CheckCast | WorksForCast;
 
 const isManner: Shape = (value) => value === 'wait' || value === 'ifAvailable' || value === 'steal';
 
@@ -78,7 +78,7 @@ export const isLockCast: Shape = union({
   },
   release: { id: isCount, pid: isPid },
   check: { client: isPid },
-  ward: { pid: isPid, ward: isPid },
+  worksFor: { holder: isPid, worker: isPid },
 });
 
 /** What happens to one that waits for a lock, or has it. */

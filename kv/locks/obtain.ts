@@ -64,7 +64,8 @@ function waitFor(
         ),
       );
     const asked = ask();
-    const timer = timeoutMs === Infinity ? null : at.env.setTimer(timeoutMs, late);
+    // a grant that came while this thread was busy is read first
+    const timer = timeoutMs === Infinity ? null : at.env.setTimer(timeoutMs, () => at.env.yieldTurn(late));
     const unlisten = onAbort(signal, () => giveUp(gaveUp(outcome)));
     asked.hold.then(
       (hold) => end() && resolve(hold),

@@ -1,6 +1,6 @@
 /** Code that runs while locks are held, one or several: for code outside of processes too. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { anyOf } from '../../runtime/on-abort.ts';
+import { abortWith, signalOption } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -39,7 +39,7 @@ export async function runWithLocks<T>(
   const lost = new Promise<never>((_, fail) => (reject = fail));
   /** Ends the wait for the others when one is lost. */
   const waiting = encoded.length > 1 ? new AbortController() : null;
-  const signal = anyOf(options.signal, waiting?.signal);
+  const signal = signalOption(waiting?.signal ?? options.signal);
   let loss: StoreError | null = null;
   const onLost = (error: StoreError): void => {
     loss = error;
@@ -81,9 +81,11 @@ export async function runWithLocks<T>(
     await giveBack();
     return fn(null);
   };
+  const unlisten = waiting && abortWith(options.signal, waiting);
   try {
     return await Promise.race([run(), lost]);
   } finally {
+    unlisten?.();
     await giveBack();
   }
 }

@@ -25,7 +25,7 @@ export async function startOnce<T extends Stoppable>(options: NamedOptions, star
   if (options.env !== undefined || options.transport !== undefined) return start();
   const { name } = options;
   // at once: a node that starts again would else come behind those that were started after it
-  if (started.get(name)?.running?.isStopping === true) started.delete(name);
+  for (const [its, { running }] of started) if (running?.isStopping === true) started.delete(its);
   const as = inspect({ ...options, logger: undefined }, { depth: 5, sorted: true });
   const former = started.get(name);
   const running = (await former?.quorate.catch(() => undefined)) as T | undefined;

@@ -3,7 +3,8 @@
  * instance is more than the others, and none of them has to be there for the next tick.
  */
 import { QuorateError } from '../../runtime/errors.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
+import { abortWith, onAbort } from '../../runtime/on-abort.ts';
+import { addTo, removeFrom } from '../../runtime/sets.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
@@ -36,7 +37,7 @@ interface Started {
 const started: WeakMap<Scheduler, Map<string, Started>> = new WeakMap();
 
 /** Those of this thread that are not agreed on yet: whoever has just started one can speak of it. */
-const beginning: Map<Promise<void>, string> = new Map();
+const beginning: Map<string, Set<Promise<void>>> = new Map();
 
 /** The part that this instance has in a schedule. */
 export interface Scheduled {
@@ -81,8 +82,8 @@ function start(name: string, when: string | number, job: Job, options: ScheduleO
   if (!keepsLocks(at)) throw noBucket(LOCK_BUCKET);
   if (plan.keptIn !== undefined && !isBucketHere(at, plan.keptIn)) throw noBucket(plan.keptIn);
   const stopping = new AbortController();
-  const { signal = stopping.signal } = options;
-  const stop = AbortSignal.any([stopping.signal, signal]);
+  const stop = stopping.signal;
+  const unlisten = abortWith(options.signal, stopping);
   replaceFormer(at, name, { stop, abort: () => stopping.abort() });
   const ended = new Promise<void>((onEnded) => {
     const begun = new Promise<void>((onAgreed) => {
@@ -92,9 +93,10 @@ function start(name: string, when: string | number, job: Job, options: ScheduleO
         return new Instance(self, at, wanted).live();
       });
     });
-    beginning.set(begun, name);
-    void begun.then(() => beginning.delete(begun));
+    addTo(beginning, name, begun);
+    void begun.then(() => removeFrom(beginning, name, begun));
   });
+  void ended.then(unlisten);
   const end = (): Promise<void> => {
     stopping.abort();
     return isInRunOf(name) ? Promise.resolve() : ended;
@@ -252,7 +254,7 @@ async function changed(
   step: (record: ScheduleRecord, nowMs: number) => ScheduleRecord,
 ): Promise<ScheduleRecord> {
   assertName(of, name);
-  for (const [begun, its] of [...beginning]) if (its === name) await begun;
+  for (const begun of [...(beginning.get(name) ?? [])]) await begun;
   const record = await inCallerOrShielded(async (self) => {
     const after = await changeRecord(self, name, (before, nowMs) => before && step(before, nowMs));
     await keepCopy(self, after); // else the instances see to it

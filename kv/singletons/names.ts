@@ -10,7 +10,14 @@ import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Tuple } from '../../runtime/term/tuple.ts';
 import type { BehaviourClass, ChildSpec, NameOfServer, NameRegistry, ViaName } from '../../supervisors/index.ts';
-import type { SpecOfServer } from '../../supervisors/index.ts';
+import type {
+  DynamicSupervisor,
+  DynamicSupervisorClass,
+  ServerPid,
+  SpecOfServer,
+  Supervisor,
+  SupervisorClass,
+} from '../../supervisors/index.ts';
 import type { ArgsOf } from '../../supervisors/server/gen-server-types.ts';
 import { inTurn, sendAs } from '../../supervisors/start/names.ts';
 import { KeyMap } from '../key-map.ts';
@@ -31,6 +38,11 @@ export type StandingOptions = Partial<Pick<ChildSpec, 'id' | 'restart' | 'signif
 
 type WithoutArguments<T extends BehaviourClass> =
   undefined extends ArgsOf<InstanceType<T>> ? unknown : 'its init takes an argument: give Class.childSpec(argument)';
+
+/** A class of supervisors that needs nothing to start. */
+type TreeWithoutArguments =
+  | SupervisorClass<{ init: (args: undefined) => ReturnType<Supervisor['init']> }>
+  | DynamicSupervisorClass<{ init: (args: undefined) => ReturnType<DynamicSupervisor['init']> }>;
 
 /** A class that the first signature of `name` refuses fits no other. */
 interface NoClass {
@@ -104,7 +116,11 @@ export function name<Server>(
   spec: SpecOfServer<Server>,
   options?: SingletonOptions,
 ): NameOfServer<Server>;
-export function name(key: unknown, spec: SingletonSpec & NoClass, options?: SingletonOptions): ViaName;
+export function name(
+  key: unknown,
+  spec: (SingletonSpec & NoClass) | TreeWithoutArguments,
+  options?: SingletonOptions,
+): ViaName;
 export function name(key: unknown, spec: SingletonSpec, options: SingletonOptions = {}): ViaName {
   const of = 'Paxtor.name';
   const checked = checkSingleton(of, key, spec);
@@ -124,6 +140,8 @@ export function name(key: unknown, spec: SingletonSpec, options: SingletonOption
  *
  * Rejects as a use of the name does.
  */
+export function whereis<Server>(given: NameOfServer<Server>): Promise<ServerPid<Server>>;
+export function whereis(given: ViaName): Promise<Pid>;
 export async function whereis(given: ViaName): Promise<Pid> {
   const named = namedOf('Paxtor.whereis', given);
   const at = presentScheduler();
@@ -141,6 +159,8 @@ export async function whereis(given: ViaName): Promise<Pid> {
  *
  * Undefined also for one whose node cannot be reached from here. Rejects with `timeout` without a quorum.
  */
+export function lookup<Server>(given: NameOfServer<Server>): Promise<ServerPid<Server> | undefined>;
+export function lookup(given: ViaName): Promise<Pid | undefined>;
 export function lookup(given: ViaName): Promise<Pid | undefined> {
   const named = namedOf('Paxtor.lookup', given);
   return inCallerOrShielded((self) => lookUp(self, named));
@@ -159,6 +179,8 @@ export function lookup(given: ViaName): Promise<Pid | undefined> {
  * Resolves to the present process when no other node says within a second that it can run it (for an eager one: stands
  * by), and starts one when there is none. Rejects as a use of the name does.
  */
+export function move<Server>(given: NameOfServer<Server>): Promise<ServerPid<Server>>;
+export function move(given: ViaName): Promise<Pid>;
 export function move(given: ViaName): Promise<Pid> {
   const named = namedOf('Paxtor.move', given);
   return inCallerOrShielded((self) => moveAway(self, named));

@@ -16,7 +16,6 @@ import { replyTo, type From } from '../../supervisors/index.ts';
 import { askToHandOver, readHandedOver, type HandedOver } from '../../supervisors/server/hand-over.ts';
 import { startChildProcess } from '../../supervisors/supervisor/start-child.ts';
 import type { Hold, TicketHold } from '../locks/hold.ts';
-import { LOCK_SERVER } from '../locks/messages.ts';
 import { obtain } from '../locks/obtain.ts';
 import type { Manner } from '../paxos/tickets.ts';
 import { castTerm, castTo, tellTrouble } from '../server/cast.ts';
@@ -101,7 +100,7 @@ export class Runner {
     this.#self = self;
     this.#job = job;
     this.#parent = parent;
-    this.#tree = new Tree(self, parent);
+    this.#tree = new Tree(self, self.pid, parent);
     guard(self, 'the runner of a singleton', { calls: (request) => request === WHERE || request === MOVE });
   }
 
@@ -151,10 +150,9 @@ export class Runner {
       const pid = isOwn ? started.pid : givenBy(SOMEBODY, started.pid);
       this.#tree.onStarted(pid);
       castTo(self, NAMES_SERVER, { kind: 'started', runner: self.pid, singleton: pid });
-      if (innerOf(self).scheduler.find(pid) === undefined)
-        castTo(self, LOCK_SERVER, { kind: 'ward', pid: self.pid, ward: pid });
       if (left !== null && left === kept) await forgetKept(hold, key);
       for (const cast of left?.casts ?? []) self.send(pid, castTerm(cast));
+      await this.#tree.watched();
       const end = await this.#serve(pid);
       await this.#tree.end();
       if (end.isAsleep !== true || end.left === null || end.left.casts.length === 0) return end;

@@ -244,7 +244,7 @@ export class Watcher {
     for (;;) {
       // a line before that for each part, so that other listings have only so many watches before them
       const cells = await lookInTurn(this.#at, `watches of ${bucket}`, () =>
-        collectCells(this.#at, bucket, selector, { signal: this.#self.signal, onWait: () => undefined }),
+        collectCells(this.#at, bucket, selector, { signal: this.#self.signal, stallsMsMax: Infinity }),
       );
       if (cells !== null) return this.#tracks.news(cells, isCalm);
       if (!isBucketHere(this.#at, bucket)) throw noBucket(bucket);

@@ -3,7 +3,7 @@
  * are Erlang's; their effect on linked processes is in `process/exit-rules.ts`.
  */
 import { nameAtom, type Atom } from './atom.ts';
-import { isTagged } from './tuple.ts';
+import { isTagged, isTuple, tuple2 } from './tuple.ts';
 
 export const Exit: {
   readonly normal: Atom<'normal'>;
@@ -33,9 +33,10 @@ const TYPED: ReadonlySet<unknown> = new Set(['normal', 'shutdown', 'kill']);
 
 /**
  * A reason as a person gives it: `'kill'` is `Exit.kill`. As strings these words would be bytes, which mean nothing to
- * anybody: a process that traps exits would not be killed by them.
+ * anybody: a process that traps exits would not be killed by them. So too in `tuple('shutdown', why)`.
  */
 export function givenReason(given: unknown): unknown {
+  if (isTuple(given) && given.length === 2 && given[0] === 'shutdown') return tuple2(Exit.shutdown, given[1]);
   return TYPED.has(given) ? nameAtom(given as string) : given;
 }
 

@@ -48,7 +48,8 @@ const UNTOLD = new Error(
 
 interface Running {
   readonly abort: AbortController;
-  readonly ended: Promise<never>;
+  /** Of calls under way. A race with the thread's end would keep every answer until then. */
+  readonly rejects: Set<(error: Error) => void>;
   killed: boolean;
   stopping: boolean;
 }
@@ -69,10 +70,11 @@ export class ThreadPool {
       () => Promise.reject(createEndedError(thread)),
       (error: unknown) => Promise.reject(createEndedError(thread, error)),
     );
-    const running: Running = { abort, ended, killed: false, stopping: false };
+    const running: Running = { abort, rejects: new Set(), killed: false, stopping: false };
     this.#running.set(thread, running);
     ended.catch((error: QuorateError) => {
       if (this.#running.get(thread) === running) this.#running.delete(thread);
+      for (const reject of running.rejects) reject(error);
       if (running.stopping) return;
       const cause: unknown = abort.signal.reason === UNTOLD ? UNTOLD : error.cause;
       this.#options.onLost(thread, running.killed ? Exit.killed : tuple(THREAD_EXIT, describeEnd(cause)), cause);
@@ -102,7 +104,10 @@ export class ThreadPool {
   call<T>(thread: number, call: Promise<T>): Promise<T> {
     const running = this.#running.get(thread);
     if (running === undefined) return Promise.reject(createEndedError(thread));
-    return Promise.race([call, running.ended]);
+    return new Promise((resolve, reject) => {
+      running.rejects.add(reject);
+      void call.then(resolve, reject).then(() => running.rejects.delete(reject));
+    });
   }
 
   /** Terminates a thread, whatever it is doing. Its processes exit `killed`. */

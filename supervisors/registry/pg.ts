@@ -18,10 +18,9 @@ import { isPid, type Pid } from '../../runtime/term/pid.ts';
 
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
-import { callServer } from '../server/call.ts';
+import { callRegistry } from './call-registry.ts';
 import { inProcess, requireCaller, type CallerOptions } from '../start/caller.ts';
 import type { ChildOptions, ChildSpec } from '../start/child-spec.ts';
-import type { ServerPid } from '../server/gen-server-types.ts';
 import { PgServer } from './pg-server.ts';
 import type { StartOptions } from '../start/start.ts';
 import { stopServer } from '../server/system.ts';
@@ -55,10 +54,7 @@ export class Pg {
    *
    * @throws StartError (rejects) `already_started`
    */
-  static startLink(
-    scope: string | Atom = DEFAULT_SCOPE,
-    options: Omit<StartOptions, 'name'> = {},
-  ): Promise<ServerPid<PgServer>> {
+  static startLink(scope: string | Atom = DEFAULT_SCOPE, options: Omit<StartOptions, 'name'> = {}): Promise<Pid> {
     return PgServer.startLink(scope, { ...options, name: scope });
   }
 
@@ -193,7 +189,7 @@ export class Pg {
 const PG: Readonly<Record<keyof PgOptions, true>> = { self: true, scope: true };
 
 function ask(options: PgOptions | undefined, request: unknown): Promise<unknown> {
-  return inProcess(options, 'Pg', PG, (self) => callServer(self, options?.scope ?? DEFAULT_SCOPE, request, Infinity));
+  return inProcess(options, 'Pg', PG, (self) => callRegistry(self, options?.scope ?? DEFAULT_SCOPE, request));
 }
 
 function flush(self: Self, ref: Ref): void {

@@ -27,11 +27,10 @@ import { isForeign } from '../../runtime/term/foreign.ts';
 import { givenBy, isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2, type TupleOf } from '../../runtime/term/tuple.ts';
 import { ERROR } from '../atoms.ts';
-import { callServer } from '../server/call.ts';
+import { callRegistry } from './call-registry.ts';
 import { CALLER_OPTIONS, type CallerOptions, inProcess, requireCaller } from '../start/caller.ts';
 import type { ChildOptions, ChildSpec } from '../start/child-spec.ts';
 import { SupervisorError } from '../errors.ts';
-import type { ServerPid } from '../server/gen-server-types.ts';
 import type { NameRegistry, ViaName } from '../start/names.ts';
 import {
   ALREADY_REGISTERED,
@@ -80,11 +79,6 @@ export const registryNames: NameRegistry = {
   },
 };
 
-/** Its thread is waited for, however busy; not what another node has named, which may be no registry. */
-function callRegistry(self: Self, registry: RegistryRef | Pid, request: unknown): Promise<unknown> {
-  return callServer(self, registry, request, isPid(registry) && registry.giver !== null ? undefined : Infinity);
-}
-
 /** Another node may call anything its registry: what is asked of that counts as the doing of another node. */
 function registryOf(name: unknown): RegistryRef | Pid {
   if (!Array.isArray(name)) throw new BadArgumentError('a name of Registry is what Registry.via gives');
@@ -113,10 +107,7 @@ export class Registry {
    *
    * @throws StartError (rejects), `badarg`
    */
-  static startLink(
-    options: RegistryOptions,
-    start: Omit<StartOptions, 'name'> = {},
-  ): Promise<ServerPid<RegistryServer>> {
+  static startLink(options: RegistryOptions, start: Omit<StartOptions, 'name'> = {}): Promise<Pid> {
     const { name } = options;
     return RegistryServer.startLink(options, { ...start, name });
   }

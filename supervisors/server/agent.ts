@@ -8,9 +8,9 @@
  * ```
  *
  * Functions may be async; while one is awaited the agent does nothing else. What they return is copied to the caller. A
- * function that throws ends the agent. An agent on another thread or node cannot be handed a function: there use `{
- * module, exported, args }`, called with the state first. On another node the application must have registered it, in
- * `modules` of `LocalNode.start`; any other ends the agent with `notsup`, unloaded.
+ * function that throws, or whose result cannot be sent, ends the agent. An agent on another thread or node cannot be
+ * handed a function: there use `{ module, exported, args }`, called with the state first. On another node it must be
+ * registered, in `modules` of `LocalNode.start`; any other ends the agent with `notsup`, unloaded.
  *
  * Source: Elixir 1.14, Agent.
  */
@@ -21,6 +21,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
 import { NodeLocal } from '../../runtime/term/node-local.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -95,6 +96,15 @@ function refuseFunction(): never {
   );
 }
 
+function isModuleStart(given: unknown): given is ModuleStart {
+  const { module, exported, args = [] } = (given ?? {}) as Partial<ModuleStart>;
+  return typeof module === 'string' && typeof exported === 'string' && Array.isArray(args);
+}
+
+function refuseShape(given: unknown): never {
+  throw new BadArgumentError(`an agent takes a function or { module, exported, args }, not ${describeValue(given)}`);
+}
+
 function replyOf(what: unknown, value: unknown, state: unknown): CallResult<unknown, unknown> {
   if (what === GET) return Next.reply(value, state);
   if (what === UPDATE) return Next.reply(OK, value);
@@ -107,8 +117,7 @@ function applyTo(self: Self, sent: unknown, state: unknown): unknown {
   const isOwn = sent instanceof NodeLocal;
   const given = isOwn ? sent.value : sent;
   if (typeof given === 'function') return (given as AnyFunction)(state);
-  const { module, exported, args = [] } = (given ?? {}) as Partial<ModuleStart>;
-  if (typeof module !== 'string' || typeof exported !== 'string') refuseFunction();
+  const { module, exported, args = [] } = isModuleStart(given) ? given : refuseShape(given);
   if (isOwn) return loadFunction(self, { module, exported }, 'agent').then((fn) => fn(state, ...args));
   const registered = innerOf(self).scheduler.spawner.registered(module, exported);
   if (registered !== undefined) {
@@ -273,6 +282,7 @@ function ask(
 
 function packFunction(self: Self, agent: ServerRef, fn: AgentFunction<never, unknown>): NodeLocal {
   if (typeof fn !== 'function') {
+    if (!isModuleStart(fn)) refuseShape(fn);
     assertOwn(fn, 'agent');
     return new NodeLocal(copyTerm(fn));
   }

@@ -19,9 +19,19 @@ export type AnyCall = Call<unknown, unknown>;
 
 export type RequestOf<Calls extends AnyCall> = Calls['request'];
 
+/** Only so deep: a type may hold itself. */
+type Frozen<T, Levels = [1, 2, 3, 4, 5]> = Levels extends [unknown, ...infer Below]
+  ? T extends (...args: never[]) => unknown
+    ? T
+    : { readonly [K in keyof T]: T[K] | Frozen<T[K], Below> }
+  : T;
+
+/** What a caller may give: arrays that he writes in place are inferred as readonly, and the server gets a copy. */
+export type GivenRequest<Calls extends AnyCall> = Calls['request'] | Frozen<Calls['request']>;
+
 /** The reply to a request of type `Request`. */
 export type ReplyTo<Calls extends AnyCall, Request> = Calls extends AnyCall
-  ? Request extends Calls['request']
+  ? Request extends GivenRequest<Calls>
     ? Calls['reply']
     : never
   : never;
@@ -64,7 +74,7 @@ export type ArgsOf<Server> = Server extends { readonly '~types': ServerTypes<unk
 
 /**
  * What comes after a callback: a `handleInfo(timeout)` when no message came for so long, or `handleContinue` before any
- * message.
+ * message. Of both the time begins after `handleContinue`.
  */
 export type After = { readonly timeoutMs: number } | { readonly continue: unknown } | { readonly hibernate: true };
 

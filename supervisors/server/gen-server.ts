@@ -50,6 +50,7 @@ import {
   type From,
   type InitResult,
   type MaybePromise,
+  type GivenRequest,
   type ReplyTo,
   type RequestOf,
   type ServerOf,
@@ -170,7 +171,11 @@ export class GenServer<
    * @throws CallError (rejects): `noproc`, `timeout`, `noconnection` (the server's node was lost), `calling_self`,
    * `exit` (it ended first)
    */
-  static override call<T, Ref extends ServerRef, const Request extends RequestOf<Calls<ServerOf<Ref, InstanceOf<T>>>>>(
+  static override call<
+    T,
+    Ref extends ServerRef,
+    const Request extends GivenRequest<Calls<ServerOf<Ref, InstanceOf<T>>>>,
+  >(
     this: T,
     server: Ref,
     request: Request,
@@ -195,7 +200,7 @@ export class GenServer<
    * const response = await GenServer.receiveResponse(id);
    * ```
    */
-  static sendRequest<T, Ref extends ServerRef, const Request extends RequestOf<Calls<ServerOf<Ref, InstanceOf<T>>>>>(
+  static sendRequest<T, Ref extends ServerRef, const Request extends GivenRequest<Calls<ServerOf<Ref, InstanceOf<T>>>>>(
     this: T,
     server: Ref,
     request: Request,
@@ -238,7 +243,7 @@ export class GenServer<
    * const { replies, bad } = await Counter.multiCall('counter', 'get', { timeoutMs: 1000 });
    * ```
    */
-  static multiCall<T, const Request extends RequestOf<Calls<InstanceOf<T>>>>(
+  static multiCall<T, const Request extends GivenRequest<Calls<InstanceOf<T>>>>(
     this: T,
     name: string | Atom,
     request: Request,

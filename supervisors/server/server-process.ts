@@ -283,7 +283,9 @@ class ServerProcess implements ServerFace, SystemTarget {
 
   #follow(after: After): null {
     if ('timeoutMs' in after) this.#timeoutMs = after.timeoutMs === Infinity ? undefined : after.timeoutMs;
-    else if ('continue' in after) this.#continuation = after.continue;
+    // alone, undefined is a term like any other
+    if ('continue' in after && (after.continue !== undefined || !('timeoutMs' in after)))
+      this.#continuation = after.continue;
     return null;
   }
 

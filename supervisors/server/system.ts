@@ -3,7 +3,7 @@
  * own messages.
  */
 import { givenReason } from '../../runtime/term/exit-reason.ts';
-import { QuorateError } from '../../runtime/errors.ts';
+import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { onlyAsked } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -221,6 +221,8 @@ export async function stopServer(
   given: unknown = Exit.normal,
   timeoutMs: number = Infinity,
 ): Promise<void> {
+  if (isOptions(given))
+    throw new BadArgumentError('stop: its second argument is the reason: write stop(server, undefined, options)');
   const reason = givenReason(given);
   if (!isKeptName(server)) locate(self, server); // what is no server is refused here, not in the helper
   const mark = innerOf(self).expectReply();
@@ -243,6 +245,11 @@ export async function stopServer(
   if (isLargeReason(reason) && equalTerms(down.reason, shortReason(reason))) return;
   if (isRefusal(down.reason, Exit.noproc)) throw stopError('noproc', Exit.noproc, server, timeoutMs);
   throw stopError(isRefusal(down.reason, CALLING_SELF) ? 'calling_self' : 'exit', down.reason, server, timeoutMs);
+}
+
+/** As a reason they would be a crash, and end who is linked. */
+function isOptions(given: unknown): boolean {
+  return given?.constructor === Object && Object.keys(given).every((key) => Object.hasOwn(CALL_OPTIONS, key));
 }
 
 async function askToStop(self: Self, caller: Pid, server: ServerRef, reason: unknown): Promise<void> {

@@ -41,7 +41,10 @@ export type StartReturn = Pid | StartResult | Atom | readonly unknown[];
 /**
  * Runs in the supervisor. `self` is the supervisor's process; `extra` what `startChild` of a `simpleOneForOne` added.
  */
-export type StartFunction = (self: Self, ...extra: readonly unknown[]) => StartReturn | Promise<StartReturn>;
+export type StartFunction = {
+  // as a method it may name the types of what it is given
+  start(self: Self, ...extra: readonly unknown[]): StartReturn | Promise<StartReturn>;
+}['start'];
 
 /** A start by where it is exported; of a class it may have what a `ClassStart` may. */
 export interface ExportedStart extends ModuleStart, StartPlace {}

@@ -90,7 +90,8 @@ export const Action: {
 
 export type StepKind = 'start' | 'ignore' | 'fail' | 'next' | 'keep' | 'keepAll' | 'repeat' | 'repeatAll' | 'stop';
 
-type Actions = readonly MachineAction[];
+/** One alone needs no list, as in OTP. */
+type Actions = MachineAction | readonly MachineAction[];
 
 /** What callbacks return; made by `Transition`. */
 export class Step<Kind extends StepKind = StepKind, State = unknown, Data = unknown> {
@@ -98,7 +99,7 @@ export class Step<Kind extends StepKind = StepKind, State = unknown, Data = unkn
   readonly state: State;
   readonly data: Data;
   readonly reason: unknown;
-  readonly actions: Actions;
+  readonly actions: readonly MachineAction[];
   /** Of `stop`: whether it came with data. */
   readonly hasData: boolean;
 
@@ -108,7 +109,7 @@ export class Step<Kind extends StepKind = StepKind, State = unknown, Data = unkn
     this.state = state;
     this.data = data;
     this.reason = reason;
-    this.actions = Array.isArray(actions) ? actions : [actions as never]; // one alone, as OTP allows
+    this.actions = Array.isArray(actions) ? actions : [actions as MachineAction];
     this.hasData = hasData;
   }
 }

@@ -41,8 +41,8 @@ import type {
   Call,
   CallsOf,
   MaybePromise,
+  GivenRequest,
   ReplyTo,
-  RequestOf,
   ServerOf,
   ServerRef,
 } from '../server/gen-server-types.ts';
@@ -136,7 +136,7 @@ export class GenStateMachine<
   static override call<
     T,
     Ref extends ServerRef,
-    const Request extends RequestOf<CallsOf<ServerOf<Ref, InstanceOf<T>>>>,
+    const Request extends GivenRequest<CallsOf<ServerOf<Ref, InstanceOf<T>>>>,
   >(
     this: T,
     machine: Ref,

@@ -16,7 +16,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
-import { ERROR } from '../atoms.ts';
+import { ERROR, UNKNOWN_REQUEST } from '../atoms.ts';
 import { madeSendable } from '../start/can-be-wrapped.ts';
 import { GenServer } from '../server/gen-server.ts';
 import { Next, type Call, type CallResult, type From, type InitResult } from '../server/gen-server-types.ts';
@@ -27,7 +27,6 @@ import { startTerm } from '../start/start.ts';
 
 const START_LINK: Atom = nameAtom('start_link');
 const NOT_REGISTERED: Atom = nameAtom('not_registered');
-const UNKNOWN_REQUEST: Atom = nameAtom('unknown_request');
 
 /** The server and supervisor classes that may be started, by the name that others know them by. */
 export type StartableClasses = Readonly<Record<string, RunnableClass>>;

@@ -33,6 +33,8 @@ import { checkFlags } from './supervisor-flags.ts';
 import { Supervisor, type ChildCount, type ChildInfo } from './supervisor.ts';
 
 export interface DynamicSupervisorInit {
+  /** There is no other. */
+  readonly strategy?: 'oneForOne';
   /** A start beyond that is refused with `max_children`. Default: no bound. */
   readonly maxChildren?: number;
   /** Given to every start before its own arguments; a class, which has one argument, gets the list of all. */
@@ -108,7 +110,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
    * The spec of this supervisor as a child of another, as `GenServer.childSpec`.
    *
    * ```ts
-   * const children = [DynamicSupervisor.childSpec({}, { name: 'rooms' })];
+   * const children = [DynamicSupervisor.childSpec({}, { name: 'house' })];
    * ```
    */
   static childSpec<T extends DynamicSupervisorClass>(
@@ -124,7 +126,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
    * rejects it with a CallError `noproc`, `exit` or `noconnection`; there is no time-out.
    *
    * ```ts
-   * const room = await DynamicSupervisor.startChild('rooms', Room.childSpec('lobby'));
+   * const room = await DynamicSupervisor.startChild('house', Room.childSpec('lobby'));
    * ```
    *
    * @throws SupervisorError (rejects): `max_children`, `already_started`, `start_failed`; ChildSpecError; CallError
@@ -138,7 +140,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
    * or `noconnection`; there is no time-out.
    *
    * ```ts
-   * await DynamicSupervisor.terminateChild('rooms', room);
+   * await DynamicSupervisor.terminateChild('house', room);
    * ```
    *
    * @throws SupervisorError (rejects) `not_found`
@@ -152,7 +154,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
    * `exit` or `noconnection`; there is no time-out.
    *
    * ```ts
-   * const rooms = await DynamicSupervisor.whichChildren('rooms');
+   * const rooms = await DynamicSupervisor.whichChildren('house');
    * ```
    */
   static whichChildren(supervisor: ServerRef, options?: CallerOptions): Promise<ChildInfo[]> {
@@ -164,7 +166,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
    * `exit` or `noconnection`; there is no time-out.
    *
    * ```ts
-   * const { active } = await DynamicSupervisor.countChildren('rooms');
+   * const { active } = await DynamicSupervisor.countChildren('house');
    * ```
    */
   static countChildren(supervisor: ServerRef, options?: CallerOptions): Promise<ChildCount> {
@@ -175,7 +177,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
    * Ends it and its children; resolves when all are gone.
    *
    * ```ts
-   * await DynamicSupervisor.stop('rooms');
+   * await DynamicSupervisor.stop('house');
    * ```
    *
    * @throws CallError `noproc`, `timeout`, `exit`

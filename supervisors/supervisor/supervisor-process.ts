@@ -19,6 +19,7 @@ import {
   OK,
   START_SPEC,
   SUPERVISOR_DATA,
+  UNKNOWN_REQUEST,
 } from '../atoms.ts';
 import { madeSendable } from '../start/can-be-wrapped.ts';
 import type { ChildKeeper, KeeperContext } from './child-keeper.ts';
@@ -41,7 +42,6 @@ export const DELETE_CHILD: Atom = nameAtom('delete_child');
 export const GET_CHILDSPEC: Atom = nameAtom('get_childspec');
 const TRY_AGAIN_RESTART = nameAtom('try_again_restart');
 const INIT = nameAtom('init');
-const UNKNOWN_REQUEST = nameAtom('unknown_request');
 
 /** What the user's class has to say. */
 export interface SupervisorCallbacks {

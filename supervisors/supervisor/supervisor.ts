@@ -37,7 +37,7 @@ import type { ServerName } from '../start/names.ts';
 import { askToStart, packArguments, packSpec } from './sent-starts.ts';
 import { runServer } from '../server/server-process.ts';
 import { startClass, type RunnableClass } from '../start/start-class.ts';
-import { pidOf, START_OPTIONS, type Starter, type StartOptions } from '../start/start.ts';
+import { pidOf, START_OPTIONS, type Starter, type StartArguments } from '../start/start.ts';
 import {
   COUNT_CHILDREN,
   DELETE_CHILD,
@@ -66,15 +66,19 @@ export interface ChildCount {
   readonly workers: number;
 }
 
-/** What init takes; of the class as it stands, which infers as unknown, flags and children. */
-type ArgsOf<S> = S extends Supervisor<infer A> ? (unknown extends A ? SupervisorInit : A) : never;
+/** What init takes, if anything; of the class as it stands, which infers as unknown, flags and children. */
+type ArgsOf<S> = S extends { init: (...args: infer P) => unknown }
+  ? P extends []
+    ? unknown
+    : unknown extends P[0]
+      ? SupervisorInit
+      : P[0]
+  : never;
 
 /** A supervisor class: constructed without arguments, once per process. */
 export interface SupervisorClass<S extends Supervisor<unknown> = Supervisor<unknown>> extends RunnableClass {
   new (): S;
 }
-
-type StartArguments<A> = undefined extends A ? [args?: A, options?: StartOptions] : [args: A, options?: StartOptions];
 
 /**
  * A process that starts its children in order, starts them again when they end, and ends them in reverse.
@@ -126,8 +130,7 @@ export class Supervisor<Args = SupervisorInit> {
    */
   static childSpec<T extends SupervisorClass>(
     this: T,
-    args: ArgsOf<InstanceType<T>>,
-    options: ChildOptions = {},
+    ...[args, options = {}]: StartArguments<ArgsOf<InstanceType<T>>, ChildOptions>
   ): ChildSpec {
     return classChild(this, args, { type: 'supervisor', ...definedOf(options) });
   }
@@ -148,7 +151,9 @@ export class Supervisor<Args = SupervisorInit> {
   static startChild(supervisor: ServerRef, spec: ChildSpec, options?: CallerOptions): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.startChild', CALLER_OPTIONS, async (self) => {
       checkChildSpecs([spec], null);
-      return readPid('startChild', await askToStart(self, supervisor, (place) => packSpec(place, spec)));
+      const answer = await askToStart(self, supervisor, (place) => packSpec(place, spec));
+      const isSimple = isTagged(answer, ERROR, 2) && answer[1] === nameAtom('badarg');
+      return readPid(isSimple ? 'startChild (a simpleOneForOne takes startDynamicChild)' : 'startChild', answer);
     });
   }
 

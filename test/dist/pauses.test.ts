@@ -48,7 +48,8 @@ test('of two attempts whose proofs cross one survives', async (t) => {
       pass(near, far, other);
       pass(far, near, own);
     });
-    await once(wire.listen(0, HOST).unref(), 'listening');
+    t.after(() => void wire.close());
+    await once(wire.listen(0, HOST), 'listening');
     const { port } = wire.address() as AddressInfo;
     return LocalNode.start({
       ...NODE,

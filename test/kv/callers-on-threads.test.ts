@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { startQuorate } from '../../kv/index.ts';
+import { collectCells } from '../../kv/bucket/collect-keys.ts';
+import { Paxtor, startQuorate } from '../../kv/index.ts';
 import { holdFor } from '../fixtures/racing.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
@@ -47,7 +48,11 @@ test('a node with a partition that stands still is not ready, says why, and has 
   await node.spawn(RACING, 'holdThread', [path], { thread: 2 });
   await until(() => !quorate.health().ready);
   assert.match(quorate.health().waits.join(), /thread 2, which has a part of bucket PaxosKV, stands still/);
+  const sinceMs = performance.now();
   assert.ok((await quorate.metrics()).buckets.some(({ bucket }) => bucket === 'PaxosKV'));
+  assert.ok(performance.now() - sinceMs < 4900, 'the figures waited for the timeout of a call');
+  const listed = collectCells(node.scheduler, 'PaxosKV', null, { stallsMsMax: 0 });
+  await assert.rejects(listed, { code: 'timeout', message: /of bucket PaxosKV/ });
   goOn();
   await until(() => quorate.health().ready);
 });
@@ -55,9 +60,10 @@ test('a node with a partition that stands still is not ready, says why, and has 
 test('a caller who was busy for longer than his limit has the outcome that came meanwhile', () =>
   node.run(async (self) => {
     const put = kv.put('while busy', 1, { timeoutMs: 2000 });
+    const locked = Paxtor.withLock('free', { timeoutMs: 2000 }, () => 'held');
     await setImmediate();
     holdFor(self, 3500);
-    assert.deepEqual(await put, { ok: true, value: 1 });
+    assert.deepEqual(await Promise.all([put, locked]), [{ ok: true, value: 1 }, 'held']);
   }));
 
 test('changes follow their partition to another thread', () =>

@@ -6,14 +6,16 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Paxtor, startQuorate, type Hold, type Quorate } from '../../kv/index.ts';
 import { lockKeyOf } from '../../kv/singletons/messages.ts';
-import { isDown, type Pid, type Self } from '../../runtime/index.ts';
+import { Exit, isDown, type LocalNode, type Pid, type Self } from '../../runtime/index.ts';
 import { Threads } from '../../runtime/node/threads.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import { GenServer, Next, type CastResult, type InitResult } from '../../supervisors/index.ts';
+import { holdFor } from '../fixtures/racing.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
-import { standStill, waitsForEver } from './kit/busy-holder.ts';
+import { waitsForEver } from './kit/busy-holder.ts';
 
+const RACING = new URL('../fixtures/racing.js', import.meta.url).href;
 const module = new URL('./kit/busy-holder.js', import.meta.url).href;
 
 async function withNode(fn: (quorate: Quorate, log: readonly string[]) => Promise<void>, more = {}): Promise<void> {
@@ -160,11 +162,11 @@ test("a holder outlasts a standstill of its own thread, and ends by its own cloc
       await self.receive();
     }),
   );
-  await client.node.run((self) => standStill(self, 2000));
+  await client.node.run((self) => holdFor(self, 2000));
   await until(() => hold.state !== 'doubtful');
   assert.equal(hold.state, 'held');
   const next = member.node.run(() => Paxtor.withLock('job', () => hold.state));
-  await client.node.spawn(module, 'standStill', [3500], { thread: client.node.systemThread });
+  await client.node.spawn(RACING, 'holdFor', [3500], { thread: client.node.systemThread });
   assert.equal(await next, 'lost');
 });
 
@@ -177,6 +179,41 @@ test('a singleton ends with its lock while the thread of its runner is busy', ()
         await Paxtor.withLock(lockKeyOf('deaf'), { steal: true }, () =>
           self.receive(isGone, { timeoutMs: 20_000 }),
         ).finally(() => node.killThread(2));
+      }),
+    { threads: 2 },
+  ));
+
+const ENDS: Record<string, (node: LocalNode, self: Self, top: Pid) => unknown> = {
+  'it is killed': (_node, self, top) => self.exit(top, Exit.kill),
+  'its lock is lost': () => Paxtor.withLock(lockKeyOf('tree'), { steal: true }, () => null),
+  'its runner dies with its thread': (node) => node.killThread(2),
+  'the lock server dies beside a busy runner': async (node) => {
+    await node.spawn(RACING, 'holdFor', [Infinity], { thread: 2 });
+    node.killThread(node.systemThread);
+  },
+};
+
+for (const [when, end] of Object.entries(ENDS))
+  test(`what is below a singleton on a thread is killed when ${when}`, () =>
+    withNode(
+      ({ node }) =>
+        node.run(async (self) => {
+          await self.spawn(module, 'useDeafTree', [self.pid], { thread: 2 });
+          const top = (await self.receive()) as Pid;
+          const isGone = isDown(self.monitor(self.whereis('deaf') as Pid));
+          await end(node, self, top);
+          await self.receive(isGone, { timeoutMs: 20_000 }).finally(() => node.killThread(2));
+        }),
+      { threads: 3 },
+    ));
+
+test('a singleton without children that has ended frees its lock, however busy its thread is then', () =>
+  withNode(
+    ({ node }) =>
+      node.run(async (self) => {
+        const start = (own: Self): Promise<Pid> => own.spawn(module, 'endAndLoop', [], { thread: 2, link: true });
+        self.send(await Paxtor.whereis(Paxtor.name('brief', start)), 'end');
+        await Paxtor.withLock(lockKeyOf('brief'), { timeoutMs: 20_000 }, () => null).finally(() => node.killThread(2));
       }),
     { threads: 2 },
   ));

@@ -37,7 +37,7 @@ test('until refuses a promise, and a run that a stop cuts short is node_down', (
     await Promise.all([assert.rejects(run, { code: 'node_down' }), cluster.stop('n1')]);
   }));
 
-test('an agent outlives a function that is sent to its name from another node', () =>
+test('an agent outlives a function that is sent to its name from another node, and what is no function', () =>
   simulate({ nodes: 2 }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const name = { global: 'agent' };
@@ -45,6 +45,11 @@ test('an agent outlives a function that is sent to its name from another node', 
     await n1.run(() => Agent.start(() => 41, { name }));
     await n2.run(() => Agent.cast(name, () => 0));
     await assert.rejects(n2.run(read), { code: 'badarg' });
+    for (const wrong of [42, { module: 'm' }, { module: 'm', exported: 'f', args: 1 }])
+      await assert.rejects(
+        n1.run(() => Agent.get(name, wrong as never)),
+        { code: 'badarg' },
+      );
     await cluster.advance(1000);
     assert.equal(await n1.run(read), 41);
   }));

@@ -57,7 +57,7 @@ test('one that nobody uses ends, nobody runs it then, and the next use goes on w
 
 test('calls keep it awake', async () => {
   let before = performance.now();
-  let pid = await on(1, () => Paxtor.whereis(name));
+  let pid: Pid = await on(1, () => Paxtor.whereis(name));
   for (let i = 0; i < 12; i++) {
     await delay(IDLE_MS / 4);
     await on(1, () => Sleeper.call(name, 'add'));

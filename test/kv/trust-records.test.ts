@@ -202,10 +202,14 @@ test('nothing is kept of schedules that were stopped', (t) =>
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
     const signal = await quorate.node.run(async () => {
-      const made = t.mock.method(AbortSignal, 'any');
-      await Schedule.start('job', '@daily', () => undefined).stop();
-      const ref = new WeakRef(made.mock.calls[0]?.result as AbortSignal);
-      made.mock.resetCalls();
+      const schedule = Schedule.start('job', '@daily', () => undefined, { signal: t.signal });
+      const { mock } = t.mock.method(AbortController.prototype, 'abort');
+      const stopped = schedule.stop();
+      const controller = mock.calls.at(-1)?.this as AbortController;
+      const ref = new WeakRef(controller.signal);
+      mock.restore();
+      mock.resetCalls();
+      await stopped;
       return ref;
     });
     await eventually(() => heapKept() > 0 && signal.deref() === undefined);

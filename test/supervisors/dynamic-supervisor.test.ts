@@ -146,7 +146,7 @@ test('options are checked at once, with the field that is wrong', () =>
   node.run(async () => {
     const start = (init: DynamicSupervisorInit): Promise<Pid> => DynamicSupervisor.startLink(init);
     await assert.rejects(start({ maxChildren: -1 }), /invalid max children -1/);
-    await assert.rejects(start({ strategy: 'oneForAll' } as DynamicSupervisorInit), /invalid strategy/);
+    await assert.rejects(start({ strategy: 'oneForAll' } as never), /invalid strategy/);
     await assert.rejects(start({ extraArguments: 'a' } as unknown as DynamicSupervisorInit), /invalid extra arguments/);
     const bad = DynamicSupervisor.startChild('nobody', { id: 1, restart: 'always' } as unknown as ChildSpec);
     await assert.rejects(bad, { code: 'bad_child_spec' });

@@ -46,8 +46,7 @@ class Driven extends GenStateMachine<string, null> {
 }
 
 class Entering extends GenStateMachine<string, null> {
-  override init = (): MachineInit<string, null> =>
-    Transition.start('busy', null, Action.stateTimeout(Infinity, 0) as never);
+  override init = (): MachineInit<string, null> => Transition.start('busy', null, Action.stateTimeout(Infinity, 0));
   override handleEnter = (): EnterResult<null> => (goesOn() ? Transition.repeatAll() : Transition.keepAll());
 }
 

@@ -71,7 +71,7 @@ async function changes(): Promise<void> {
   // @ts-expect-error a change is synchronous
   await CASPaxos.changeQuery<number, number>('n', () => Promise.resolve(1), show);
   const visits = await Register.change<number>('n', (n) => (n ?? 0) + 1);
-  assertType<Equal<typeof visits, number | null>>();
+  assertType<Equal<typeof visits, number>>();
   const last = await Register.get<User>('l');
   assertType<Equal<typeof last, User | null>>();
   const version = await Versions.append('log', 'line');

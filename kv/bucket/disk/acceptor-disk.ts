@@ -20,7 +20,7 @@ import { firstBatch, LACKING, numberOf, type Former } from './log-files.ts';
 import { Mark, NO_LOG, type LogEnd } from './mark.ts';
 import { OwnLog, type Share } from './own-log.ts';
 import { writeRecord, type DiskRecord } from './records.ts';
-import { Standstill, whyGrowing, whyUnwritable } from './troubles.ts';
+import { Standstill, whyGrowing, whyUnwritable, type OnTrouble } from './troubles.ts';
 
 /**
  * The files are replaced by a checkpoint when they hold so much more than is live, and not for less than a megabyte:
@@ -32,9 +32,6 @@ const PACE = 0.3;
 const LOG_BYTES_LEAST = 1024 * 1024;
 const AGAIN_MS = 500;
 const AGAIN_MAX_MS = 8000;
-
-/** What is to be said about it: why it cannot be written, and (null) that it can again. */
-type OnTrouble = (why: string | null) => void;
 
 export interface DiskParts {
   readonly folder: Folder;
@@ -106,6 +103,10 @@ export class AcceptorDisk {
   /** Why nothing can be promised now. */
   get trouble(): string | null {
     return this.#failure ?? this.#standstill.why;
+  }
+
+  get waitingBytes(): number {
+    return this.#writer.position;
   }
 
   /** Every `LOOK_MS`: does the disk hang? */
@@ -181,8 +182,7 @@ export class AcceptorDisk {
       await log?.close();
       if (turn !== this.#checkpoints) return;
       this.#number = number; // the next attempt takes the same names
-      this.#fail(error);
-      return;
+      return this.#fail(error);
     }
     this.#isRenewing = false;
     this.#isWhole = true;
@@ -378,7 +378,7 @@ export class AcceptorDisk {
   #fail(error: unknown): void {
     if (this.#isClosed) return;
     this.#isRenewing = false;
-    if (hasCode(error, 'ENOENT')) this.#isWhole = false;
+    if (hasCode(error, 'ENOENT') || error instanceof RangeError) this.#isWhole = false;
     void this.#log?.close();
     this.#log = null;
     this.#failure = whyUnwritable(this.#folder.place, error, this.#wantedBytes + this.#writer.position);

@@ -19,8 +19,9 @@ const HEAD_BYTES = 20;
 export const BATCH_BYTES_MAX: number = 2 ** 30;
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
-/** A batch of a file, ready to be written. */
+/** A batch of a file, ready to be written. @throws RangeError for one that could not be read again */
 export function frameOf(file: string, number: number, content: Uint8Array): Uint8Array {
+  if (content.length > BATCH_BYTES_MAX) throw new RangeError('more has gathered than fits into a batch');
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + content.length);
   bytes.writeUInt32BE(hashText(file), 0);
   bytes.writeUInt32BE(number, NUMBER_AT);

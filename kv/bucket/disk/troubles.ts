@@ -4,6 +4,9 @@ import { isFull } from '../../../runtime/files.ts';
 import { HANGS, LOOKS_MAX, TRIED_AGAIN } from '../../cluster/record/hang.ts';
 import { remedyOf } from '../../cluster/record/record-file.ts';
 
+/** What is to be said about it: why it cannot be written, and (null) that it can again. */
+export type OnTrouble = (why: string | null) => void;
+
 /** `bytes`: as many as wait to be written. */
 export function whyUnwritable(place: string, error: unknown, bytes: number): string {
   const room = bytes > 0 ? `${Math.ceil(bytes / 1024)} KB` : 'room for another file';

@@ -115,7 +115,7 @@ async function findOther(folder: string, own: string | null): Promise<string | n
       if (!hasCode(error, 'ENOENT')) throw error;
       // it may be the way there that is missing
       if (await isLockThere(folder, name))
-        throw new Error(`without /proc its path is too long to ask who has ${name}`, { cause: error });
+        throw new Error(`without /proc its path is too long to ask who has ${name}; mount /proc`, { cause: error });
     }
     await remove(join(folder, name));
   }

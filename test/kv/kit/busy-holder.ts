@@ -2,7 +2,8 @@
 import { appendFileSync } from 'node:fs';
 import { PaxosKV, Paxtor } from '../../../kv/index.ts';
 import type { Pid, Self } from '../../../runtime/index.ts';
-import { GenServer } from '../../../supervisors/index.ts';
+import { GenServer, Supervisor, type ChildSpec } from '../../../supervisors/index.ts';
+import { holdFor } from '../../fixtures/racing.ts';
 
 /** It hears nothing any more: what it is told waits behind an endless loop. */
 export async function holdAndLoop(self: Self, key: string, owner: Pid): Promise<void> {
@@ -52,14 +53,27 @@ export async function useNamesAndEnd(self: Self): Promise<void> {
 
 export const waitsForEver = (self: Self): Pid => self.spawnLink((own) => own.receive(() => false));
 
-/** Holds its thread up for so long. */
-export function standStill(_self: Self, ms: number): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+/** Its child is called `deaf`, and outlives it. */
+export class DeafTree extends Supervisor {
+  static readonly module: string = import.meta.url;
+  override init(): { children: ChildSpec[] } {
+    return { children: [{ id: 'deaf', start: (self) => self.spawnLink(stayDeaf, { name: 'deaf' }) }] };
+  }
+}
+
+export async function useDeafTree(self: Self, owner: Pid): Promise<void> {
+  self.send(owner, await Paxtor.whereis(Paxtor.name('tree', DeafTree.childSpec(undefined, { thread: 3 }))));
 }
 
 /** Holds its thread up for ever, when it runs a singleton on the main one. */
 export async function useDeafAndLoop(self: Self, owner: Pid): Promise<void> {
   await useDeaf(self, owner);
   await new Promise(setImmediate);
-  standStill(self, Infinity);
+  holdFor(self, Infinity);
+}
+
+/** Its end is about the last thing that its thread tells. */
+export async function endAndLoop(self: Self): Promise<void> {
+  await self.receive();
+  setImmediate(() => setImmediate(() => holdFor(self, Infinity)));
 }

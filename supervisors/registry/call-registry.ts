@@ -1,0 +1,23 @@
+/** Asking a `Registry` or a scope of `Pg`, whose name is easily mixed up with that of the supervisor beside it. */
+import { BadArgumentError } from '../../runtime/errors.ts';
+import type { Self } from '../../runtime/process/self.ts';
+import type { Atom } from '../../runtime/term/atom.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
+import { isPid, type Pid } from '../../runtime/term/pid.ts';
+import { isTagged } from '../../runtime/term/tuple.ts';
+import { ERROR, UNKNOWN_REQUEST } from '../atoms.ts';
+import { callServer } from '../server/call.ts';
+
+/** Its thread is waited for, however busy; not what another node has named, which may be no registry. */
+export async function callRegistry(self: Self, registry: string | Atom | Pid, request: unknown): Promise<unknown> {
+  const answer = await callServer(
+    self,
+    registry,
+    request,
+    isPid(registry) && registry.giver !== null ? undefined : Infinity,
+  );
+  if (!isTagged(answer, ERROR, 2) || !isTagged(answer[1], UNKNOWN_REQUEST, 2)) return answer;
+  throw new BadArgumentError(
+    `${textOf(registry)} is a supervisor: a Registry or a scope of Pg needs a name of its own`,
+  );
+}
