@@ -9,6 +9,8 @@ const FEW = 32;
 export class SteadyMap<K, V extends object> {
   readonly #entries: Map<K, V | undefined> = new Map();
   #size = 0;
+  /** While there is one, new keys are noted in it. */
+  added: Set<K> | null = null;
 
   get size(): number {
     return this.#size;
@@ -23,7 +25,10 @@ export class SteadyMap<K, V extends object> {
   }
 
   set(key: K, value: V): void {
-    if (!this.has(key)) this.#size += 1;
+    if (!this.has(key)) {
+      this.#size += 1;
+      this.added?.add(key);
+    }
     this.#entries.set(key, value);
   }
 

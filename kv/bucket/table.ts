@@ -7,6 +7,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Ballot, RegisterRequest } from '../paxos/messages.ts';
 import type { AcceptorDisk } from './disk/acceptor-disk.ts';
+import { WAITING_BYTES_MAX } from './disk/troubles.ts';
 
 export interface Table {
   /** Null until the first acceptor process has asked for a boot. */
@@ -51,9 +52,13 @@ export function troubleOf({ disk }: Table): string | null {
   return disk?.trouble ?? null;
 }
 
-const WAITING_BYTES_MAX = 256 * 1024 * 1024;
+export function isSwamped({ disk }: Table): boolean {
+  return disk !== null && disk.waitingBytes > WAITING_BYTES_MAX;
+}
 
-/** The disk is far behind: what would add a value is dropped as by a network, and its proposer asks again. */
-export function isSwamped({ disk }: Table, { kind }: RegisterRequest): boolean {
-  return disk !== null && disk.waitingBytes > WAITING_BYTES_MAX && (kind === 'prepare' || kind === 'accept');
+/** The disk is far behind: what would add a value is dropped as by a network, and fetched later if others chose it. */
+export function drops(table: Table, { kind }: RegisterRequest): boolean {
+  const isDropped = isSwamped(table) && (kind === 'prepare' || kind === 'accept');
+  if (isDropped) table.isBehind = true;
+  return isDropped;
 }

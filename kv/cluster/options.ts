@@ -51,6 +51,10 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
   }
   if (bootstrap !== undefined && bootstrap !== 'new' && bootstrap !== 'join')
     throw new BadArgumentError(`bootstrap must be 'new' or 'join', not ${String(bootstrap)}`);
+  if (/^~(\/|$)/.test(stateDir ?? ''))
+    throw new BadArgumentError(
+      `stateDir ${stateDir}: only a shell takes ~ for the home; give the whole path, or ./${stateDir} if that is meant`,
+    );
   if (stateDir === '')
     throw new BadArgumentError('stateDir is empty: give a folder, or leave it out for the default one');
   for (const [option, names] of Object.entries({ founders: options.founders, join })) {

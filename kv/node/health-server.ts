@@ -6,6 +6,7 @@ import { createBoundedServer } from '../server/http.ts';
 import type { Health } from './health.ts';
 
 export interface HealthListen {
+  /** Of this node alone, also among the workers of `node:cluster`. */
   readonly port: number;
   /** Default: all addresses of the machine, since probes come from outside. */
   readonly host?: string;
@@ -39,7 +40,7 @@ export async function serveHealth({ port, host }: HealthListen, probed: Probed):
       const text = `health: ${host ?? ''}:${port} cannot be listened on (${error.message})`;
       reject(new QuorateError(CODES[error.code ?? ''] ?? 'badarg', text, { cause: error }));
     });
-    server.listen(port, host, resolve);
+    server.listen({ port, host, exclusive: true }, resolve); // workers of node:cluster would share it
   });
   return server;
 }

@@ -53,7 +53,7 @@ import type { ObserverPage } from '../observe/observe.ts';
 import type { ObserveOptions } from '../observe/options.ts';
 import { Register } from '../keys/register.ts';
 import { startNamesServer } from '../singletons/names-server.ts';
-import { explainUnknownVariables, withEnvironment } from './settings.ts';
+import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
 import { endOnSignals, forget, forgetAfter, stopOnSignals } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
@@ -125,7 +125,7 @@ export async function startQuorate(given: QuorateOptions = {}): Promise<Quorate>
   const options: QuorateOptions = withEnvironment(given, process.env);
   assertQuorateOptions(options);
   return startOnce(options, () => {
-    for (const text of explainUnknownVariables(process.env))
+    for (const text of [...explainUnknownVariables(process.env), ...explainCookie(options.cookie)])
       writeLog(loggerOf(options), 'warn', text, { node: options.name });
     return startNode(options);
   });

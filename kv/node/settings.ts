@@ -65,6 +65,14 @@ function distance(one: string, other: string): number {
   return row[other.length] as number;
 }
 
+/** It is not trimmed: nodes that run with it would be shut out. */
+export function explainCookie(cookie: unknown): readonly string[] {
+  if (typeof cookie !== 'string' || cookie === cookie.trim()) return [];
+  return [
+    'the cookie begins or ends with white space, which counts here, but not in a cookie file: who uses one is kept out',
+  ];
+}
+
 export function tlsOf(environment: NodeJS.ProcessEnv): Pick<Settings, 'tls'> {
   const [cert, key, ca] = TLS.map((name) => readVariable(`QUORATE_TLS_${name}`, environment)) as (string | null)[];
   if (cert && key && ca) return { tls: { cert, key, ca } };

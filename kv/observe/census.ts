@@ -125,7 +125,7 @@ function wantedBy(census: Census): (process: Resident) => boolean {
   }
 }
 
-const nameOf = (process: Resident): string | null => process.info().registeredName?.name ?? null;
+const nameOf = (process: Resident): string | null => innerOf(process).registeredName?.name ?? null;
 const runsOf = ({ server, start }: Resident): string => server?.name ?? (start.name === '' ? 'anonymous' : start.name);
 
 function bytesOf(process: Resident): number {

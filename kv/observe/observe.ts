@@ -99,7 +99,7 @@ function listen(server: Server, port: number, host: string): Promise<void> {
       const text = `observe: ${host}:${port} cannot be listened on: ${help}`;
       reject(new QuorateError(isTaken ? 'port_in_use' : 'badarg', text, { cause: error }));
     });
-    server.listen(port, host, resolve);
+    server.listen({ port, host, exclusive: true }, resolve); // workers of node:cluster would share it
   });
 }
 

@@ -77,7 +77,7 @@ function serve(acceptor: Acceptor, port: number): Promise<ServedAcceptor> {
   });
   return new Promise((resolve, reject) => {
     server.once('error', reject);
-    server.listen(port, '127.0.0.1', () => {
+    server.listen({ port, host: '127.0.0.1', exclusive: true }, () => {
       const close = (): Promise<void> =>
         new Promise((done) => {
           server.close(() => done());

@@ -100,7 +100,7 @@ export class Runner {
     this.#self = self;
     this.#job = job;
     this.#parent = parent;
-    this.#tree = new Tree(self, self.pid, parent);
+    this.#tree = new Tree(self);
     guard(self, 'the runner of a singleton', { calls: (request) => request === WHERE || request === MOVE });
   }
 
@@ -142,6 +142,7 @@ export class Runner {
     for (let left = kept; ;) {
       const started = await startChildProcess(self, await startAfter(self, start, left?.handed));
       if (started.kind !== 'ok') {
+        await this.#tree.end();
         const reason = started.kind === 'error' ? started.reason : IGNORE;
         return { reason, left, answer: tuple2(ERROR, reason) };
       }
@@ -189,7 +190,6 @@ export class Runner {
 
   /** It may have fallen asleep just now: then what it hands over is its answer to `resting`. */
   async #end(singleton: Pid, resting: Ref | null): Promise<HandedOver | null> {
-    this.#tree.note();
     const left = await endHandingOver(this.#self, singleton, this.#job);
     if (left !== null || resting === null) return left;
     const isAnswer = (message: unknown): message is Tuple => isAnswerTo(resting, message);

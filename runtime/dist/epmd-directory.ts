@@ -178,7 +178,8 @@ function takenError(keeper: EpmdKeeper, short: string, name: string): QuorateErr
   const { host, port } = keeper.address;
   return new QuorateError(
     'name_taken',
-    `cannot start as ${name}: the EPMD at ${host}:${port} has a living node of the name ${short}; choose another name, or stop that node`,
+    `cannot start as ${name}: the EPMD at ${host}:${port} has a living node of the name ${short}; ` +
+      'choose another name, or stop that node (a process manager has to stop the old one first: restart, not reload)',
     { details: { name, host, port } },
   );
 }

@@ -180,10 +180,30 @@ export function assertNodeOptions(options: NodeOptions, of = 'LocalNode.start'):
   }
 }
 
+/** To Node an empty one is all addresses. */
+function assertHost(what: string, host: unknown): void {
+  if (host === undefined || (typeof host === 'string' && host !== '')) return;
+  throw new BadArgumentError(`${what} must be an address or a name, or left out, not ${describeValue(host)}`);
+}
+
+/** No value is shown: it may be a secret. */
+function assertTls(of: string, tls: TlsOptions): void {
+  assertKnown(tls, TLS, of);
+  assertFlags(tls, ['verifyHost'], of);
+  for (const part of ['cert', 'key', 'ca'] as const) {
+    const given: unknown = tls[part];
+    if (given == null) throw new BadArgumentError(`${of}.${part} is missing: cert, key and ca belong together`);
+    if (Array.isArray(given)) throw new BadArgumentError(`${of}.${part} must be one PEM text or path, not a list`);
+  }
+  if (typeof (tls.passphrase ?? '') !== 'string') throw new BadArgumentError(`${of}.passphrase must be a string`);
+}
+
 function assertPlaces(of: string, { listen = {}, modules = {}, epmd, tls, ...times }: NodeOptions): void {
   assertKnown(listen, { host: true, port: true }, `${of}: listen`);
   if (epmd !== false) assertKnown(epmd, EPMD, `${of}: epmd`);
-  assertKnown(tls, TLS, `${of}: tls`);
+  if (tls !== undefined) assertTls(`${of}: tls`, tls);
+  assertHost(`${of}: listen.host`, listen.host);
+  if (epmd !== false) assertHost(`${of}: epmd.host`, epmd?.host);
   const { port } = listen;
   if (port !== undefined && (!Number.isInteger(port) || port < 0 || port > 65_535)) {
     throw new BadArgumentError(`${of}: listen.port must be a port from 0 to 65535, not ${describeValue(port)}`);

@@ -13,12 +13,14 @@ export interface ServerFace {
   readonly kind: 'server' | 'supervisor';
   /** Who started it with a link; else itself. */
   readonly parent: Pid;
-  /** Of a supervisor, also when it was killed. */
+  /** Of a supervisor, with those that it starts or ends just now. */
   readonly children: readonly Pid[];
   readonly state: unknown;
   readonly lastMessage: unknown;
   /** It ends by its own doing with a reason that was not meant. */
   readonly isFailing: boolean;
+  /** Called however it ends, while it has its links. */
+  beforeEnd?: () => void;
 }
 
 interface Crashed {

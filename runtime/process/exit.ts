@@ -21,7 +21,10 @@ const FUNCTION = nameAtom('function');
 /** Only errors know where they were thrown. */
 const SOMEWHERE = tuple(JS, CALL, 0, []);
 
-/** What `exit(reason)` throws. Let it pass, or rethrow it, to end the process. */
+/**
+ * What `exit(reason)` throws. Let it pass, or rethrow it, to end the process. One that is made by hand keeps its reason
+ * as it is: `Exit.normal` is orderly there, `'normal'` is not.
+ */
 export class ProcessExit extends Error {
   readonly code: string = 'exit';
   readonly #reason: unknown;

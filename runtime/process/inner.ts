@@ -17,6 +17,9 @@ export interface InnerSelf extends Self {
   readonly alive: boolean;
   readonly isCutShort: boolean;
   readonly trapping: boolean;
+  /** Those that were made since `noteLinks(true)`, and stand. */
+  readonly notedLinks: readonly Pid[];
+  noteLinks(isOn: boolean): void;
   server: ServerFace | null;
   gate: Gate | null;
   duty: Duty | null;

@@ -115,6 +115,15 @@ export abstract class ProcessState extends Receiver {
     return this.gate === null || pid.giver === null;
   }
 
+  noteLinks(isOn: boolean): void {
+    (this.links ??= new SteadyMap()).added = isOn ? new Set() : null;
+  }
+
+  get notedLinks(): Pid[] {
+    const links = Array.from(this.links?.added ?? [], (key) => this.links?.get(key));
+    return links.flatMap((link) => (link?.active === true ? link.pid : []));
+  }
+
   addLink(key: number | string, pid: Pid): void {
     this.links ??= new SteadyMap();
     if (!this.links.has(key)) this.links.set(key, { pid, active: true, unlinkId: null });

@@ -297,6 +297,7 @@ export class Process extends ProcessState implements InnerSelf {
       status: this.waiting ? 'waiting' : 'running',
       initialCall: this.server?.name ?? (this.start.name === '' ? 'anonymous' : this.start.name),
       kind: this.server?.kind ?? 'process',
+      children: this.server?.children ?? [],
     };
   }
 

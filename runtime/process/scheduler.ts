@@ -331,6 +331,7 @@ export class Scheduler {
   }
 
   #end(process: ProcessState, reason: unknown): void {
+    process.server?.beforeEnd?.();
     process.alive = false;
     process.exitReason = reason;
     this.exits[kindOfExit(reason)] += 1;

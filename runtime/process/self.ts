@@ -138,6 +138,8 @@ export interface ProcessInfo {
   readonly initialCall: string;
   /** Whether a server or a supervisor runs in it. */
   readonly kind: 'process' | 'server' | 'supervisor';
+  /** Of a supervisor. While it starts one, also what got linked to it meanwhile and might be that. */
+  readonly children: readonly Pid[];
 }
 
 export interface Self {

@@ -83,11 +83,20 @@ function usable(pems: Pems): Pems {
     for (const one of ca.match(CERTIFICATES) ?? [ca]) void new X509Certificate(one);
     return pems;
   } catch (cause) {
-    throw new QuorateError('bad_certificate', `cannot use ${what}: ${messageOf(cause)}`, { cause });
+    const hint = PARTS.some((part) => pems[part].includes('-----\\n')) ? '; it has \\n where lines should end' : '';
+    throw new QuorateError('bad_certificate', `cannot use ${what}: ${messageOf(cause)}${hint}`, { cause });
   }
 }
 
-function assertValidNow(cert: string): void {
+/** RFC 5280, 4.2.1.12: a certificate that names none is for all. */
+const PURPOSES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' };
+const isFor = (cert: string, oid: string): boolean =>
+  (new X509Certificate(cert).keyUsage as string[] | undefined)?.includes(oid) ?? true;
+
+function assertRenews(former: string, cert: string): void {
+  for (const [purpose, oid] of Object.entries(PURPOSES))
+    if (isFor(former, oid) && !isFor(cert, oid))
+      throw new QuorateError('bad_certificate', `the new one is not for ${purpose}`);
   const { validFrom, validTo } = new X509Certificate(cert);
   const nowMs = realEnv.systemTime();
   if (nowMs < Date.parse(validFrom) || nowMs > Date.parse(validTo))
@@ -121,7 +130,7 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
     isReading = true;
     try {
       const read = await readParts({ ...pems, ...pems.files });
-      if (read.cert !== pems.cert) assertValidNow(read.cert);
+      if (read.cert !== pems.cert) assertRenews(pems.cert, read.cert);
       if (PARTS.some((part) => read[part] !== pems[part])) onRenewed((pems = usable({ ...pems, ...read })));
       failures = 0;
     } catch (error) {

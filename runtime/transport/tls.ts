@@ -223,9 +223,13 @@ function dialFailure(
   return null;
 }
 
+const HINTS: Readonly<Record<string, string>> = {
+  INVALID_PURPOSE: '; it has to be for serverAuth and clientAuth',
+  UNABLE_TO_GET_ISSUER_CERT: '; ca needs the root too',
+};
+
 function explainDistrust(code: string): string {
-  const hint = code === 'INVALID_PURPOSE' ? '; it has to be for serverAuth and clientAuth' : '';
-  return `its certificate is not one that our ca vouches for (${code})${hint}`;
+  return `its certificate is not one that our ca vouches for (${code})${HINTS[code] ?? ''}`;
 }
 
 function explainFailed(error: Error): string {

@@ -146,7 +146,7 @@ export class ApplicationTrees {
   }
 }
 
-/** Kills a supervisor and what is linked to it, down through those of this node: a child might trap its exit. */
+/** Kills a supervisor and its children, down through those of this node: a child might trap its exit. */
 async function killTree(self: Self, top: Pid): Promise<void> {
   const found = new Map([[top.key, top]]);
   // another thread may be what does not answer
@@ -157,7 +157,8 @@ async function killTree(self: Self, top: Pid): Promise<void> {
     const asked = self.processInfo(pid).catch(() => undefined);
     const info = await (place === 'thread' ? asked : Promise.race([asked, tooLate]));
     if (info?.kind !== 'supervisor') continue;
-    for (const child of info.links) if (!samePid(child, self.pid)) found.set(child.key, child);
+    const ofItsInit = info.links.filter((one) => innerOf(self).scheduler.find(one)?.server?.parent.equals(pid));
+    for (const child of [...info.children, ...ofItsInit]) found.set(child.key, child);
   }
   for (const pid of found.values()) self.exit(pid, Exit.kill);
 }

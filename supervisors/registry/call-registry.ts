@@ -1,12 +1,15 @@
-/** Asking a `Registry` or a scope of `Pg`, whose name is easily mixed up with that of the supervisor beside it. */
+/** Asking a `Registry` or a scope of `Pg`, whose name is easily mixed up with that of the other, or of a supervisor. */
 import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged } from '../../runtime/term/tuple.ts';
+import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, UNKNOWN_REQUEST } from '../atoms.ts';
 import { callServer } from '../server/call.ts';
+
+/** What they answer, as a supervisor does, to a request that is none of theirs. */
+export const UNKNOWN: unknown = tuple2(ERROR, tuple2(UNKNOWN_REQUEST, undefined));
 
 /** Its thread is waited for, however busy; not what another node has named, which may be no registry. */
 export async function callRegistry(self: Self, registry: string | Atom | Pid, request: unknown): Promise<unknown> {
@@ -18,6 +21,6 @@ export async function callRegistry(self: Self, registry: string | Atom | Pid, re
   );
   if (!isTagged(answer, ERROR, 2) || !isTagged(answer[1], UNKNOWN_REQUEST, 2)) return answer;
   throw new BadArgumentError(
-    `${textOf(registry)} is a supervisor: a Registry or a scope of Pg needs a name of its own`,
+    `${textOf(registry)} is another kind of server: a supervisor, a Registry and a scope of Pg each need their own name`,
   );
 }

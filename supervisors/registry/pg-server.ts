@@ -24,6 +24,7 @@ import {
   type From,
   type InitResult,
 } from '../server/gen-server-types.ts';
+import { UNKNOWN } from './call-registry.ts';
 import { Groups } from './pg-groups.ts';
 import { PidTable, type PidEntry } from './pid-table.ts';
 
@@ -86,7 +87,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   #answer(request: unknown, caller: Pid): unknown {
     if (request === nameAtom('which_groups')) return this.#all.names();
     if (request === nameAtom('monitor')) return tuple2(this.#watch(caller, ALL_GROUPS), this.#all.terms());
-    if (!isTuple(request)) return BADARG;
+    if (!isTuple(request)) return UNKNOWN;
     const [what, subject, pids] = request;
     switch (textOf(what)) {
       case 'join_local':
@@ -102,7 +103,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
       case 'demonitor':
         return this.#unwatch(subject);
       default:
-        return BADARG;
+        return UNKNOWN;
     }
   }
 

@@ -24,6 +24,7 @@ import {
   type From,
   type InitResult,
 } from '../server/gen-server-types.ts';
+import { UNKNOWN } from './call-registry.ts';
 
 export interface RegistryOptions {
   readonly name: string | Atom;
@@ -138,7 +139,7 @@ export class RegistryServer extends GenServer<
       case 'count':
         return this.#count;
       default:
-        return REFUSED;
+        return UNKNOWN;
     }
   }
 

@@ -13,7 +13,7 @@ const STOP: Atom = nameAtom('stop');
 /** What an outcome may ask for next; anything else is a bad return. */
 export function isAfter(after: unknown): after is After {
   if (typeof after !== 'object' || after === null) return false;
-  if (!('timeoutMs' in after)) return 'continue' in after || 'hibernate' in after;
+  if (!('timeoutMs' in after) || after.timeoutMs === undefined) return 'continue' in after || 'hibernate' in after;
   return typeof after.timeoutMs === 'number' && after.timeoutMs >= 0;
 }
 

@@ -96,7 +96,8 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   get children(): readonly Pid[] {
-    return this.#server.childPids?.() ?? [];
+    // a class of the application may have a method of that name
+    return this.kind === 'supervisor' ? (this.#server.childPids?.() ?? []) : [];
   }
 
   get kind(): ServerFace['kind'] {

@@ -59,12 +59,12 @@ export class PidChildren {
 
   async endAll(): Promise<void> {
     const running = [...this.children.values()].filter((child) => !child.restarting);
-    this.children.clear();
     const reasons = await endChildren(
       this.self,
       running.map(({ pid, spec }) => ({ pid, shutdown: spec.shutdown })),
       () => this.context.now(),
     );
+    this.children.clear();
     // as in OTP one report for each reason, however many children have it
     const told = new Set<string>();
     for (const { pid, spec } of running) {
@@ -76,9 +76,9 @@ export class PidChildren {
   }
 
   protected async end({ pid, spec, restarting }: PidChild): Promise<void> {
-    this.children.delete(pid.key);
-    if (restarting) return;
+    if (restarting) return void this.children.delete(pid.key);
     const reason = await endChild(this.self, pid, spec.shutdown);
+    this.children.delete(pid.key);
     if (isShutdownError(spec.shutdown, spec.restart, reason))
       this.context.report('shutdown_error', reason, spec.id, pid);
   }

@@ -19,11 +19,10 @@ import { unpackName } from '../start/names.ts';
 import { isRunnable, startClass } from '../start/start-class.ts';
 import { failedStart, readStartTerm, type StartResult } from '../start/start.ts';
 
-const starting: WeakSet<object> = new WeakSet();
-
-/** Then one of its links may be a child whose pid it does not know yet. */
-export function isStartingChild(process: object): boolean {
-  return starting.has(process);
+/** One that is being started is known only by its new link. Servers that somebody else has started do not count. */
+export function begunChildren(self: Self): Pid[] {
+  const { scheduler, notedLinks } = innerOf(self);
+  return notedLinks.filter((pid) => scheduler.find(pid)?.server?.parent.equals(self.pid) !== false);
 }
 
 /** Runs a start; `extra` are the arguments that a dynamic child was asked for with. Never rejects. */
@@ -32,7 +31,7 @@ export async function startChildProcess(
   start: Start,
   extra: readonly unknown[] = [],
 ): Promise<StartResult> {
-  starting.add(self);
+  innerOf(self).noteLinks(true);
   try {
     assertAlive(self);
     if (typeof start === 'function') return readStartTerm(await start(self, ...extra));
@@ -49,7 +48,7 @@ export async function startChildProcess(
   } catch (thrown) {
     return resultOfThrow(thrown);
   } finally {
-    starting.delete(self);
+    innerOf(self).noteLinks(false);
   }
 }
 

@@ -27,10 +27,12 @@ import { checkChildSpecs, describeSpec } from '../start/child-spec.ts';
 import { DynamicChildren } from './dynamic-children.ts';
 import { ChildSpecError } from '../errors.ts';
 import { Next, type CallResult, type CastResult, type InitResult } from '../server/gen-server-types.ts';
+import { bequeath, descendFrom } from './orphans.ts';
 import { RestartWindow } from './restart-intensity.ts';
 import { reportChild } from './report.ts';
 import { START_CHILD, unpack } from './sent-starts.ts';
 import type { ServerCallbacks } from '../server/server-process.ts';
+import { begunChildren } from './start-child.ts';
 import { StaticChildren } from './static-children.ts';
 import { checkFlags, type CheckedFlags } from './supervisor-flags.ts';
 
@@ -68,6 +70,9 @@ export class SupervisorProcess implements ServerCallbacks {
 
   async init(args: unknown): Promise<InitResult<null>> {
     this.#self.trapExit(true);
+    const inner = innerOf(this.#self);
+    descendFrom(inner.scheduler.find(inner.server?.parent ?? inner.pid), inner);
+    if (inner.server !== null) inner.server.beforeEnd = () => bequeath(inner, () => this.childPids());
     const returned = await this.#callbacks.init(args);
     if (returned === IGNORE) return Next.ignore();
     const given = readInit(returned);
@@ -100,7 +105,8 @@ export class SupervisorProcess implements ServerCallbacks {
   }
 
   childPids(): readonly Pid[] {
-    return (this.#keeper?.whichChildren() ?? []).map((child) => (child as readonly unknown[])[1]).filter(isPid);
+    const known = (this.#keeper?.whichChildren() ?? []).map((child) => (child as readonly unknown[])[1]).filter(isPid);
+    return known.concat(begunChildren(this.#self));
   }
 
   get #children(): ChildKeeper {

@@ -20,7 +20,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, IGNORE } from '../atoms.ts';
 import { callServer } from '../server/call.ts';
 import { CALL_OPTIONS, CALLER_OPTIONS, type CallerOptions, inProcess } from '../start/caller.ts';
@@ -153,7 +153,10 @@ export class Supervisor<Args = SupervisorInit> {
       checkChildSpecs([spec], null);
       const answer = await askToStart(self, supervisor, (place) => packSpec(place, spec));
       const isSimple = isTagged(answer, ERROR, 2) && answer[1] === nameAtom('badarg');
-      return readPid(isSimple ? 'startChild (a simpleOneForOne takes startDynamicChild)' : 'startChild', answer);
+      return readPid(
+        isSimple ? 'startChild (if that is a simpleOneForOne: use startDynamicChild)' : 'startChild',
+        answer,
+      );
     });
   }
 
@@ -180,6 +183,7 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
+   * Ends a child, by id (of a `simpleOneForOne`: by pid). Its spec stays unless it is temporary.
    * A supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`;
    * there is no time-out.
    *
@@ -187,8 +191,7 @@ export class Supervisor<Args = SupervisorInit> {
    * await Supervisor.terminateChild(tree, 'second');
    * ```
    *
-   * Ends a child, by id (of a `simpleOneForOne`: by pid). Its spec stays unless it is temporary. @throws
-   * SupervisorError `not_found`
+   * @throws SupervisorError `not_found`
    */
   static terminateChild(supervisor: ServerRef, id: unknown, options?: CallerOptions): Promise<void> {
     return inProcess(options, 'Supervisor.terminateChild', CALLER_OPTIONS, async (self) =>
@@ -197,6 +200,7 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
+   * Starts a child that has no process.
    * A supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`;
    * there is no time-out.
    *
@@ -204,7 +208,7 @@ export class Supervisor<Args = SupervisorInit> {
    * const pid = await Supervisor.restartChild(tree, 'second');
    * ```
    *
-   * Starts a child that has no process. @throws SupervisorError `not_found`, `running`, `restarting`, `start_failed`
+   * @throws SupervisorError `not_found`, `running`, `restarting`, `start_failed`
    */
   static restartChild(supervisor: ServerRef, id: unknown, options?: CallerOptions): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.restartChild', CALLER_OPTIONS, async (self) =>
@@ -238,7 +242,7 @@ export class Supervisor<Args = SupervisorInit> {
    */
   static whichChildren(supervisor: ServerRef, options?: CallerOptions): Promise<ChildInfo[]> {
     return inProcess(options, 'Supervisor.whichChildren', CALLER_OPTIONS, async (self) => {
-      const list = (await ask(self, supervisor, WHICH_CHILDREN)) as (readonly unknown[])[];
+      const list = await askList<readonly unknown[]>(self, supervisor, WHICH_CHILDREN);
       return list.map(readChild);
     });
   }
@@ -253,7 +257,7 @@ export class Supervisor<Args = SupervisorInit> {
    */
   static countChildren(supervisor: ServerRef, options?: CallerOptions): Promise<ChildCount> {
     return inProcess(options, 'Supervisor.countChildren', CALLER_OPTIONS, async (self) => {
-      const list = (await ask(self, supervisor, COUNT_CHILDREN)) as (readonly [Atom, number])[];
+      const list = await askList<readonly [Atom, number]>(self, supervisor, COUNT_CHILDREN);
       return Object.fromEntries(list.map(([name, count]) => [name.name, count])) as unknown as ChildCount;
     });
   }
@@ -285,14 +289,14 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
+   * Ends a supervisor and its children, last started first; resolves when all are gone.
    * After `timeoutMs` (default: for ever) it goes on ending.
    *
    * ```ts
    * await Supervisor.stop(tree);
    * ```
    *
-   * Ends a supervisor and its children, last started first; resolves when all are gone. @throws CallError `noproc`,
-   * `timeout`, `exit`
+   * @throws CallError `noproc`, `timeout`, `exit`
    */
   static stop(
     supervisor: ServerRef,
@@ -307,6 +311,12 @@ export class Supervisor<Args = SupervisorInit> {
 
 function ask(self: Self, supervisor: ServerRef, request: unknown): Promise<unknown> {
   return callServer(self, supervisor, request, Infinity);
+}
+
+async function askList<T>(self: Self, supervisor: ServerRef, request: Atom): Promise<T[]> {
+  const answer = await ask(self, supervisor, request);
+  if (Array.isArray(answer) && answer.every(isTuple)) return answer as T[];
+  throw new SupervisorError('badarg', `${request.name} (is that a supervisor?)`, answer);
 }
 
 const UNDEFINED_STATES: ReadonlyMap<unknown, ChildInfo['state']> = new Map([

@@ -120,7 +120,7 @@ export class Task<Result = unknown> implements TaskHandle {
     const self = ownerOf(task, options, 'Task.await', CALL_OPTIONS);
     const outcome = (await receiveOutcome(self, task, timeoutMs)) ?? (await giveUp(self, task));
     if (outcome?.kind === 'ok') return outcome.value;
-    throw createTaskError('await', task, outcome?.reason, timeoutMs);
+    throw createTaskError('await', task, outcome, timeoutMs);
   }
 
   /**
@@ -150,7 +150,7 @@ export class Task<Result = unknown> implements TaskHandle {
     if (failed === undefined)
       return (tasks as readonly Task[]).map((task) => outcomeOf(task).value) as unknown as Results;
     dropResults(requireCaller(options, 'Task.awaitMany', CALL_OPTIONS), open);
-    throw createTaskError('await', failed, outcomeOf(failed).reason, timeoutMs);
+    throw createTaskError('await', failed, outcomeOf(failed), timeoutMs);
   }
 
   /**
@@ -374,10 +374,15 @@ async function giveUp<Result>(self: Self, task: Task<Result>): Promise<TaskOutco
   return abandon(self, task.ref, task.pid) ? undefined : receiveOutcome(self, task, 0);
 }
 
-/** `{Why, {Task, Function, [Pid, Timeout]}}`; `why` undefined: the time is up. */
-function createTaskError(fn: string, task: Task, why: unknown, timeoutMs: number): CallError {
-  const timedOut = why === undefined;
-  const found = timedOut ? Exit.timeout : why;
+/** `{Why, {Task, Function, [Pid, Timeout]}}`; without a reason the time is up. */
+function createTaskError(
+  fn: string,
+  task: Task,
+  outcome: { reason?: unknown } | undefined,
+  timeoutMs: number,
+): CallError {
+  const timedOut = outcome === undefined || !('reason' in outcome);
+  const found = timedOut ? Exit.timeout : outcome.reason;
   const reason = tuple2(found, tuple3(TASK, nameAtom(fn), [task.pid, timeoutTerm(timeoutMs)]));
   const code = timedOut ? 'timeout' : 'exit';
   return createExitError({ code, why: found }, reason, `task ${task.pid.toString()}`, timeoutMs);

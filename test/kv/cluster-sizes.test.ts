@@ -144,6 +144,7 @@ test('nodes that are to join others of another name found no cluster of their ow
     await first.waitForQuorum();
     await eventually(() => /a seat is kept for the founder n3/.test(web.status?.waits.join() ?? ''));
     await eventually(() => /quorate replace n3@127.0.0.1 \S+@/.test(first.status?.waits.join() ?? ''));
+    await eventually(() => cluster.log.join().includes('a seat is kept for the founder n3'));
     assert.doesNotMatch(cluster.log.join(), /other founders|another clusterSize/);
     assert.equal((await web.waitForQuorum()).cluster, first.status?.cluster);
   }));

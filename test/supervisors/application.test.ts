@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { scheduler } from '../../runtime/node/default.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { atom } from '../../runtime/term/atom.ts';
-import { Application, Supervisor, Task, type ChildSpec } from '../../supervisors/index.ts';
+import { Application, Registry, Supervisor, Task, type ChildSpec } from '../../supervisors/index.ts';
 import { testProgram } from '../kit/package.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
@@ -137,6 +137,27 @@ test('of a tree that is killed nothing is left, however deep, also when it traps
   const application = await Application.start(tree, { signals: [], logger: false });
   assert.deepEqual((await application.stop()).killed, ['deep']);
   assert.equal(signal?.aborted, true);
+});
+
+test('the registry that names a supervisor of a killed tree is no part of that', async () => {
+  const leaf: ChildSpec = {
+    id: 'leaf',
+    start: (self) => self.spawnLink((own) => own.receive(() => false), { trapExit: true }),
+  };
+  const named = Supervisor.childSpec({ children: [leaf] }, { name: Registry.via('rooms', 1) });
+  const registry = async (): Promise<unknown> => (await Supervisor.whichChildren('base'))[0]?.pid?.key;
+  let last: unknown;
+  const children = [
+    Supervisor.childSpec({ children: [Registry.childSpec({ name: 'rooms', keys: 'unique' })] }, { name: 'base' }),
+  ];
+  const trees = [
+    { name: 'first', children, prepareStop: async () => (last = await registry()) },
+    { name: 'web', stopTimeoutMs: 20, children: [named] },
+  ];
+  const application = await Application.start(trees, { signals: [], logger: false });
+  const first = await registry();
+  assert.deepEqual((await application.stop()).killed, ['web']);
+  assert.equal(last, first);
 });
 
 // not SIGUSR2: under the test runner of Node 24 that writes a diagnostic report

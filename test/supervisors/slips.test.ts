@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Exit, isDown, tuple, type Pid } from '../../runtime/index.ts';
-import { Agent, DynamicSupervisor, GenServer, Next, Pg, Registry, Supervisor } from '../../supervisors/index.ts';
+import { Agent, DynamicSupervisor, GenServer, Next, Pg, Registry, Supervisor, Task } from '../../supervisors/index.ts';
 import type { CastResult, InitResult } from '../../supervisors/index.ts';
 import { createTestNode } from './kit.ts';
 
@@ -43,7 +43,7 @@ test('shutdown as a string in a tuple', () =>
 test('the name of a supervisor for that of a registry', () =>
   node.run(async () => {
     await DynamicSupervisor.startLink({}, { name: 'rooms' });
-    const refused = { code: 'badarg', message: /rooms is a supervisor/ };
+    const refused = { code: 'badarg', message: /rooms is another kind/ };
     await assert.rejects(Registry.lookup('rooms', 1), refused);
     await assert.rejects(
       Agent.start(() => 1, { name: Registry.via('rooms', 1) }),
@@ -57,4 +57,36 @@ test('a child spec for a supervisor with a template', () =>
     const spec = Agent.childSpec(() => 1);
     const tree = await Supervisor.startLink({ strategy: 'simpleOneForOne', children: [spec] });
     await assert.rejects(Supervisor.startChild(tree, spec), { code: 'badarg', message: /startDynamicChild/ });
+  }));
+
+test('the name of a registry for that of a scope or a supervisor, and the other way round', () =>
+  node.run(async () => {
+    await Registry.startLink({ name: 'names', keys: 'unique' });
+    await Pg.startLink('groups');
+    const slips = [
+      () => Registry.register('groups', 1),
+      () => Registry.lookup('groups', 1),
+      () => Pg.getMembers(1, { scope: 'names' }),
+      () => Supervisor.whichChildren('names'),
+      () => Supervisor.countChildren('names'),
+    ];
+    for (const slip of slips) await assert.rejects(slip, { code: 'badarg' });
+  }));
+
+test('a task that exits with undefined has not timed out', () =>
+  node.run(async (self) => {
+    self.trapExit(true);
+    const begin = (): Task => Task.async((own) => own.exit(undefined));
+    await assert.rejects(Task.await(begin()), { code: 'exit' });
+    await assert.rejects(Task.awaitMany([begin()]), { code: 'exit' });
+  }));
+
+test('a continuation beside a timeout that is undefined', () =>
+  node.run(async (self) => {
+    class Untimed extends Telling {
+      override init = (to: Pid): InitResult<Pid> =>
+        Next.ok(to, { continue: 'continued', timeoutMs: undefined as never });
+    }
+    await Untimed.startLink(self.pid);
+    assert.equal(await self.receive(), 'continued');
   }));

@@ -41,6 +41,26 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => b.connect(a.name), log);
   });
 
+  test('a renewed one that is good for less is not taken', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
+    await until(() => log().includes('the new one is not for clientAuth'), log);
+    assert.equal(await a.connect(b.name), true);
+  });
+
+  test('slips in the options are named, and switch nothing off', async (t) => {
+    const { node } = makeCertificates(t);
+    const slips: [object, RegExp][] = [
+      [{ verifyHost: '' }, /verifyHost must be true or false/],
+      [{ passphrase: 987654 }, /passphrase must be a string$/],
+      [{ ca: undefined }, /ca is missing/],
+      [{ ca: [node.ca] }, /not a list/],
+      [{ key: node.key.replaceAll('\n', '\\n') }, /where lines should end/],
+    ];
+    for (const [slip, message] of slips) await assert.rejects(startTwo(t, { ...node, ...slip }, node), { message });
+  });
+
   test('one that is not for servers is named by who dials', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'clientAuth' });

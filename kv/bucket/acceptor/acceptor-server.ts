@@ -37,7 +37,7 @@ import { takePart, type Partition, type Needs } from '../partition.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import { isRequestTerm, readRequestTerm } from '../wire.ts';
-import { troubleOf } from '../table.ts';
+import { isSwamped, troubleOf } from '../table.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
 import { GEN_CAST } from '../../../runtime/process/message.ts';
@@ -126,7 +126,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     const { table } = this.#shared;
     const { upkeep, core } = this.#engine;
     const { config, keys } = core;
-    if (!table.isBehind || troubleOf(table) !== null) return;
+    if (!table.isBehind || troubleOf(table) !== null || isSwamped(table)) return;
     table.isBehind = false;
     if (config === null) return;
     const turn = ++this.#catchUps;

@@ -217,11 +217,19 @@ export class Upkeep implements LocalUpkeep {
   }
 
   #onFetched(settled: Settled): void {
-    this.#fetching -= 1;
     const value = settled.kind === 'ok' ? settled.cell?.value : undefined;
     const fitting = settled.kind === 'ok' ? FETCH_BYTES / (typeof value === 'string' ? value.length : 0) : 1;
     this.#fetchingMax = Math.max(1, Math.min(AT_ONCE, this.#fetchingMax + 1, Math.floor(fitting)));
+    // the others are a quorum without this member: at their pace a slower disk here would fall ever further behind
+    const { disk } = this.#shared.table;
+    if (disk === null || disk.waitingBytes < FETCH_BYTES) this.#fetchNext();
+    else disk.whenSynced(this.#fetchNext);
   }
+
+  readonly #fetchNext = (): void => {
+    this.#fetching -= 1;
+    this.#work();
+  };
 
   #isNeeded(chore: Chore): boolean {
     const entry = this.#acceptor.keys.get(chore.key);

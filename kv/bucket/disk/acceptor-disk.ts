@@ -112,8 +112,8 @@ export class AcceptorDisk {
   /** Every `LOOK_MS`: does the disk hang? */
   look(): void {
     const isAwaited = this.#writing !== null || this.#isRenewing || this.#waiting.length > 0;
-    const done = [this.#last.log, this.#last.batches, this.#writtenBytes].join();
-    this.#standstill.look(isAwaited && this.#failure === null ? done : null);
+    const batch = [this.#last.log, this.#last.batches].join();
+    this.#standstill.look(isAwaited && this.#failure === null ? batch : null, this.#writtenBytes, this.waitingBytes);
   }
 
   /** Notes a record for the next batch. */

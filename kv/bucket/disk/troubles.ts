@@ -22,13 +22,17 @@ export function whyGrowing(place: string, error: unknown): string {
   return `${why}: ${remedyOf(error)}until then its logs grow, and may fill the disk`;
 }
 
-/** Tells when the disk hangs, and when it goes on. */
+export const WAITING_BYTES_MAX: number = 256 * 2 ** 20;
+const SWAMPED = `${WAITING_BYTES_MAX / 2 ** 20} MiB wait for the disk`;
+
+/** Tells when the disk hangs or stays swamped, and when it goes on. */
 export class Standstill {
   /** In words, while it hangs. */
   why: string | null = null;
   readonly #place: string;
   readonly #onChange: (why: string | null) => unknown;
   #done: string | null = null;
+  #checkpointBytes = 0;
   #looks = 0;
 
   constructor(place: string, onChange: (why: string | null) => unknown) {
@@ -36,11 +40,17 @@ export class Standstill {
     this.#onChange = onChange;
   }
 
-  /** `done`: changes whenever the disk has done something; null: nothing is waited for. */
-  look(done: string | null): void {
+  /** `batch`: the last one written; null: nothing is waited for. A growing checkpoint counts until nothing is taken. */
+  look(batch: string | null, checkpointBytes: number, waitingBytes: number): void {
+    const isSwamped = waitingBytes > WAITING_BYTES_MAX;
+    if (!isSwamped) this.#checkpointBytes = checkpointBytes;
+    const done = batch && `${batch},${this.#checkpointBytes}`;
     this.#looks = done !== null && done === this.#done ? this.#looks + 1 : 0;
     this.#done = done;
-    const why = this.#looks < LOOKS_MAX ? null : `cannot write to ${this.#place} (${HANGS}): see to that disk`;
+    const why =
+      this.#looks < LOOKS_MAX
+        ? null
+        : `cannot write to ${this.#place} (${isSwamped ? SWAMPED : HANGS}): see to that disk`;
     if (why !== this.why) this.#onChange((this.why = why));
   }
 }

@@ -116,7 +116,7 @@ function explainSeat(state: ClusterState, own: Config): string | null {
 }
 
 /** With a client beside it the cluster looks whole, and is a member short. */
-function explainKeptSeat(state: ClusterState, own: Config): string | null {
+export function explainKeptSeat(state: ClusterState, own: Config): string | null {
   if (vacantSeats(own) === 0) return null;
   const kept = keptSeats(state).filter((name) => helloOf(state, name) === null);
   const [[founder], [client]] = [kept, newcomers(state, own)];
@@ -140,7 +140,11 @@ function explainFounding(state: ClusterState): string {
       return `${name} waits for a cluster that it fits`;
     if (there.length > 0)
       return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet${foundersText(state)}`;
-    return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet${obstaclesText(state, known)}`;
+    const hint =
+      joined.length > 0 || founders.includes(name)
+        ? ''
+        : '; if the nodes have other names, give all of them those as founders';
+    return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet${obstaclesText(state, known)}${hint}`;
   }
   const needed = quorumSize(clusterSize);
   const there = `no cluster yet: ${here.length} of ${founders.length} founders are here`;
@@ -340,8 +344,10 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
     const start = isUp ? `the bucket on ${list(away)}${UNLESS_READING}` : `${list(away)} if not done yet`;
     return `${waits}: start ${start}. Only if lost for good: go on without what was there (quorate force-reset)`;
   }
+  // or there are enough of them, who have yet to merge from a larger configuration
+  const needed = holders.length < newest.mergeSize ? `, ${newest.mergeSize} members are needed for that` : '';
   return (
-    `${lost}, and ${list(holders)} alone cannot tell what was decided, ${newest.mergeSize} members are needed for that: ` +
+    `${lost}, and ${list(holders)} alone cannot tell what was decided${needed}: ` +
     'it goes on with what is left there in some seconds'
   );
 }

@@ -54,7 +54,12 @@ export class Checks {
       if (!config.members.some(({ name }) => name === site.name)) {
         const { members, seats, mergeSize } = config;
         const isMergedFrom = config.prev?.members.some(({ name }) => name === site.name) === true;
-        if (isMergedFrom && others.length < mergeSize) return false;
+        // until they have merged they need as many as the former configuration asks for, which may have been larger
+        const merged = others
+          .map((other) => this.#world.bucketOf(other, bucket)?.table.core)
+          .filter((core) => core?.active === true && core.epoch === config.epoch);
+        if (isMergedFrom && merged.length < mergeSize && others.length < Math.max(mergeSize, config.prev.mergeSize))
+          return false;
         // it may be taking a vacant seat, with a vote that is on no disk yet: then a merge needs one more
         return members.length === seats || others.length >= Math.min(members.length, mergeSize + 1);
       }
