@@ -131,7 +131,8 @@ export const Bucket: {
    */
   startLink(options: BucketOptions, caller?: CallerOptions): Promise<Pid>;
   /**
-   * The bucket as a child of a supervisor.
+   * The bucket as a child of a supervisor. What has to outlive deploys is better among the `buckets` of `startQuorate`:
+   * a node hands over only what still runs, and in memory the others pause to merge when it is stopped by itself.
    *
    * ```ts
    * await Supervisor.startLink({ children: [Bucket.childSpec({ bucket: 'Sessions' })] });

@@ -57,7 +57,7 @@ export function isSwamped({ disk }: Table): boolean {
 }
 
 /** The disk is far behind: what would add a value is dropped as by a network, and fetched later if others chose it. */
-export function drops(table: Table, { kind }: RegisterRequest): boolean {
+export function dropIfSwamped(table: Table, { kind }: RegisterRequest): boolean {
   const isDropped = isSwamped(table) && (kind === 'prepare' || kind === 'accept');
   if (isDropped) table.isBehind = true;
   return isDropped;

@@ -3,9 +3,10 @@
  * each node's boot record.
  */
 import { accessSync, constants, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/errors.ts';
+import { assertFolder } from '../cluster/options.ts';
 import { ownerOf } from '../cluster/record/record-file.ts';
 import { userStateFolder } from '../cluster/record/state-folder.ts';
 import { makeFolder } from '../../runtime/files.ts';
@@ -14,7 +15,8 @@ import { CommandError } from './exit-codes.ts';
 /** The folder of all local nodes: the given one, or the user's. Throws `state` when there is none. */
 export function stateFolder(given: string | undefined): string {
   try {
-    return given ?? userStateFolder();
+    assertFolder('the state folder', given);
+    return given === undefined ? userStateFolder() : resolve(given);
   } catch (error) {
     throw new CommandError('state', (error as Error).message, error);
   }

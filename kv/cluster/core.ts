@@ -51,6 +51,7 @@ export interface CoreOptions {
   readonly mayFound: boolean;
   /** Nodes to say Hello to, besides the founders. */
   readonly join: readonly NodeName[];
+  readonly looksUp?: boolean;
   /** Buckets that run here already: this process was restarted. */
   readonly running?: ReadonlyMap<string, RunningBucket>;
   /** Buckets that seem to run here although this process has not heard of their boots yet. */
@@ -64,6 +65,7 @@ export function createCluster(options: CoreOptions): ClusterState {
     record: options.record,
     settings: options.settings,
     join: options.join,
+    looksUp: options.looksUp ?? false,
     mayFound: options.mayFound,
     proposer: options.proposer,
     round: 0,

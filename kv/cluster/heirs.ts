@@ -49,14 +49,35 @@ export function isSourceOfJoiner(state: ClusterState, bucket: string, newest: Co
   return presentMembers(state, bucket, newest).some((m) => !hasMember(prev, m) && !voting.includes(m));
 }
 
+/**
+ * This node has handed its seat over, and these buckets were stopped here before, as with a tree of the application:
+ * members that still take them over from the others, and how far they are. A deploy must not stop the next one yet.
+ */
+export function mergesOfStopped(state: ClusterState, own: Config): readonly { bucket: string; merged: number }[] {
+  if (!isRetired(state.record)) return [];
+  return [...state.leaving].flatMap((bucket) => {
+    const newest = newestOf(chainOf(state.record, bucket));
+    if (newest === null || state.running.has(bucket)) return [];
+    const voting = votingMembers(state, bucket, newest).map(({ name }) => name);
+    return own.members.flatMap((member) => {
+      const there = bucketThere(state, bucket, member);
+      const isComing = there?.running === true && !there.leaving && there.unwritable !== true;
+      return isComing && !voting.includes(member.name) ? { bucket, merged: there.merged } : [];
+    });
+  });
+}
+
 /** What the log is to say of a hand-over that was not finished when this node stops. */
 export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs: number): readonly string[] {
   const { record, running, unsaved } = state;
   const own = newestOf(record.system);
   if (own === null || !isStop(open)) return [];
   // somebody got its seat: these buckets still count on what it holds
-  if (isRetired(record))
-    return [...running.keys()].flatMap((bucket) => (isCountedOn(state, bucket) ? unfinishedText(state, bucket) : []));
+  if (isRetired(record)) {
+    const counting = [...running.keys()].filter((bucket) => isCountedOn(state, bucket));
+    const stopped = new Set(mergesOfStopped(state, own).map(({ bucket }) => stoppedText(state, bucket)));
+    return [...counting.map((bucket) => unfinishedText(state, bucket)), ...stopped];
+  }
   const [heir] = heirs(state, own);
   if (heir === undefined || !hasRecord(own, record)) return [];
   const stops = `${record.name} stops without a hand-over`;
@@ -77,7 +98,7 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   // each of these takes a save, which may take seconds; and none changes for ever, as ballots may
   const chains = [state.record.system, ...buckets.map((bucket) => chainOf(state.record, bucket))];
   const steps = chains.map((chain) => [epochOf(chain), isZero(chain.vote.promised), chain.vote.config === null]);
-  const progress = JSON.stringify([steps, merging]);
+  const progress = JSON.stringify([steps, merging, mergesOfStopped(state, own)]);
   const patienceMs = Math.min(HAND_OVER_MS_MAX, Math.max(HAND_OVER_MS, 4 * (now - open.sinceMs)));
   if (progress !== open.progress) open.until = now + patienceMs;
   open.progress = progress;
@@ -96,4 +117,9 @@ function isStop({ request }: OpenRequest): boolean {
 function unfinishedText(state: ClusterState, bucket: string): string {
   const then = isKept(state, bucket) ? 'start it again if the others wait for it' : 'what only it holds is lost';
   return `${state.record.name} stops, and bucket ${bucket} was not taken over by the node that got its seat: ${then}`;
+}
+
+function stoppedText({ record }: ClusterState, bucket: string): string {
+  const remedy = 'one that is among the buckets of startQuorate runs for as long as it is needed';
+  return `${record.name} could not hand bucket ${bucket} over, as that was stopped here before: ${remedy}`;
 }

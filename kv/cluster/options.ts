@@ -36,10 +36,21 @@ export interface CheckedClusterOptions {
   readonly join: readonly NodeName[];
   readonly stateDir: string | null | undefined;
   readonly mayFound: boolean;
+  /** The nodes to join are looked up, and told later. */
+  readonly looksUp?: boolean;
   readonly takesAnySize?: boolean;
 }
 
 type Given = { readonly [Name in keyof ClusterOptions]: ClusterOptions[Name] | undefined };
+
+/** As it was typed: `join` makes `~/x` of `./~/x`. @throws `badarg` */
+export function assertFolder(what: string, given: string | null | undefined): void {
+  if (given === '') throw new BadArgumentError(`${what} is empty: give a folder, or leave it out for the default one`);
+  if (!/^~(\/|$)/.test(given ?? '')) return;
+  throw new BadArgumentError(
+    `${what} ${given}: only a shell takes ~ for the home; give the whole path, or ./${given} if that is meant`,
+  );
+}
 
 /** @throws `badarg` */
 export function checkClusterOptions(nodeName: NodeName, options: Given): CheckedClusterOptions {
@@ -51,12 +62,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
   }
   if (bootstrap !== undefined && bootstrap !== 'new' && bootstrap !== 'join')
     throw new BadArgumentError(`bootstrap must be 'new' or 'join', not ${String(bootstrap)}`);
-  if (/^~(\/|$)/.test(stateDir ?? ''))
-    throw new BadArgumentError(
-      `stateDir ${stateDir}: only a shell takes ~ for the home; give the whole path, or ./${stateDir} if that is meant`,
-    );
-  if (stateDir === '')
-    throw new BadArgumentError('stateDir is empty: give a folder, or leave it out for the default one');
+  assertFolder('stateDir', stateDir);
   for (const [option, names] of Object.entries({ founders: options.founders, join })) {
     if (names === undefined || (Array.isArray(names) && names.every(isDialable))) continue;
     const also = option === 'join' ? ', or dns:HOST or srv:NAME' : '';

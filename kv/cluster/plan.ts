@@ -26,6 +26,8 @@ import type { ClusterState, Plan, Round } from './state.ts';
 const TURN_MS = 150;
 /** How long the best heir is waited for. */
 const ANSWER_MS = 500;
+/** For nodes that may have a cluster. Longer than those take to dial its founders again (peers.ts). */
+const UNHEARD_MS = 3000;
 
 export const plansFor: (state: ClusterState) => readonly Plan[] = remembered((state) => {
   if (hasTakenLeave(state)) return [];
@@ -54,8 +56,14 @@ function hasTakenLeave({ isStopping, requests }: ClusterState): boolean {
 function foundingPlan(state: ClusterState): Plan {
   const turn = reachableFounders(state).filter((name) => name < state.record.name).length;
   // whoever it was told of may have a cluster already
-  const delayMs = foundingDelayMs(state.settings.clusterSize + state.peers.size) + turn * TURN_MS;
-  return { chain: CLUSTER_CHAIN, step: { kind: 'found', members: [] }, delayMs };
+  const waitMs = hasTriedAll(state) ? foundingDelayMs(state.settings.clusterSize + state.peers.size) : UNHEARD_MS;
+  return { chain: CLUSTER_CHAIN, step: { kind: 'found', members: [] }, delayMs: waitMs + turn * TURN_MS };
+}
+
+/** Each node to join has answered, or could not be reached. */
+function hasTriedAll({ join, looksUp, peers, unreachable }: ClusterState): boolean {
+  if (looksUp && join.length === 0) return false;
+  return join.every((name) => peers.get(name)?.hello !== null || unreachable.has(name));
 }
 
 function mayFoundNow(state: ClusterState): boolean {

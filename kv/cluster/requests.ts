@@ -23,7 +23,7 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
-import { askHeirs, explainUnfinished, isSourceOfJoiner, noteProgress } from './heirs.ts';
+import { askHeirs, explainUnfinished, isSourceOfJoiner, mergesOfStopped, noteProgress } from './heirs.ts';
 import { explainMerging, mergingMembers, type Merging } from './merging.ts';
 import { cannotWrite } from './messages/hello.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
@@ -247,10 +247,12 @@ function awaitsHeir(state: ClusterState, own: Config | null): boolean {
  * done so: what this member holds may be needed for that.
  */
 function mustStay(state: ClusterState, own: Config | null, bucket: string | null): boolean {
-  if (bucket === null) return [...state.running.keys()].some((one) => mustStay(state, own, one));
+  if (own === null) return false;
+  if (bucket === null)
+    return mergesOfStopped(state, own).length > 0 || [...state.running.keys()].some((one) => mustStay(state, own, one));
   const newest = newestOf(chainOf(state.record, bucket));
   const me = ownBoot(state, bucket);
-  if (own === null || newest === null || me === null) return false;
+  if (newest === null || me === null) return false;
   if (isSourceOfJoiner(state, bucket, newest, me)) return true;
   // one that has handed its seat in the cluster over holds the values until the bucket has followed
   if (!state.record.active && !stateHolders(state, own, bucket).includes(me.name)) return false;

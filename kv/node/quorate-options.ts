@@ -2,7 +2,7 @@
 import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/log.ts';
 import { writeOrLose } from '../../runtime/log.ts';
-import { NODE_OPTIONS, type NodeOptions } from '../../runtime/node/options.ts';
+import { assertHost, NODE_OPTIONS, type NodeOptions } from '../../runtime/node/options.ts';
 import { assertFlags, assertKnown } from '../../runtime/process/assert-options.ts';
 import { isAtom, type Atom } from '../../runtime/term/atom.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
@@ -114,8 +114,7 @@ function assertHealth(health: HealthListen): void {
   const { port, host } = health;
   if (!Number.isInteger(port) || port < 0 || port > 65_535)
     throw new BadArgumentError(`startQuorate: health.port must be a port, not ${describeValue(port)}`);
-  if (host !== undefined && typeof host !== 'string')
-    throw new BadArgumentError(`startQuorate: health.host must be an address or a name, not ${String(host)}`);
+  assertHost('startQuorate: health.host', host);
 }
 
 export function lockTimes(locks: QuorateOptions['locks']): LockTimes | null {

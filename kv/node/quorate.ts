@@ -156,8 +156,9 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     stateDir: recordStorage === undefined ? stateDir : undefined,
   });
   const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets, storage);
-  const tree: TreeOptions = { options: checked, buckets: own, locks: lockTimes(locks) };
-  const finder = isDiscovery(join) ? finderOf(options.name, join) : null;
+  const looksUp = isDiscovery(join);
+  const tree: TreeOptions = { options: { ...checked, looksUp }, buckets: own, locks: lockTimes(locks) };
+  const finder = looksUp ? finderOf(options.name, join) : null;
   assertNodeOptions(nodeOptions, 'startQuorate');
   for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);
   let running: RunningQuorate | null = null;

@@ -1,5 +1,6 @@
 /** The options of `quorate.observe`, checked before anything starts. */
 import { BadArgumentError } from '../../runtime/errors.ts';
+import { assertHost } from '../../runtime/node/options.ts';
 import { assertFlags, assertKnown } from '../../runtime/process/assert-options.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 
@@ -40,8 +41,7 @@ export function assertObserveOptions(options: ObserveOptions): void {
   assertFlags(options, ['actions'], 'observe');
   const { port = 0, host, hosts = [], token, signal } = options;
   if (!Number.isInteger(port) || port < 0 || port > 65_535) refuse(`port must be a port, not ${describeValue(port)}`);
-  if (host !== undefined && (typeof host !== 'string' || host === ''))
-    refuse(`host must be an address or a name, not ${String(host)}`);
+  assertHost('observe: host', host);
   if (!Array.isArray(hosts) || hosts.some((name) => typeof name !== 'string'))
     refuse("hosts must be an array of names, as in ['ops.example.com']");
   if (token !== undefined && token !== false && !(typeof token === 'string' && TOKEN.test(token)))

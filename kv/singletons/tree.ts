@@ -7,7 +7,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { givenBy, pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { inherit } from '../../supervisors/supervisor/orphans.ts';
-import { begunChildren, endChildren } from '../../supervisors/supervisor/start-child.ts';
+import { begunChildren, endChildren, mayLive } from '../../supervisors/supervisor/start-child.ts';
 import { LOCK_SERVER } from '../locks/messages.ts';
 import { within } from '../operations/within.ts';
 import { castTo } from '../server/cast.ts';
@@ -60,17 +60,13 @@ export class Tree {
     }
   }
 
-  #mayLive(pid: Pid): boolean {
-    return pid.nodeAtom !== this.#self.nodeAtom || innerOf(this.#self).scheduler.isAlive(pid);
-  }
-
   /** These and the orphans, their children and theirs, from above. */
   #left(tops: readonly Pid[]): Pid[] {
     const { scheduler } = innerOf(this.#self);
     const found = new Map([...tops, ...this.#orphans.values()].map((pid) => [pid.key, pid]));
     for (const pid of found.values())
       for (const child of findOpen(scheduler, pid)?.server?.children ?? []) found.set(child.key, child);
-    return [...found.values()].filter((pid) => this.#mayLive(pid));
+    return [...found.values()].filter((pid) => mayLive(this.#self, pid));
   }
 
   /** All of it, at once, also while it starts. */

@@ -24,8 +24,9 @@ export const OPERATION_AT = 3;
 const unused = nameAtom('');
 
 /**
- * Writes the control tuple, without a version byte. @throws `not_sendable` for options or a group leader that is no
- * term
+ * Writes the control tuple, without a version byte.
+ *
+ * @throws `not_sendable` for options or a group leader that is no term
  */
 export function writeControl(writer: TermWriter, signal: Signal): void {
   switch (signal.kind) {

@@ -181,7 +181,7 @@ export function assertNodeOptions(options: NodeOptions, of = 'LocalNode.start'):
 }
 
 /** To Node an empty one is all addresses. */
-function assertHost(what: string, host: unknown): void {
+export function assertHost(what: string, host: unknown): void {
   if (host === undefined || (typeof host === 'string' && host !== '')) return;
   throw new BadArgumentError(`${what} must be an address or a name, or left out, not ${describeValue(host)}`);
 }

@@ -56,8 +56,9 @@ export interface Outside {
    */
   onNodeUp(listener: (node: Atom) => void): () => void;
   /**
-   * A thread of its own for one process. @throws (rejects) `notsup` on a node of one thread, `system_limit`,
-   * `thread_ended`
+   * A thread of its own for one process.
+   *
+   * @throws (rejects) `notsup` on a node of one thread, `system_limit`, `thread_ended`
    */
   isolate(memoryLimitMb: number | undefined): Promise<number>;
   /** Why a spawn that the thread asked for will be refused, before the refusal. */

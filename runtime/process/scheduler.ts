@@ -27,6 +27,7 @@ import { Relations } from './relations/relations.ts';
 import type { SchedulerOptions } from './scheduler-options.ts';
 import { assertPid, giveName, toName } from './targets.ts';
 import { dispatchOwn } from './dispatch.ts';
+import { infoGivenBy } from './given-info.ts';
 import { sendAway, sendExit, sendToAlias, sendToName } from './send-away.ts';
 import { DelayedSends } from './delayed-sends.ts';
 import type { Destination, ProcessFunction, ProcessInfo, SpawnOptions } from './self.ts';
@@ -158,7 +159,8 @@ export class Scheduler {
     const place = this.locate(pid);
     if (place === ELSEWHERE) throw new BadArgumentError(`processInfo: ${pid.toString()} is a process of another node`);
     if (place === GONE) return undefined;
-    return place === this.thread ? this.find(pid)?.info() : this.outside.processInfo(pid);
+    const info = place === this.thread ? this.find(pid)?.info() : await this.outside.processInfo(pid);
+    return info === undefined || pid.giver === null ? info : infoGivenBy(pid.giver, info);
   }
 
   // Names

@@ -10,7 +10,6 @@ import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import { samePid, type Pid } from '../../runtime/term/pid.ts';
-import { placeOfTarget } from '../server/call.ts';
 import type { ChildSpec } from '../start/child-spec.ts';
 import type { ServerName } from '../start/names.ts';
 import { startClass } from '../start/start-class.ts';
@@ -46,8 +45,8 @@ export interface StopReport {
 }
 
 const STOP_TIMEOUT_MS = 30_000;
-/** How long other threads have in all to say what is below their supervisors, before a tree is killed. */
-const LOOK_MS = 250;
+/** How long other threads may be silent about what is below their supervisors, before a tree is killed. */
+const SILENCE_MS = 250;
 
 export class ApplicationTrees {
   readonly #specs: readonly ApplicationSpec[];
@@ -148,17 +147,23 @@ export class ApplicationTrees {
 
 /** Kills a supervisor and its children, down through those of this node: a child might trap its exit. */
 async function killTree(self: Self, top: Pid): Promise<void> {
-  const found = new Map([[top.key, top]]);
-  // another thread may be what does not answer
-  const tooLate = sleep(innerOf(self).scheduler.env, LOOK_MS, true);
-  for (const pid of found.values()) {
-    const place = placeOfTarget(self, pid);
-    if (place === 'away') continue;
-    const asked = self.processInfo(pid).catch(() => undefined);
-    const info = await (place === 'thread' ? asked : Promise.race([asked, tooLate]));
-    if (info?.kind !== 'supervisor') continue;
-    const ofItsInit = info.links.filter((one) => innerOf(self).scheduler.find(one)?.server?.parent.equals(pid));
-    for (const child of [...info.children, ...ofItsInit]) found.set(child.key, child);
+  const { scheduler } = innerOf(self);
+  const found = new Map<string, Pid>();
+  let answers = 0;
+  const look = async (pid: Pid): Promise<void> => {
+    if (found.has(pid.key)) return;
+    found.set(pid.key, pid);
+    const info = await scheduler.processInfo(pid).catch(() => undefined); // of another node, or its thread has ended
+    answers += 1;
+    if (info?.kind !== 'supervisor') return;
+    const ofItsInit = info.links.filter((one) => scheduler.find(one)?.server?.parent.equals(pid));
+    await Promise.all([...info.children, ...ofItsInit].map(look));
+  };
+  const whole = look(top);
+  // for as long as answers come: another thread may be what does not answer
+  for (let before = -1; answers > before;) {
+    before = answers;
+    await Promise.race([whole, sleep(scheduler.env, SILENCE_MS, true)]);
   }
   for (const pid of found.values()) self.exit(pid, Exit.kill);
 }

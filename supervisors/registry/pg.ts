@@ -70,8 +70,9 @@ export class Pg {
   }
 
   /**
-   * Adds processes of this node to a group; one that joins twice has to leave twice. @throws `badarg` for processes of
-   * other nodes
+   * Adds processes of this node to a group; one that joins twice has to leave twice.
+   *
+   * @throws `badarg` for processes of other nodes
    */
   static async join(group: unknown, pids: Pid | readonly Pid[], options?: PgOptions): Promise<void> {
     const answer = await ask(options, tuple3(nameAtom('join_local'), group, pids));

@@ -162,7 +162,9 @@ export function holdLane(self: Self, ref: ViaName | GlobalName): () => void {
 
 /**
  * Sends to whoever has the name, also when the process has ended before that is known; nobody, or a registry that
- * cannot tell, is no failure. @throws `noproc` when `self` has ended; `not_sendable`, `no_global_registry`
+ * cannot tell, is no failure.
+ *
+ * @throws `noproc` when `self` has ended; `not_sendable`, `no_global_registry`
  */
 export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unknown): void {
   if (!innerOf(self).alive) throw createDeadError('send');

@@ -164,7 +164,8 @@ export async function startAndWait(
     const result = readStartTerm(answer[2]);
     if (onMonitor !== undefined && result.kind === 'ok') onMonitor(monitor);
     else if (!self.demonitor(monitor, { info: true })) inner.takeFirst(isDownOfIt, mark);
-    return result;
+    // another node might name a process of this one that cannot be ended, and a supervisor would wait for it
+    return result.kind === 'ok' && pid.nodeAtom !== self.nodeAtom ? { ...result, pid } : result;
   }
   // It ended before it could say anything: its EXIT is answered by the result, as in proc_lib.
   if (link) inner.takeFirst(isExit(pid), mark);

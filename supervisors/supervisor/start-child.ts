@@ -145,3 +145,8 @@ export async function endChildren(
     if (reasons.get(pid.key) === Exit.noproc) reasons.set(pid.key, reason);
   return reasons;
 }
+
+/** Of a process of another node only a monitor tells. */
+export function mayLive(self: Self, pid: Pid): boolean {
+  return pid.nodeAtom !== self.nodeAtom || innerOf(self).scheduler.isAlive(pid);
+}

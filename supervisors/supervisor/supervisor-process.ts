@@ -32,7 +32,7 @@ import { RestartWindow } from './restart-intensity.ts';
 import { reportChild } from './report.ts';
 import { START_CHILD, unpack } from './sent-starts.ts';
 import type { ServerCallbacks } from '../server/server-process.ts';
-import { begunChildren } from './start-child.ts';
+import { begunChildren, mayLive } from './start-child.ts';
 import { StaticChildren } from './static-children.ts';
 import { checkFlags, type CheckedFlags } from './supervisor-flags.ts';
 
@@ -100,7 +100,7 @@ export class SupervisorProcess implements ServerCallbacks {
       // not copied: an id may be a class
       tryAgainLater: (id) => scheduler.find(self.pid)?.deliver(tuple2(GEN_CAST, tuple2(TRY_AGAIN_RESTART, id))),
       report: (context, reason, id, pid) => reportChild(self, context, reason, id, pid),
-      isAlive: (pid) => (pid.nodeAtom === self.nodeAtom ? scheduler.isAlive(pid) : true),
+      isAlive: (pid) => mayLive(self, pid),
     };
   }
 

@@ -177,9 +177,11 @@ export class Supervisor<Args = SupervisorInit> {
     args: readonly unknown[] = [],
     options?: CallerOptions,
   ): Promise<Pid | undefined> {
-    return inProcess(options, 'Supervisor.startDynamicChild', CALLER_OPTIONS, async (self) =>
-      readPid('startDynamicChild', await askToStart(self, supervisor, (place) => packArguments(place, args))),
-    );
+    return inProcess(options, 'Supervisor.startDynamicChild', CALLER_OPTIONS, async (self) => {
+      const answer = await askToStart(self, supervisor, (place) => packArguments(place, args));
+      const wantsSpec = isTagged(answer, ERROR, 2) && isTagged(answer[1], nameAtom('invalid_child_spec'), 2);
+      return readPid(`startDynamicChild${wantsSpec ? ' (if that is no simpleOneForOne: use startChild)' : ''}`, answer);
+    });
   }
 
   /**

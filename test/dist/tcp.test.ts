@@ -61,7 +61,7 @@ test('a taken name and a used port are errors that say what to do', async (t) =>
   const listen = { host: '127.0.0.1', port: a.dist.port };
   await assert.rejects(startTestNode('b@127.0.0.1', { directory, listen }), (error) => hasCode(error, 'port_in_use'));
   await assert.rejects(startTestNode('a@127.0.0.1', { directory }), (error: Error) => {
-    assert.match(error.message, /choose another name/);
+    assert.match(error.message, /choose another name.*restart, not reload/);
     return hasCode(error, 'name_taken');
   });
 });

@@ -69,9 +69,9 @@ export function makeCertificate(
   name: string,
   authority: string,
   hosts: string,
-  { days = 3650, usage = 'serverAuth,clientAuth' }: { days?: number; usage?: string } = {},
+  { days = 3650, usage = 'serverAuth,clientAuth', more = '' }: { days?: number; usage?: string; more?: string } = {},
 ): void {
-  writeFileSync(join(folder, `${name}.ext`), `subjectAltName=${hosts}\nextendedKeyUsage=${usage}\n`);
+  writeFileSync(join(folder, `${name}.ext`), `subjectAltName=${hosts}\nextendedKeyUsage=${usage}\n${more}`);
   openssl(folder, ['req', ...NEW_KEY, '-keyout', `${name}.key`, '-out', `${name}.csr`, '-subj', `/CN=${name}`]);
   const signer = ['-CA', `${authority}.pem`, '-CAkey', `${authority}.key`, '-CAcreateserial'];
   const files = ['-in', `${name}.csr`, '-out', `${name}.pem`, '-extfile', `${name}.ext`];

@@ -130,3 +130,21 @@ test('the process of a bucket that was started again is told a view that the one
     await self.receive((message) => JSON.stringify(message).includes('"view"'), { timeoutMs: 0 });
   });
 });
+
+test('nothing is founded while a node to join has not been heard of, for three seconds at most', () => {
+  const foundedAt = (more: object, ...atOneSecond: ClusterInput[]): number => {
+    const settings = { founders: ['n1'], clusterSize: 1 };
+    const state = createCluster({ ...OPTIONS, record: createRecord('n1', 'r'), settings, ...more });
+    for (let now = 0; now < 10_000; now += 100) {
+      for (const input of now === 1000 ? atOneSecond : [{ kind: 'tick' } as const])
+        stepCluster(state, input, { now, random: () => 0.5, newId: () => 'id' });
+      if (state.record.system.configs.length > 0) return now;
+    }
+    return Infinity;
+  };
+  assert.equal(foundedAt({}), 0);
+  assert.equal(foundedAt({ join: ['g1'] }), 3000);
+  assert.equal(foundedAt({ join: ['g1'] }, { kind: 'unreachable', reasons: new Map([['g1', 'refused']]) }), 1000);
+  assert.equal(foundedAt({ looksUp: true }, { kind: 'discovered', names: ['n1'] }), 1000);
+  for (const names of [[], ['g1']]) assert.equal(foundedAt({ looksUp: true }, { kind: 'discovered', names }), 3000);
+});

@@ -12,6 +12,7 @@ test('an empty host is not all addresses, and ~ is no folder', () =>
     for (const slip of [
       { listen: { host: '' } },
       { epmd: { host: '' } },
+      { health: { port: 0, host: '' } },
       { stateDir: '~/state', recordStorage: undefined as never },
     ])
       await assert.rejects(nodes.start(1, slip), { code: 'badarg', message: /host must be|only a shell/ });

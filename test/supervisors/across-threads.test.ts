@@ -84,6 +84,17 @@ test('an application that kills its tree leaves nothing below a supervisor on an
   await until(() => node.whereis('stubborn') === undefined);
 });
 
+test('nor when there are many of them, and their thread takes its time for each answer', async () => {
+  const idle = Array.from({ length: 200 }, (_, id) => PlacedEcho.childSpec(0, { id, thread: 1 }));
+  const first = PlacedStubborn.childSpec(0, { thread: 1 });
+  const start = (self: Self): Pid => self.spawnLink((own) => own.receive(() => false), { trapExit: true });
+  const tree = { name: 'wide', stopTimeoutMs: 20, children: [first, ...idle, { id: 'hangs', start }] };
+  const application = await Application.start(tree, { signals: [], logger: false });
+  await node.spawn(placed, 'dawdleBeside', ['stubborn'], { thread: 1 });
+  assert.deepEqual((await application.stop()).killed, ['wide']);
+  await node.run((self) => self.receive(isDown(self.monitor('stubborn')), PATIENCE));
+});
+
 test('a dynamic child whose thread stands still does not lengthen the time that the others have', () =>
   node.run(async (self) => {
     const [file, tree] = [join(folder, 'sibling'), await DynamicSupervisor.startLink()];

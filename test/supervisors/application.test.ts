@@ -5,7 +5,16 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { scheduler } from '../../runtime/node/default.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { atom } from '../../runtime/term/atom.ts';
-import { Application, Registry, Supervisor, Task, type ChildSpec } from '../../supervisors/index.ts';
+import {
+  Application,
+  GenServer,
+  Next,
+  Registry,
+  Supervisor,
+  Task,
+  type ChildSpec,
+  type InitResult,
+} from '../../supervisors/index.ts';
 import { testProgram } from '../kit/package.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
@@ -136,6 +145,28 @@ test('of a tree that is killed nothing is left, however deep, also when it traps
   const tree = { name: 'deep', stopTimeoutMs: 20, children: [below(below(leaf))] };
   const application = await Application.start(tree, { signals: [], logger: false });
   assert.deepEqual((await application.stop()).killed, ['deep']);
+  assert.equal(signal?.aborted, true);
+});
+
+test('nor a server that the init of a supervisor has started', async () => {
+  let signal: AbortSignal | undefined;
+  class Stubborn extends GenServer<null> {
+    override init(): InitResult<null> {
+      signal ??= this.self.signal;
+      this.self.trapExit(true);
+      return Next.ok(null);
+    }
+    override terminate = (): Promise<void> => new Promise(() => undefined);
+  }
+  class Helped extends Supervisor<null> {
+    override async init(): Promise<{ children: ChildSpec[] }> {
+      await Stubborn.startLink();
+      return { children: [Stubborn.childSpec()] };
+    }
+  }
+  const tree = { name: 'helped', stopTimeoutMs: 20, children: [Helped.childSpec(null)] };
+  const application = await Application.start(tree, { signals: [], logger: false });
+  assert.deepEqual((await application.stop()).killed, ['helped']);
   assert.equal(signal?.aborted, true);
 });
 

@@ -106,3 +106,11 @@ export class PlacedStubborn extends Supervisor<number> {
     return { children: [{ id: 'leaf', start: (self) => self.spawnLink(stay, { trapExit: true, name: 'stubborn' }) }] };
   }
 }
+
+/** Each turn of its thread takes 5 ms, for as long as somebody has that name. */
+export async function dawdleBeside(self: Self, name: string): Promise<void> {
+  while (self.whereis(name) !== undefined) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+    await new Promise(setImmediate);
+  }
+}

@@ -59,6 +59,12 @@ test('a child spec for a supervisor with a template', () =>
     await assert.rejects(Supervisor.startChild(tree, spec), { code: 'badarg', message: /startDynamicChild/ });
   }));
 
+test('arguments for a supervisor without a template', () =>
+  node.run(async () => {
+    for (const tree of [await DynamicSupervisor.startLink({}), await Supervisor.startLink({ children: [] })])
+      await assert.rejects(Supervisor.startDynamicChild(tree, ['lobby']), /use startChild/);
+  }));
+
 test('the name of a registry for that of a scope or a supervisor, and the other way round', () =>
   node.run(async () => {
     await Registry.startLink({ name: 'names', keys: 'unique' });

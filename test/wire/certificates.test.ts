@@ -69,6 +69,16 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => log().includes('has to be for serverAuth and clientAuth'), log);
   });
 
+  test('an authority without its root is named', async (t) => {
+    const { folder, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'between', 'authority', HERE, { more: 'basicConstraints=CA:TRUE' });
+    makeCertificate(folder, 'node', 'between', HERE);
+    const tls = { ...nodePaths, ca: `${folder}/between.pem` };
+    const [a, b, log] = await startTwo(t, tls, tls);
+    assert.equal(await b.connect(a.name), false);
+    await until(() => log().includes('ca needs the root too'), log);
+  });
+
   test('a key of another type, and an authority that has lost its line ends or is cut off, refuse the start', async (t) => {
     const { node } = makeCertificates(t);
     const key = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });

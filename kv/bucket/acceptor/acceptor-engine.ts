@@ -17,7 +17,7 @@ import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Turns } from '../../server/turns.ts';
 import { beatenTerm, movedTerm, OBSERVATIONS_MAX, type Beat, type Moved } from '../beats.ts';
 import type { KeyTable } from '../memory/key-table.ts';
-import { drops, troubleOf } from '../table.ts';
+import { dropIfSwamped, troubleOf } from '../table.ts';
 import { Joining } from './joining.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
@@ -88,7 +88,7 @@ export class AcceptorEngine implements LocalAcceptor {
    */
   local(message: RegisterRequest): RegisterReply | null {
     if (troubleOf(this.#shared.table) !== null) return this.#absent(message);
-    if (drops(this.#shared.table, message)) return null;
+    if (dropIfSwamped(this.#shared.table, message)) return null;
     this.#localReply = null;
     try {
       this.#step(message);
@@ -121,7 +121,7 @@ export class AcceptorEngine implements LocalAcceptor {
     const hasTrouble = troubleOf(this.#shared.table) !== null;
     const take = (message: RegisterRequest): void => {
       if (hasTrouble) return this.#replies.push(this.#absent(message));
-      if (drops(this.#shared.table, message)) return;
+      if (dropIfSwamped(this.#shared.table, message)) return;
       assertStorable(message, this.core.keys);
       this.#step(message);
       this.#carryOut(this.#replies.push);

@@ -4,7 +4,7 @@
  * by its rank, looks again whether it is still needed, and does few at once: a process that ends may take a hundred
  * thousand keys with it.
  *
- * Nothing here is needed for safety, and nothing must be kept: the sweep finds again what was lost.
+ * Nothing here is needed for safety, and only fetches must be kept: the sweep finds again what else was lost.
  */
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { Fifo } from '../../../runtime/fifo.ts';
@@ -15,7 +15,7 @@ import { hasLife } from '../../paxos/change.ts';
 import { eraseDelayMs, rankOf } from '../../paxos/lifetimes.ts';
 import { createCollect, createErase, createSettle, type Operation } from '../../paxos/operation.ts';
 import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
-import type { Settle, Settled } from '../requests.ts';
+import { ABSENT, type Settle, type Settled } from '../requests.ts';
 import { Sweep } from './sweep.ts';
 import type { LocalUpkeep, Needs } from '../partition.ts';
 import { troubleOf } from '../table.ts';
@@ -32,6 +32,8 @@ const OF_TICKETS = 0.05;
 /** For each that waits the ranks are so much further apart, or all members would get to the same keys together. */
 const ERASE_MS = 0.01;
 const DEADLINE_MS = 5000;
+/** After a fetch that failed: without a quorum all would, one after the other. */
+const FETCH_AGAIN_MS = 1000;
 /** Promises that an attempt left on a key are collected after up to this time. */
 const LITTER_MS = 400;
 
@@ -53,6 +55,8 @@ export class Upkeep implements LocalUpkeep {
   readonly #sweep: Sweep;
   /** The newest chore for each key that waits for one. */
   readonly #wanted: Map<Key, Chore> = new KeyMap();
+  /** Fetches, which no other chore replaces: one that failed leaves a promise, and the sweep wants to collect that. */
+  readonly #missing: Map<Key, Chore> = new KeyMap();
   /** By the time at which they are due. */
   readonly #slots: Map<number, Chore[]> = new Map();
   #due: Chore[] = [];
@@ -78,7 +82,7 @@ export class Upkeep implements LocalUpkeep {
   }
 
   get size(): number {
-    return this.#wanted.size + this.#running;
+    return this.#wanted.size + this.#missing.size + this.#running;
   }
 
   /** One more would begin at once. */
@@ -141,9 +145,13 @@ export class Upkeep implements LocalUpkeep {
     return config === null ? 0 : eraseDelayMs(config, place, key, this.#shared.env.random());
   }
 
+  #rivalsOf({ kind }: Chore): Map<Key, Chore> {
+    return kind === 'fetch' ? this.#missing : this.#wanted;
+  }
+
   #want(chore: Chore, delayMs: number, slotMs = SLOT_MS): void {
-    if (this.#isClosed || this.#wanted.get(chore.key)?.kind === chore.kind) return;
-    this.#wanted.set(chore.key, chore);
+    if (this.#isClosed || this.#rivalsOf(chore).get(chore.key)?.kind === chore.kind) return;
+    this.#rivalsOf(chore).set(chore.key, chore);
     const dueMs = Math.ceil((this.#shared.env.now() + delayMs) / slotMs) * slotMs;
     const known = this.#slots.get(dueMs);
     if (known === undefined) this.#slots.set(dueMs, [chore]);
@@ -179,7 +187,7 @@ export class Upkeep implements LocalUpkeep {
       const mayFetch = this.#fetching < this.#fetchingMax;
       const chore = isDue ? this.#due[this.#next++] : mayFetch ? this.#fetches.shift() : undefined;
       if (chore === undefined) break;
-      if (this.#wanted.get(chore.key) !== chore) continue; // another one came
+      if (this.#rivalsOf(chore).get(chore.key) !== chore) continue; // another one came
       if (isDue && chore.kind === 'fetch') this.#fetches.push(chore);
       else this.#begin(chore);
     }
@@ -195,30 +203,36 @@ export class Upkeep implements LocalUpkeep {
   };
 
   #begin(chore: Chore): void {
-    this.#wanted.delete(chore.key);
+    this.#rivalsOf(chore).delete(chore.key);
     const { proposer } = this.#shared;
-    if (proposer === null || !this.#isNeeded(chore)) return;
+    if (!this.#isNeeded(chore)) return;
     if (chore.kind === 'erase') {
       const entry = this.#acceptor.keys.get(chore.key) as Entry;
       chore = { ...chore, life: endedLife(entry, chore.life) ?? chore.life };
     }
-    if (chore.kind === 'collect' && !proposer.isWhole()) return; // nothing can be forgotten now: the sweep comes again
+    if (chore.kind === 'collect' && proposer?.isWhole() !== true) return; // nothing can be forgotten now
     this.#running += 1;
     if (chore.kind === 'fetch') this.#fetching += 1;
+    if (proposer === null) return this.#onDone(chore, ABSENT);
     proposer.run(operationOf(chore, this.#shared.env, (settled) => this.#onDone(chore, settled)));
   }
 
   #onDone(chore: Chore, settled: Settled): void {
     this.#running -= 1;
-    if (chore.kind === 'fetch') this.#onFetched(settled);
+    if (chore.kind === 'fetch') this.#onFetched(chore, settled);
     if (chore.kind === 'erase' && settled.kind === 'ok' && settled.cell !== null)
       this.#shared.locks?.onErased(chore.key, settled.cell);
     this.#work();
   }
 
-  #onFetched(settled: Settled): void {
-    const value = settled.kind === 'ok' ? settled.cell?.value : undefined;
-    const fitting = settled.kind === 'ok' ? FETCH_BYTES / (typeof value === 'string' ? value.length : 0) : 1;
+  #onFetched(chore: Chore, settled: Settled): void {
+    if (settled.kind !== 'ok') {
+      this.#fetchingMax = 1;
+      this.#want(chore, 0);
+      return void this.#shared.env.setTimer(FETCH_AGAIN_MS, this.#fetchNext, true);
+    }
+    const value = settled.cell?.value;
+    const fitting = FETCH_BYTES / (typeof value === 'string' ? value.length : 0);
     this.#fetchingMax = Math.max(1, Math.min(AT_ONCE, this.#fetchingMax + 1, Math.floor(fitting)));
     // the others are a quorum without this member: at their pace a slower disk here would fall ever further behind
     const { disk } = this.#shared.table;

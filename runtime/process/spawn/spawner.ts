@@ -289,8 +289,9 @@ export class Spawner {
   }
 
   /**
-   * For what this node names itself. `what` begins the message of an error. @throws (rejects) as the function of that
-   * name
+   * For what this node names itself. `what` begins the message of an error.
+   *
+   * @throws (rejects) as the function of that name
    */
   loadFunction(module: string, exported: string, what: string): Promise<PlacedFunction> {
     return loadFunction(this.#modules, this.#load, module, exported, what);

@@ -82,11 +82,12 @@ export class World {
     node.run += 1;
     node.disk ??= createRecord(name, `record${this.#ids}`);
     const all = ['n1', 'n2', 'n3'];
+    const founders = this.options.founders?.(name) ?? all;
     node.state = createCluster({
       record: node.disk,
-      settings: { founders: this.options.founders?.(name) ?? all, clusterSize: this.options.clusterSize ?? 3 },
+      settings: { founders, clusterSize: this.options.clusterSize ?? 3 },
       mayFound: this.options.mayFound?.(name) ?? true,
-      join: all,
+      join: all.filter((one) => !founders.includes(one)),
       proposer: Math.floor(this.random() * 2 ** 53),
     });
     this.input(name, { kind: 'tick' });
