@@ -69,7 +69,7 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
     const { sweepTimes, more = () => [] } = options;
     if (storage instanceof RedisStorage)
       return foreignOf(bucket, () => new RedisMembers(bucket, storage.clients, env, sweepTimes), env);
-    const seat = seatSpec(bucket);
+    const seat = seatSpec({ bucket, partitions });
     if (partitions > 1) {
       const children = [...partitionSpecs({ ...options, storage, env }, partitions), seat];
       return { ...INTENSITY, strategy: 'oneForAll', children };
@@ -132,7 +132,8 @@ export const Bucket: {
   startLink(options: BucketOptions, caller?: CallerOptions): Promise<Pid>;
   /**
    * The bucket as a child of a supervisor. What has to outlive deploys is better among the `buckets` of `startQuorate`:
-   * a node hands over only what still runs, and in memory the others pause to merge when it is stopped by itself.
+   * a node hands over only what still runs, and in memory the others pause to merge when it is stopped by itself. Its
+   * stop takes as long as another member is taking its values over.
    *
    * ```ts
    * await Supervisor.startLink({ children: [Bucket.childSpec({ bucket: 'Sessions' })] });

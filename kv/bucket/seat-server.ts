@@ -2,54 +2,69 @@
  * Gives up the bucket's seat when the bucket is stopped on this node: it is the last child of the bucket's supervisor,
  * so it is the first to be stopped, and the acceptors still vote while the others agree on going on without them.
  */
+import type { Self } from '../../runtime/process/self.ts';
 import { Next, type CallResult, type CastResult, type ChildSpec, type InitResult } from '../../supervisors/index.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
-import { CLUSTER } from '../server/cast.ts';
+import { acceptorName } from '../cluster/messages/view.ts';
+import { CLUSTER, STOPPING } from '../server/cast.ts';
 import type { Taken } from '../server/gate.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 
 /** With a quorum a seat is given up in a moment; without one there is no use in waiting. */
-export const LEAVE_MS = 2000;
-const SHUTDOWN_MS = 4000;
+const LEAVE_MS = 2000;
+/** For so long the cluster's process may be silent during a hand-over. */
+const SILENT_MS = 15_000;
+
+/**
+ * Waits for what there is to be agreed, and to be taken over, before a bucket or (null) the node ends: as long as that
+ * takes, while `isOfUse`. Rejects when the cluster's process ends or does not answer, as when its disk hangs.
+ */
+export async function leave(self: Self, bucket: string | null, isOfUse: () => boolean = () => true): Promise<void> {
+  const server = self.whereis(CLUSTER);
+  if (server === undefined) return;
+  const call = { kind: 'request', request: { kind: 'leave', bucket }, timeoutMs: LEAVE_MS } as const;
+  const id = ClusterServer.sendRequest(server, call, { self });
+  while ((await ClusterServer.waitResponse(id, { self, timeoutMs: LEAVE_MS })) === undefined && isOfUse())
+    await ClusterServer.call(server, { kind: 'status' }, { self, timeoutMs: SILENT_MS });
+}
+
+interface Seat {
+  readonly bucket: string;
+  readonly partitions: number;
+}
 
 const nothing: Shape = () => false;
 
-export class SeatServer extends StoreServer<string, never, never, string> {
+class SeatServer extends StoreServer<Seat, never, never, Seat> {
   protected override readonly asks: Shape = nothing;
   protected override readonly tells: Shape = nothing;
   protected override readonly taken: Taken = {};
 
-  protected override begin(bucket: string): InitResult<string> {
+  protected override begin(seat: Seat): InitResult<Seat> {
     this.self.trapExit(true);
-    return Next.ok(bucket);
+    return Next.ok(seat);
   }
 
-  protected override onCall(_request: never, _from: never, bucket: string): CallResult<string, never> {
-    return Next.noreply(bucket);
+  protected override onCall(_request: never, _from: never, seat: Seat): CallResult<Seat, never> {
+    return Next.noreply(seat);
   }
 
-  protected override onCast(_message: never, bucket: string): CastResult<string> {
-    return Next.noreply(bucket);
+  protected override onCast(_message: never, seat: Seat): CastResult<Seat> {
+    return Next.noreply(seat);
   }
 
-  override async terminate(_reason: unknown, bucket: string): Promise<void> {
+  override async terminate(_reason: unknown, { bucket, partitions }: Seat): Promise<void> {
     const { self } = this;
-    const server = self.whereis(CLUSTER);
-    if (server === undefined) return;
-    try {
-      const request = { kind: 'leave', bucket } as const;
-      await ClusterServer.call(
-        server,
-        { kind: 'request', request, timeoutMs: LEAVE_MS },
-        { self, timeoutMs: 2 * LEAVE_MS },
-      );
-    } catch {
-      // the cluster's process ended before us: the bucket's boot is lost anyway, and comes back as a new one
-    }
+    const acceptors = Array.from({ length: partitions }, (_, partition) => acceptorName(bucket, partition));
+    // a node that stops has waited already, and a bucket that has lost a part is on its way to a restart
+    const isOfUse = (): boolean =>
+      self.whereis(STOPPING) === undefined && acceptors.every((name) => self.whereis(name) !== undefined);
+    // when the cluster's process has ended the bucket's boot is lost anyway, and comes back as a new one
+    await leave(self, bucket, isOfUse).catch(() => undefined);
   }
 }
 
-export function seatSpec(bucket: string): ChildSpec {
-  return { id: 'seat', start: (self) => SeatServer.startLink(bucket, { self }), shutdown: SHUTDOWN_MS };
+export function seatSpec(seat: Seat): ChildSpec {
+  return { id: 'seat', start: (self) => SeatServer.startLink(seat, { self }), shutdown: 'infinity' };
 }

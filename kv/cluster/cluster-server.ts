@@ -110,7 +110,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       },
       mayFound: options.mayFound,
       join: options.join,
-      looksUp: options.looksUp === true,
+      listensFirst: options.listensFirst === true,
       proposer: Math.floor(env.random() * 2 ** 53),
     });
     for (const [name, { bucket, owner }] of args.running) {

@@ -51,7 +51,7 @@ export interface CoreOptions {
   readonly mayFound: boolean;
   /** Nodes to say Hello to, besides the founders. */
   readonly join: readonly NodeName[];
-  readonly looksUp?: boolean;
+  readonly listensFirst?: boolean;
   /** Buckets that run here already: this process was restarted. */
   readonly running?: ReadonlyMap<string, RunningBucket>;
   /** Buckets that seem to run here although this process has not heard of their boots yet. */
@@ -65,7 +65,7 @@ export function createCluster(options: CoreOptions): ClusterState {
     record: options.record,
     settings: options.settings,
     join: options.join,
-    looksUp: options.looksUp ?? false,
+    listensFirst: options.listensFirst ?? false,
     mayFound: options.mayFound,
     proposer: options.proposer,
     round: 0,

@@ -50,21 +50,31 @@ export function isSourceOfJoiner(state: ClusterState, bucket: string, newest: Co
 }
 
 /**
- * This node has handed its seat over, and these buckets were stopped here before, as with a tree of the application:
- * members that still take them over from the others, and how far they are. A deploy must not stop the next one yet.
+ * Does a member take the bucket over, or is it about to, that may need what this one holds? Where too few vote for
+ * that, no staying helps.
  */
-export function mergesOfStopped(state: ClusterState, own: Config): readonly { bucket: string; merged: number }[] {
-  if (!isRetired(state.record)) return [];
-  return [...state.leaving].flatMap((bucket) => {
-    const newest = newestOf(chainOf(state.record, bucket));
-    if (newest === null || state.running.has(bucket)) return [];
-    const voting = votingMembers(state, bucket, newest).map(({ name }) => name);
-    return own.members.flatMap((member) => {
-      const there = bucketThere(state, bucket, member);
-      const isComing = there?.running === true && !there.leaving && there.unwritable !== true;
-      return isComing && !voting.includes(member.name) ? { bucket, merged: there.merged } : [];
-    });
-  });
+export function isSourceOfMerge(state: ClusterState, own: Config, bucket: string, newest: Config): boolean {
+  if (votingMembers(state, bucket, newest).length < newest.mergeSize) return false;
+  if (mergingMembers(state, own, bucket).some(({ unwritable }) => unwritable !== true)) return true;
+  // a program that has just got a seat may be ready, and so have this one stopped, before it starts its own trees
+  const isYetToStart = (member: Incarnation): boolean =>
+    memberNamed(newest, member.name) === undefined && bucketThere(state, bucket, member)?.running === false;
+  return !state.isStopping && newlySeated(own).some(isYetToStart);
+}
+
+export function newlySeated({ members, prev }: Config): readonly Incarnation[] {
+  return members.filter((member) => prev !== null && !hasMember(prev, member));
+}
+
+/** It was stopped here before the node, as with a tree of the application, and who runs it now cannot get its values. */
+function isLeftBehind(state: ClusterState, own: Config, bucket: string): boolean {
+  const newest = newestOf(chainOf(state.record, bucket));
+  if (newest === null || state.running.has(bucket)) return false;
+  const isWanted = own.members.some((member) => bucketThere(state, bucket, member)?.running === true);
+  const holding = newest.fresh === true ? (newest.prev ?? newest) : newest;
+  return (
+    isWanted && hasRecord(holding, state.record) && presentMembers(state, bucket, holding).length < holding.mergeSize
+  );
 }
 
 /** What the log is to say of a hand-over that was not finished when this node stops. */
@@ -75,8 +85,8 @@ export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs:
   // somebody got its seat: these buckets still count on what it holds
   if (isRetired(record)) {
     const counting = [...running.keys()].filter((bucket) => isCountedOn(state, bucket));
-    const stopped = new Set(mergesOfStopped(state, own).map(({ bucket }) => stoppedText(state, bucket)));
-    return [...counting.map((bucket) => unfinishedText(state, bucket)), ...stopped];
+    const stopped = [...state.leaving].filter((bucket) => isLeftBehind(state, own, bucket));
+    return [...counting.map((one) => unfinishedText(state, one)), ...stopped.map((one) => stoppedText(state, one))];
   }
   const [heir] = heirs(state, own);
   if (heir === undefined || !hasRecord(own, record)) return [];
@@ -86,19 +96,21 @@ export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs:
 }
 
 /**
- * A large store takes its time, and so do members that stop together and hand over one after the other: a node that
- * stops, and is needed, stays as long as the others get on.
+ * A large store takes its time, and so do members that stop together and hand over one after the other: a node or a
+ * bucket that stops, and is needed, stays as long as the others get on.
  */
 export function noteProgress(state: ClusterState, open: OpenRequest, { now }: StepContext): void {
   const own = newestOf(state.record.system);
-  if (own === null || !isStop(open)) return;
-  const buckets = [...state.running.keys()];
+  const { request } = open;
+  if (own === null || request.kind !== 'leave') return;
+  const buckets = request.bucket === null ? [...state.running.keys()] : [request.bucket];
   const merging = buckets.flatMap((bucket) => mergingMembers(state, own, bucket));
-  if (merging.length === 0 && !isRetired(state.record) && newcomers(state, own).length === 0) return;
+  const handsOver = isStop(open) && (isRetired(state.record) || newcomers(state, own).length > 0);
+  if (merging.length === 0 && !handsOver) return;
   // each of these takes a save, which may take seconds; and none changes for ever, as ballots may
   const chains = [state.record.system, ...buckets.map((bucket) => chainOf(state.record, bucket))];
   const steps = chains.map((chain) => [epochOf(chain), isZero(chain.vote.promised), chain.vote.config === null]);
-  const progress = JSON.stringify([steps, merging, mergesOfStopped(state, own)]);
+  const progress = JSON.stringify([steps, merging]);
   const patienceMs = Math.min(HAND_OVER_MS_MAX, Math.max(HAND_OVER_MS, 4 * (now - open.sinceMs)));
   if (progress !== open.progress) open.until = now + patienceMs;
   open.progress = progress;

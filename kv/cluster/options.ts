@@ -1,6 +1,7 @@
 /** The options of a node's part in a cluster, checked before anything starts. */
 import { resolve } from 'node:path';
 import { BadArgumentError } from '../../runtime/errors.ts';
+import { isLoopback } from '../../runtime/transport/loopback.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { quorumSize, SEATS_MAX } from '../paxos/quorum.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
@@ -26,7 +27,10 @@ export interface ClusterOptions {
    * with the true word for `bootstrap`.
    */
   readonly stateDir?: string | null;
-  /** With `stateDir: null`: `new` at the very first start of this name, `join` at every other. */
+  /**
+   * `new` at the very first start of this name, `join` at every other: then it founds nothing, whatever has become of
+   * its folder. Needed with `stateDir: null`.
+   */
   readonly bootstrap?: 'new' | 'join';
 }
 
@@ -36,8 +40,8 @@ export interface CheckedClusterOptions {
   readonly join: readonly NodeName[];
   readonly stateDir: string | null | undefined;
   readonly mayFound: boolean;
-  /** The nodes to join are looked up, and told later. */
-  readonly looksUp?: boolean;
+  /** A cluster may run on nodes that this one has not been told of, or not yet: they dial their founders. */
+  readonly listensFirst?: boolean;
   readonly takesAnySize?: boolean;
 }
 
@@ -52,8 +56,8 @@ export function assertFolder(what: string, given: string | null | undefined): vo
   );
 }
 
-/** @throws `badarg` */
-export function checkClusterOptions(nodeName: NodeName, options: Given): CheckedClusterOptions {
+/** `looksUp`: the nodes to join are looked up, and told later. @throws `badarg` */
+export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp = false): CheckedClusterOptions {
   const { clusterSize = 3, join = [], stateDir, bootstrap } = options;
   if (!Number.isInteger(clusterSize) || clusterSize < 1 || clusterSize > SEATS_MAX) {
     throw new BadArgumentError(
@@ -94,6 +98,8 @@ export function checkClusterOptions(nodeName: NodeName, options: Given): Checked
     // the program may go to another folder later
     stateDir: typeof stateDir === 'string' ? resolve(stateDir) : stateDir,
     mayFound: bootstrap !== 'join',
+    // not on loopback: tests and first steps found many clusters, and there folders outlive their programs
+    listensFirst: looksUp || (bootstrap !== 'new' && !isLoopback(nodeName.split('@')[1] ?? '')),
     takesAnySize: isJoiner && options.clusterSize === undefined,
   };
 }

@@ -55,15 +55,13 @@ function hasTakenLeave({ isStopping, requests }: ClusterState): boolean {
 
 function foundingPlan(state: ClusterState): Plan {
   const turn = reachableFounders(state).filter((name) => name < state.record.name).length;
-  // whoever it was told of may have a cluster already
-  const waitMs = hasTriedAll(state) ? foundingDelayMs(state.settings.clusterSize + state.peers.size) : UNHEARD_MS;
+  const waitMs = mayHearOfCluster(state) ? UNHEARD_MS : foundingDelayMs(state.settings.clusterSize + state.peers.size);
   return { chain: CLUSTER_CHAIN, step: { kind: 'found', members: [] }, delayMs: waitMs + turn * TURN_MS };
 }
 
-/** Each node to join has answered, or could not be reached. */
-function hasTriedAll({ join, looksUp, peers, unreachable }: ClusterState): boolean {
-  if (looksUp && join.length === 0) return false;
-  return join.every((name) => peers.get(name)?.hello !== null || unreachable.has(name));
+/** From nodes that this one does not know, or from one to join that has neither answered nor been found away. */
+export function mayHearOfCluster({ join, listensFirst, peers, unreachable }: ClusterState): boolean {
+  return listensFirst || join.some((name) => peers.get(name)?.hello === null && !unreachable.has(name));
 }
 
 function mayFoundNow(state: ClusterState): boolean {

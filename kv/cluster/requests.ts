@@ -7,11 +7,9 @@ import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import { FORCE_SALTS, hasMember, hasRecord, memberNamed, nextConfig, vacantSeats, type ConfigStep } from './config.ts';
 import {
-  bucketRunners,
   hasHeir,
   helloOf,
   isComplete,
-  isGone,
   isKept,
   knownHolders,
   newcomers,
@@ -23,7 +21,7 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
-import { askHeirs, explainUnfinished, isSourceOfJoiner, mergesOfStopped, noteProgress } from './heirs.ts';
+import { askHeirs, explainUnfinished, isSourceOfJoiner, isSourceOfMerge, newlySeated, noteProgress } from './heirs.ts';
 import { explainMerging, mergingMembers, type Merging } from './merging.ts';
 import { cannotWrite } from './messages/hello.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
@@ -159,8 +157,8 @@ function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null
   const own = newestOf(state.record.system);
   const { request } = open;
   if (request.kind === 'leave') {
-    // a node that stops has waited for all its buckets together
-    const hasWaited = state.isStopping && request.bucket !== null;
+    // a node that stops has waited for all its buckets together; one that was started again waits no more
+    const hasWaited = request.bucket !== null && (state.isStopping || !state.leaving.has(request.bucket));
     return !hasWaited && (awaitsHeir(state, own) || mustStay(state, own, request.bucket)) ? null : DONE;
   }
   if (own === null) return null;
@@ -180,7 +178,8 @@ function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null
       open.wasSeated ||= isSeated(own, request);
       if (open.wasSeated && memberNamed(own, joining) === undefined)
         return refusal('no_member', `${joining} got the seat of ${leaving}, and has lost it before it voted`);
-      if (open.wasSeated) return haveFollowed(state, own, [joining]) && votesInAll(state, own, joining) ? DONE : null;
+      if (open.wasSeated)
+        return haveFollowed(state, own, [{ name: joining }]) && votesInAll(state, own, joining) ? DONE : null;
       if (memberNamed(own, joining) !== undefined)
         return refusal('member_already', `cannot replace ${leaving} by ${joining}: ${joining} has a seat of its own`);
       if (memberNamed(own, leaving) === undefined && vacantSeats(own) === 0)
@@ -199,7 +198,8 @@ function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null
  * The buckets that run here have the cluster's seats, no members that it dropped, and all who have a seat vote: a step
  * is over when the next loss may come. Who cannot write is not waited for, unless it is among those `awaited`.
  */
-function haveFollowed(state: ClusterState, own: Config, awaited: readonly NodeName[] = []): boolean {
+function haveFollowed(state: ClusterState, own: Config, members: readonly { readonly name: NodeName }[] = []): boolean {
+  const awaited = members.map(({ name }) => name);
   const isMerging = (name: NodeName): boolean =>
     name === state.record.name ? !state.record.active : helloOf(state, name)?.active !== true;
   if (reachableMembers(state, own).some(isMerging)) return false;
@@ -232,10 +232,6 @@ function votesInAll(state: ClusterState, own: Config, name: NodeName): boolean {
   return reachableMembers(state, own).includes(name) && [...state.running.keys()].every(votesIn);
 }
 
-function newlySeated({ members, prev }: Config): readonly NodeName[] {
-  return members.filter((member) => prev !== null && !hasMember(prev, member)).map(({ name }) => name);
-}
-
 /** This node stops, and its seat in the cluster can still be handed over. */
 function awaitsHeir(state: ClusterState, own: Config | null): boolean {
   if (own === null || !state.isStopping || !hasRecord(own, state.record)) return false;
@@ -248,8 +244,7 @@ function awaitsHeir(state: ClusterState, own: Config | null): boolean {
  */
 function mustStay(state: ClusterState, own: Config | null, bucket: string | null): boolean {
   if (own === null) return false;
-  if (bucket === null)
-    return mergesOfStopped(state, own).length > 0 || [...state.running.keys()].some((one) => mustStay(state, own, one));
+  if (bucket === null) return [...state.running.keys()].some((one) => mustStay(state, own, one));
   const newest = newestOf(chainOf(state.record, bucket));
   const me = ownBoot(state, bucket);
   if (newest === null || me === null) return false;
@@ -261,13 +256,7 @@ function mustStay(state: ClusterState, own: Config | null, bucket: string | null
   const others = presentMembers(state, bucket, newest).filter((m) => m.name !== me.name);
   if (hasMember(newest, me) && isGivingUp(state, own, bucket, newest, others.length)) return true;
   const isHere = others.length + (hasMember(newest, me) ? 1 : 0) >= q;
-  if (isHere && !isComplete(state, bucket)) return true;
-  // one that restarted is about to take its seat again, and may need what this member holds
-  const runners = bucketRunners(state, own, bucket);
-  const isRecovering = newest.members.some(
-    (m) => isGone(state, own, bucket, m) && runners.some((r) => r.name === m.name),
-  );
-  return isRecovering && votingMembers(state, bucket, newest).length >= newest.mergeSize;
+  return (isHere && !isComplete(state, bucket)) || isSourceOfMerge(state, own, bucket, newest);
 }
 
 /** A seat can still be given up here: this member's own, or, when the node stops, that of another one that is away. */

@@ -116,8 +116,8 @@ export interface ClusterState {
   readonly settings: Settings;
   /** Nodes to look for besides the founders. */
   join: readonly NodeName[];
-  /** They come from a lookup: none, until that has found some. */
-  readonly looksUp: boolean;
+  /** A cluster may run on others yet: before a founding they get the time to dial. */
+  readonly listensFirst: boolean;
   /** May promise and propose in `$c0`; false for a node that was told to join. */
   readonly mayFound: boolean;
   readonly proposer: number;

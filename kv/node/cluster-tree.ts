@@ -17,7 +17,7 @@ import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { waitForLog } from '../bucket/disk/log-server.ts';
 import type { BucketStorage } from '../bucket/partition.ts';
-import { LEAVE_MS } from '../bucket/seat-server.ts';
+import { leave } from '../bucket/seat-server.ts';
 import { createKept, type ClusterArgs } from '../cluster/cluster-args.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import type { CheckedClusterOptions } from '../cluster/options.ts';
@@ -137,24 +137,6 @@ async function release(self: Self, storage: RecordStorage | null, env: Env): Pro
   if (storage !== null) await endsInTime(storage.release(), env, 1);
 }
 
-/** What there is to be agreed before this node ends, for all buckets together. */
-async function leave(self: Self, say?: (text: string) => void): Promise<void> {
-  const server = self.whereis(CLUSTER);
-  if (server === undefined) return;
-  const request = { kind: 'leave', bucket: null } as const;
-  try {
-    const call = { kind: 'request', request, timeoutMs: LEAVE_MS } as const;
-    const id = ClusterServer.sendRequest(server, call, { self });
-    // a hand-over takes as long as it takes, but a process whose disk hangs is not waited for
-    while ((await ClusterServer.waitResponse(id, { self, timeoutMs: LEAVE_MS })) === undefined)
-      await ClusterServer.call(server, { kind: 'status' }, { self, timeoutMs: ROOT_MS });
-  } catch {
-    say?.(
-      `${self.node} stops without a hand-over, as its store does not answer: does the disk of its state folder hang?`,
-    );
-  }
-}
-
 /** However it ends, the record is released after it. */
 async function endTree(self: Self, supervisor: Pid): Promise<void> {
   try {
@@ -169,7 +151,11 @@ async function endTree(self: Self, supervisor: Pid): Promise<void> {
  * both.
  */
 export async function stopClusterRoot(self: Self, root: Pid, say?: (text: string) => void): Promise<void> {
-  await leave(self, say);
+  await leave(self, null).catch(() =>
+    say?.(
+      `${self.node} stops without a hand-over, as its store does not answer: does the disk of its state folder hang?`,
+    ),
+  );
   const ref = self.monitor(root);
   self.send(root, tuple2(STOP, self.pid));
   const isOver = (message: unknown): message is unknown => message === STOPPED || isTagged(message, DOWN, 5);

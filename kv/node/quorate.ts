@@ -148,16 +148,12 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   const { storage, recordStorage, ...nodeOptions } = more;
   if (recordStorage !== undefined && options.threads !== 0)
     throw new BadArgumentError('startQuorate: recordStorage can be given only with threads: 0');
-  const checked = checkClusterOptions(options.name, {
-    clusterSize,
-    founders,
-    bootstrap,
-    join: isDiscovery(join) ? undefined : join,
-    stateDir: recordStorage === undefined ? stateDir : undefined,
-  });
-  const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets, storage);
   const looksUp = isDiscovery(join);
-  const tree: TreeOptions = { options: { ...checked, looksUp }, buckets: own, locks: lockTimes(locks) };
+  const folder = recordStorage === undefined ? stateDir : undefined;
+  const given = { clusterSize, founders, bootstrap, join: looksUp ? undefined : join, stateDir: folder };
+  const checked = checkClusterOptions(options.name, given, looksUp);
+  const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets, storage);
+  const tree: TreeOptions = { options: checked, buckets: own, locks: lockTimes(locks) };
   const finder = looksUp ? finderOf(options.name, join) : null;
   assertNodeOptions(nodeOptions, 'startQuorate');
   for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);

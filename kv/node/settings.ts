@@ -19,6 +19,7 @@ const VARIABLES: Readonly<Record<string, (text: string, variable: string) => Set
   CLUSTER_SIZE: (text, variable) => ({ clusterSize: wholeOf(text, variable) }),
   FOUNDERS: (text) => ({ founders: listOf(text) }),
   JOIN: (text) => ({ join: /^(?:dns|srv):/.test(text) ? (text as Discovery) : listOf(text) }),
+  BOOTSTRAP: (bootstrap) => ({ bootstrap: bootstrap as 'new' | 'join' }),
   LISTEN: (text, variable) => ({ listen: addressOf(text, variable) }),
   STATE_DIR: (stateDir) => ({ stateDir }),
   STORAGE: (storage) => ({ storage: storage as QuorateOptions['storage'] & string }),

@@ -145,6 +145,6 @@ test('nothing is founded while a node to join has not been heard of, for three s
   assert.equal(foundedAt({}), 0);
   assert.equal(foundedAt({ join: ['g1'] }), 3000);
   assert.equal(foundedAt({ join: ['g1'] }, { kind: 'unreachable', reasons: new Map([['g1', 'refused']]) }), 1000);
-  assert.equal(foundedAt({ looksUp: true }, { kind: 'discovered', names: ['n1'] }), 1000);
-  for (const names of [[], ['g1']]) assert.equal(foundedAt({ looksUp: true }, { kind: 'discovered', names }), 3000);
+  for (const names of [[], ['n1'], ['g1']])
+    assert.equal(foundedAt({ listensFirst: true }, { kind: 'discovered', names }), 3000);
 });

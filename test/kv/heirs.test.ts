@@ -6,9 +6,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { localBucket } from '../../kv/bucket/local.ts';
-import { Bucket, Cluster, createMemoryStorage, PaxosKV, Register, type QuorateOptions } from '../../kv/index.ts';
+import { Cluster, createMemoryStorage, PaxosKV, Register, type QuorateOptions } from '../../kv/index.ts';
 import { simulate, type TestCluster, type TestNode } from '../../kv/testing/index.ts';
-import { Supervisor } from '../../supervisors/index.ts';
 import { isThorough, unlessThorough } from '../kit/thorough.ts';
 import { eventually, withInside } from './kit/cluster-inside.ts';
 
@@ -262,42 +261,6 @@ test('a reset by force is refused that would delete the only values within reach
     await assert.rejects(resetTo(client), /bucket PaxosKV are on n1@\S+ only/);
     await resetTo(member, client);
     assert.equal(await client.run(() => Register.get('key', { noQuorum: 'retry' })), 1);
-  }));
-
-/** Three members and three heirs; `stop` is as a program's, whose own tree has the bucket `jobs`. */
-function withOwnTrees(
-  storage: 'memory' | 'disk',
-  body: (cluster: TestCluster, stop: (...names: string[]) => Promise<unknown>) => Promise<void>,
-): Promise<void> {
-  return simulate({ nodes: 6, clusterSize: 3, latencyMs: [100, 120], locks: false, storage }, async (cluster) => {
-    const children = [Bucket.childSpec({ bucket: 'jobs', storage })];
-    for (const node of cluster.nodes)
-      await node.run(async (self) => self.unlink(await Supervisor.startLink({ children }, { name: 'tree' })));
-    for (const node of cluster.nodes) await node.run(() => PaxosKV.waitForBucket('jobs'));
-    for (let key = 0; key < 60; key++)
-      await cluster.node('n1').run(() => Register.set(key, 'x'.repeat(100_000), { bucket: 'jobs' }));
-    await body(cluster, async (...names) => {
-      const nodes = names.map((name) => cluster.node(name));
-      await Promise.all(nodes.map((node) => node.run(() => Supervisor.stop('tree'))));
-      return Promise.all(nodes.map((node) => cluster.stop(node)));
-    });
-  });
-}
-
-for (const storage of ['memory', 'disk'] as const)
-  test(`a bucket that is stopped before its node outlives a deploy with new names: ${storage}`, () =>
-    withOwnTrees(storage, async (cluster, stop) => {
-      for (const name of ['n1', 'n2', 'n3']) await stop(name);
-      const found = await cluster.node('n4').run(() => Register.get<string>(0, { bucket: 'jobs' }));
-      assert.equal(found?.length, 100_000);
-    }));
-
-test('one that is stopped on all members at once cannot be handed over, and the log says what would help', () =>
-  withOwnTrees('disk', async (cluster, stop) => {
-    let log = '';
-    cluster.node('n1').quorate.on('log', (_level, text) => void (log += text));
-    await stop('n1', 'n2', 'n3');
-    assert.match(log, /could not hand bucket jobs over.* buckets of startQuorate/);
   }));
 
 test('a founder that comes back with an empty folder waits for its lookup, and joins', () =>

@@ -12,6 +12,7 @@ test('what is not given in code comes from the environment', () => {
     QUORATE_COOKIE: 'secret',
     QUORATE_CLUSTER_SIZE: '5',
     QUORATE_JOIN: 'n2@10.0.0.2, n3@10.0.0.3',
+    QUORATE_BOOTSTRAP: 'join',
     QUORATE_LISTEN: '0.0.0.0:7000',
     QUORATE_STATE_DIR: '',
     QUORATE_TLS_CERT: 'a.pem',
@@ -23,6 +24,7 @@ test('what is not given in code comes from the environment', () => {
     cookie: 'another',
     clusterSize: 5,
     join: ['n2@10.0.0.2', 'n3@10.0.0.3'],
+    bootstrap: 'join',
     listen: { host: '0.0.0.0', port: 7000 },
     tls: { cert: 'a.pem', key: 'b.pem', ca: 'c.pem' },
   });

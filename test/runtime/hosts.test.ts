@@ -122,6 +122,24 @@ test('with one fixed port three hosts need no other, and a host that appears lat
   for (const program of [first, second]) program.kill();
 });
 
+test('a founder with an empty folder is found by its cluster before it founds another', { skip }, async (t) => {
+  const hosts = await openHosts(t, [1, 2]);
+  const [blue, green] = [`blue@${hosts.address(1)}`, `green@${hosts.address(2)}`];
+  const start = (number: number, name: string, folder: string, code: string): Program => {
+    const shared = ['--cookie', 'secret', '--cluster-size', '1', '--founders', blue, '--wait', '60000'];
+    const own = ['--name', name, '--state-dir', join(hosts.folder, folder), '--eval', code];
+    return hosts.start(number, COMMAND, 'node', String(number), ...shared, ...own);
+  };
+  const stay = "console.log(await put('colour', 'first')); await new Promise(() => {})";
+  const [first, heir] = [start(1, blue, 'lost', stay), start(2, green, 'kept', stay)];
+  await Promise.all([first, heir].map((program) => program.printed(/^\{ ok: true/m, PATIENCE_MS)));
+  first.kill('SIGTERM');
+  await first.ended();
+  const again = start(1, blue, 'empty', "await put('colour', 'second')");
+  const [, value] = await again.printed(/^\{ ok: true, value: '(\w+)'/m, PATIENCE_MS);
+  assert.equal(value, 'first', again.output());
+});
+
 /** A router: its port 7000 is that of the host behind it. */
 const RELAY = `
   const { connect, createServer } = require('node:net');

@@ -22,7 +22,7 @@ import {
 import { counted, list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
 import { partitionsRefusal } from '../partitions.ts';
-import { keptSeats } from '../plan.ts';
+import { keptSeats, mayHearOfCluster } from '../plan.ts';
 import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.ts';
 import { remembered, rememberedByBucket } from '../remembered.ts';
 import { explainRequest } from '../requests.ts';
@@ -148,7 +148,8 @@ function explainFounding(state: ClusterState): string {
   }
   const needed = quorumSize(clusterSize);
   const there = `no cluster yet: ${here.length} of ${founders.length} founders are here`;
-  if (here.length >= needed) return `${there}, and ${explainUnsaved(state) ?? 'about to found it'}`;
+  const unless = mayHearOfCluster(state) ? ', unless one that runs already is heard of within three seconds' : '';
+  if (here.length >= needed) return `${there}, and ${explainUnsaved(state) ?? `about to found it${unless}`}`;
   const missing = founders.filter((founder) => !here.includes(founder));
   if (missing.length === 0) return `${there}, ${needed} nodes are needed; start others that name this founder`;
   return `${there}, ${needed} are needed${startText(state, missing)}`;

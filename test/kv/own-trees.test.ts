@@ -1,0 +1,106 @@
+/** Buckets in a tree of the application, which is stopped before its node: what a deploy with new names does to them. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Bucket, PaxosKV, Register } from '../../kv/index.ts';
+import { simulate, type TestCluster } from '../../kv/testing/index.ts';
+import { Supervisor } from '../../supervisors/index.ts';
+import { isThorough } from '../kit/thorough.ts';
+
+const JOBS = { bucket: 'jobs' } as const;
+const VALUE = 'x'.repeat(100_000);
+
+/** What programs do, on nodes by their names. */
+class Programs {
+  log = '';
+  readonly cluster: TestCluster;
+  readonly #storage: 'memory' | 'disk';
+
+  constructor(cluster: TestCluster, storage: 'memory' | 'disk') {
+    this.cluster = cluster;
+    this.#storage = storage;
+  }
+
+  async startTree(name: string): Promise<void> {
+    const children = [Bucket.childSpec({ ...JOBS, storage: this.#storage })];
+    const node = this.cluster.node(name);
+    node.quorate.on('log', (_level, text) => void (this.log += `${text}\n`));
+    await node.run(async (self) => self.unlink(await Supervisor.startLink({ children }, { name: 'tree' })));
+  }
+
+  /** The trees, then their nodes. How long that took, in milliseconds. */
+  async stop(...names: string[]): Promise<number> {
+    const beganMs = this.cluster.now.getTime();
+    await Promise.all(names.map((name) => this.cluster.node(name).run(() => Supervisor.stop('tree'))));
+    await Promise.all(names.map((name) => this.cluster.stop(name)));
+    return this.cluster.now.getTime() - beganMs;
+  }
+
+  async assertKept(name: string): Promise<void> {
+    const read = (): Promise<unknown> => Register.get(0, { ...JOBS, noQuorum: 'retry', timeoutMs: 120_000 });
+    assert.ok((await this.cluster.node(name).run(read)) === VALUE, `it is lost: ${this.log}`);
+    assert.doesNotMatch(this.log, /could not hand/);
+  }
+}
+
+interface Deploy {
+  readonly storage: 'memory' | 'disk';
+  readonly seats: number;
+  readonly seed?: number;
+}
+
+/** Members with values that take seconds to merge, and as many new nodes, which do not run yet. */
+function withDeploy(
+  { storage, seats, seed = 1 }: Deploy,
+  body: (programs: Programs, turns: readonly (readonly [old: string, heir: string])[]) => Promise<void>,
+): Promise<void> {
+  const options = { seed, nodes: 2 * seats, clusterSize: seats, latencyMs: [100, 120], locks: false, storage } as const;
+  return simulate(options, async (cluster) => {
+    const programs = new Programs(cluster, storage);
+    const turns = Array.from({ length: seats }, (_, i) => [`n${i + 1}`, `n${seats + i + 1}`] as const);
+    for (const [, heir] of turns) await cluster.stop(heir);
+    for (const [old] of turns) await programs.startTree(old);
+    for (const [old] of turns) await cluster.node(old).run(() => PaxosKV.waitForBucket('jobs'));
+    for (let key = 0; key < 60; key++) await cluster.node('n1').run(() => Register.set(key, VALUE, JOBS));
+    await body(programs, turns);
+  });
+}
+
+/** Each begins with the old node of that turn running, and ends when an orchestrator would begin the next. */
+const ORDERS: Readonly<Record<string, (programs: Programs, old: string, heir: string) => Promise<unknown>>> = {
+  'the heir runs it first': async (programs, old, heir) => {
+    await programs.cluster.restart(heir);
+    await programs.startTree(heir);
+    await programs.stop(old);
+  },
+  'the heir starts it when the old node is gone': async (programs, old, heir) => {
+    await programs.cluster.restart(heir);
+    await programs.stop(old);
+    await programs.startTree(heir);
+  },
+  'the old node stops first, and only ready() is awaited': async (programs, old, heir) => {
+    await programs.stop(old);
+    await programs.cluster.restart(heir);
+    void programs.cluster.advance(500).then(() => programs.startTree(heir));
+  },
+};
+
+for (const storage of ['memory', 'disk'] as const)
+  for (const [order, turn] of Object.entries(ORDERS))
+    test(`it outlives a deploy, one node after the other: ${order}, ${storage}`, async () => {
+      for (const [seed, seats] of (isThorough ? [3, 3, 5] : [3]).entries())
+        await withDeploy({ storage, seats, seed }, async (programs, turns) => {
+          for (const [old, heir] of turns) await turn(programs, old, heir);
+          await programs.assertKept(`n${seats + 1}`);
+        });
+    });
+
+test('one that cannot be handed over is not waited for, and the log says what would help', async () => {
+  for (const storage of ['memory', 'disk'] as const)
+    for (const seats of [1, 3])
+      await withDeploy({ storage, seats }, async (programs, turns) => {
+        for (const [, heir] of turns) await programs.cluster.restart(heir).then(() => programs.startTree(heir));
+        const tookMs = await programs.stop(...turns.map(([old]) => old));
+        assert.match(programs.log, /could not hand bucket jobs over.* buckets of startQuorate/, `${storage}, ${seats}`);
+        assert.ok(tookMs < seats * 6000, `${storage}, ${seats}: it took ${tookMs} ms`);
+      });
+});
