@@ -7,7 +7,7 @@ import { PartQueue } from '../../runtime/dist/part-queue.ts';
 import { atom, isDown, register, unregister, type Pid, type Self } from '../../runtime/index.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { CountingServer } from '../load/counting-server.ts';
-import { callServer, Pg, Registry, Supervisor } from '../../supervisors/index.ts';
+import { callServer, Pg, Registry, Supervisor, Task } from '../../supervisors/index.ts';
 
 export interface Structure {
   /** The smaller number of things; the larger is twice that. */
@@ -95,6 +95,18 @@ const ofMessages: Readonly<Record<string, Structure>> = {
       for (let i = 0; i < n; i++) await callServer(self, server, 1);
       await drain(self, n);
       self.exit(server, atom('kill'));
+    },
+  },
+  'tasks with a full mailbox': {
+    n: 4000,
+    async run(self, n) {
+      fill(self, n);
+      for (let i = 0; i < n; i++)
+        await Task.await(
+          Task.async(() => i, { self }),
+          { self },
+        );
+      await drain(self, n);
     },
   },
   'messages to one that waits for another, with a full mailbox': {

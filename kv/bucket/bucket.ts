@@ -4,6 +4,7 @@
  * some, the others go on.
  */
 import type { Env } from '../../runtime/env.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { presentEnv, scheduler } from '../../runtime/node/default.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -96,7 +97,7 @@ export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions
   nameAtom(acceptorName(bucket, PARTITIONS_MAX));
   if (!Number.isInteger(partitions) || partitions < 1 || partitions > PARTITIONS_MAX) {
     throw new BadArgumentError(
-      `bucket ${bucket}: partitions must be a whole number from 1 to ${PARTITIONS_MAX}, not ${String(partitions)}`,
+      `bucket ${bucket}: partitions must be a whole number from 1 to ${PARTITIONS_MAX}, not ${describeValue(partitions)}`,
     );
   }
   checkStorage(bucket, options.storage, partitions);

@@ -9,6 +9,8 @@ import type { RecordStorage } from './record/record-storage.ts';
 export interface ClusterArgs {
   readonly options: CheckedClusterOptions;
   readonly locks?: Settings['locks'];
+  /** Those that are started after this process, whenever it is. */
+  readonly buckets?: readonly string[];
   readonly storage: RecordStorage;
   readonly env: Env;
   readonly log: (level: 'info' | 'error', text: string) => void;

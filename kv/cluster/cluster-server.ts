@@ -33,7 +33,7 @@ import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
 import { lackingWithoutThis } from './evidence.ts';
 import { Subscribers } from './subscribers.ts';
-import { explainOutOfHandles, explainPartitions, explainStorages, explainStuck } from './words/explain.ts';
+import { explainOutOfHandles, explainStorages } from './words/explain.ts';
 import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
 import { knowPeer, lastingNames } from './peers.ts';
@@ -42,7 +42,7 @@ import { RecordKeeper } from './record/record-keeper.ts';
 import { assertOwner } from './record/record-storage.ts';
 import { createRecord, isOwn, keeping, keptBoot, type BootRecord } from './record/record.ts';
 import { copyState, type ClusterEffect, type ClusterInput, type ClusterState } from './state.ts';
-import { sightAfter, statusLine, type Sight } from './status-line.ts';
+import { sightOf, StatusLog, type Sight } from './status-line.ts';
 import { statusOf, type ClusterStatus } from './status.ts';
 import { isSystemTerm, readSystemTerm, systemTerm, type SystemMessage } from './messages/system-messages.ts';
 import { viewOf } from './view-of.ts';
@@ -83,7 +83,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #reserved = '';
   /** Buckets that wait for the number of their boot, which cannot be saved. */
   readonly #unnumbered: Map<string, { readonly request: BucketUp; readonly from: From }> = new Map();
-  #told: ClusterStatus | null = null;
+  readonly #statusLog: StatusLog = new StatusLog();
   /** The status at which all were told last what there is to see; null: somebody came since. */
   #status: ClusterStatus | null = null;
   #timer: { readonly ref: Ref; readonly afterMs: number } | null = null;
@@ -313,7 +313,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const isSaved = record === this.#keeper.saved;
     for (const text of this.#waits.lines(this.#state, this.#args.env.now())) this.#log('info', text);
     // most ticks find nothing to do: nobody needs to be told the same again
-    if (input.kind === 'tick' && effects.length === 0 && isSaved && this.#told !== null) return;
+    if (input.kind === 'tick' && effects.length === 0 && isSaved && this.#sight !== null) return this.#logSight();
     if (unsaved === null && !isSaved) {
       const why = await this.#keeper.save(record);
       if (why !== null) {
@@ -354,25 +354,21 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   /** Most steps change nothing that anybody here is told. */
   #tellSight(): void {
     const status = statusOf(this.#state);
-    if (status === this.#status) return;
+    if (status === this.#status) return this.#logSight();
     this.#status = status;
     for (const text of [...explainStorages(this.#state), ...explainOutOfHandles(this.#state)]) this.#logSparingly(text);
     this.#subscribers.tellViews(this.#state);
-    this.#tellStatus(status);
+    const isNew = !equalTerms(status, this.#sight?.status);
+    this.#sight = sightOf(this.#state, this.#args.buckets ?? []);
+    this.#logSight();
+    if (isNew) this.#subscribers.tellNews({ kind: 'status', status });
   }
 
-  #tellStatus(status: ClusterStatus): void {
-    if (equalTerms(status, this.#told)) return;
-    this.#told = status;
-    const isAtOdds = [...this.#state.running.keys()].some((bucket) => explainPartitions(this.#state, bucket) !== null);
-    const sight = sightAfter(this.#sight, { status, stuck: explainStuck(this.#state), isAtOdds });
-    // a node that stops no longer sees what its buckets waited for
-    const line = this.#state.isStopping ? null : statusLine(this.#sight, sight);
-    if (line !== null) {
-      this.#sight = sight;
-      this.#log('info', line);
-    }
-    this.#subscribers.tellNews({ kind: 'status', status });
+  /** A node that stops no longer sees what its buckets waited for. */
+  #logSight(): void {
+    if (this.#sight === null || this.#state.isStopping) return;
+    const line = this.#statusLog.line(this.#sight, this.#args.env.now());
+    if (line !== null) this.#log('info', line);
   }
 
   #logSparingly(text: string): void {

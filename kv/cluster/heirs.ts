@@ -66,7 +66,7 @@ export function newlySeated({ members, prev }: Config): readonly Incarnation[] {
   return members.filter((member) => prev !== null && !hasMember(prev, member));
 }
 
-/** It was stopped here before the node, as with a tree of the application, and who runs it now cannot get its values. */
+/** It was stopped here before the node, as with a tree of the application; who runs it now cannot get its values. */
 function isLeftBehind(state: ClusterState, own: Config, bucket: string): boolean {
   const newest = newestOf(chainOf(state.record, bucket));
   if (newest === null || state.running.has(bucket)) return false;

@@ -1,5 +1,6 @@
 /** The options of a node's part in a cluster, checked before anything starts. */
 import { resolve } from 'node:path';
+import { parseNodeName } from '../../runtime/dist/node-name.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { isLoopback } from '../../runtime/transport/loopback.ts';
 import type { NodeName } from '../paxos/messages.ts';
@@ -49,6 +50,8 @@ type Given = { readonly [Name in keyof ClusterOptions]: ClusterOptions[Name] | u
 
 /** As it was typed: `join` makes `~/x` of `./~/x`. @throws `badarg` */
 export function assertFolder(what: string, given: string | null | undefined): void {
+  if (typeof (given ?? '') !== 'string')
+    throw new BadArgumentError(`${what} must be the path of a folder, or null for none, not ${describeValue(given)}`);
   if (given === '') throw new BadArgumentError(`${what} is empty: give a folder, or leave it out for the default one`);
   if (!/^~(\/|$)/.test(given ?? '')) return;
   throw new BadArgumentError(
@@ -71,7 +74,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
     if (names === undefined || (Array.isArray(names) && names.every(isDialable))) continue;
     const also = option === 'join' ? ', or dns:HOST or srv:NAME' : '';
     throw new BadArgumentError(
-      `${option} must be an array of node names, like ['n1@127.0.0.1'], without ports${also}, not ${describeValue(names, 200)}`,
+      `${option} must be an array of node names in ASCII, like ['n1@127.0.0.1'] or ['n1@fd00::1'], without ports${also}, not ${describeValue(names, 200)}`,
     );
   }
   // a cluster of one that names nobody to join is this node alone, whatever number its name ends in
@@ -109,9 +112,9 @@ export function isNodeName(name: unknown): name is NodeName {
   return typeof name === 'string' && /^[^@]+@[^@]+$/.test(name);
 }
 
-/** Not with the quotes of a file of variables, nor with one colon: an IPv6 address has more. */
+/** Not with the quotes of a file of variables, nor with one colon: an IPv6 address has more, and no brackets. */
 function isDialable(name: unknown): boolean {
-  return isNodeName(name) && !/["'\s]|@[^:]*:\d+$/.test(name);
+  return typeof name === 'string' && parseNodeName(name) !== null && !/["']|@\[|@[^:]*:\d+$/.test(name);
 }
 
 /** As `web1` that is to join `n1`: it is no founder, with `web2` or otherwise, and knows only of those. */

@@ -2,56 +2,59 @@
  * The line of the log about how a node sees its cluster: whether its store works, how many are there, who came and who
  * left.
  */
+import { hasVotingQuorum } from './evidence.ts';
 import { list } from './list-names.ts';
-import { isAnswered, type BucketStatus, type ClusterStatus } from './status.ts';
+import { chainOf, newestOf } from './record/record.ts';
+import type { ClusterState } from './state.ts';
+import { statusOf, type ClusterStatus } from './status.ts';
+
+/** Members that are connected do not vote for a moment at each start, and when a seat changes hands. */
+const PASSING_MS = 1000;
 
 export interface Sight {
   readonly status: ClusterStatus;
-  /** What a bucket of this node waits for, with a quorum of nodes, that may never come. */
-  readonly stuck: string | null;
-  /** Members cut a bucket into different partitions: they are connected, and make no quorum. */
-  readonly isAtOdds?: boolean;
+  /** A quorum votes, in the cluster and in each bucket of this node. */
+  readonly works: boolean;
 }
 
-/** A store that was stuck is so until it answers: the reason may have gone out of sight, with a node that stops. */
-export function sightAfter(before: Sight | null, now: Sight): Sight {
-  const wasStuck = before !== null && before.status.hasQuorum && !isWorking(before);
-  return { ...now, stuck: now.stuck ?? (wasStuck && !isAnswered(now.status) ? 'too few members vote' : null) };
+/** `own`: the buckets that the node is started with. Others count once they run here and are founded. */
+export function sightOf(state: ClusterState, own: readonly string[]): Sight {
+  const status = statusOf(state);
+  const works = (bucket: string): boolean => {
+    const newest = newestOf(chainOf(state.record, bucket));
+    if (newest === null) return !own.includes(bucket);
+    return state.running.has(bucket) && hasVotingQuorum(state, bucket, newest);
+  };
+  return { status, works: status.hasQuorum && [...own, ...state.running.keys()].every(works) };
 }
 
-/**
- * Null when nothing of it changed since `before` was told. That a store is stuck is no change: while another node stops
- * it may be for a moment, and so it may while connections come up. Why it is, `WaitLog` says when it lasts.
- */
-export function statusLine(before: Sight | null, now: Sight): string | null {
-  const { connected, clusterSize } = now.status;
-  const [were, are] = [before === null ? [] : peersOf(before.status), peersOf(now.status)];
+export class StatusLog {
+  #told: Sight | null = null;
+  /** Since when enough are connected, and the store does not work. */
+  #stuckSinceMs: number | null = null;
+
+  /** Null when there is nothing new, or it may pass before anybody could read it. */
+  line(now: Sight, nowMs: number): string | null {
+    this.#stuckSinceMs = now.status.hasQuorum && !now.works ? (this.#stuckSinceMs ?? nowMs) : null;
+    if (this.#stuckSinceMs !== null && nowMs < this.#stuckSinceMs + PASSING_MS) return null;
+    const line = now === this.#told ? null : statusLine(this.#told, now);
+    this.#told = now;
+    return line;
+  }
+}
+
+function statusLine(before: Sight | null, { status, works }: Sight): string | null {
+  const { connected, clusterSize } = status;
+  const [were, are] = [before === null ? [] : peersOf(before.status), peersOf(status)];
   const came = are.filter((name) => !were.includes(name));
   const left = were.filter((name) => !are.includes(name));
-  const [worked, works] = [before !== null && isWorking(before), isWorking(now)];
-  const isReached = works && before !== null && !worked;
-  const isSame = before !== null && hasQuorum(before) === hasQuorum(now) && before.status.connected === connected;
-  if (isSame && !isReached && came.length + left.length === 0) return null;
+  const isSame = before?.works === works && before.status.connected === connected;
+  if (isSame && came.length + left.length === 0) return null;
   const who = [came.length > 0 ? ` ${list(came)} came` : '', left.length > 0 ? ` ${list(left)} left` : ''];
   return (
-    `${isReached ? 'Quorum reached. ' : ''}[quorum:${works ? 'yes' : 'no'}] [cluster:${connected}/${clusterSize}]` +
+    `${works && before?.works === false ? 'Quorum reached. ' : ''}[quorum:${works ? 'yes' : 'no'}] [cluster:${connected}/${clusterSize}]` +
     who.filter(Boolean).join(',')
   );
-}
-
-function isWorking(sight: Sight): boolean {
-  return hasQuorum(sight) && sight.stuck === null;
-}
-
-function hasQuorum({ status, isAtOdds = false }: Sight): boolean {
-  return status.hasQuorum && !isAtOdds && !status.buckets.some(lacksDisks);
-}
-
-/** Members that cannot write are as good as down. */
-function lacksDisks({ members, merging, quorum }: BucketStatus): boolean {
-  const unwritable = merging.filter((one) => one.unwritable === true).map(({ name }) => name);
-  const others = members.filter(({ name, state }) => state !== 'missing' && !unwritable.includes(name));
-  return unwritable.length > 0 && others.length < quorum;
 }
 
 /** The others that are connected, with a seat or without. */

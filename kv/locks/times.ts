@@ -3,6 +3,7 @@
  * whatever the clocks do within their bound.
  */
 import { BadArgumentError } from '../../runtime/errors.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 
 export interface LockTimes {
   /** How often a node with locks says that it is there. */
@@ -61,7 +62,9 @@ export function checkLockTimes(times: LockTimes): LockTimes {
   // all of them, also one that is not given
   for (const [name, ms] of Object.entries({ ...NO_TIMES, ...times }) as [string, unknown][])
     if (!Number.isSafeInteger(ms) || (ms as number) < 1)
-      throw new BadArgumentError(`locks.${name} must be a whole number of milliseconds from 1, not ${String(ms)}`);
+      throw new BadArgumentError(
+        `locks.${name} must be a whole number of milliseconds from 1, not ${describeValue(ms)}`,
+      );
   const { beatMs, fenceMs, stopMs, takeoverMs } = times;
   if (fenceMs < 4 * beatMs)
     throw new BadArgumentError(`locks.fenceMs must be at least four times beatMs: ${4 * beatMs}, not ${fenceMs}`);

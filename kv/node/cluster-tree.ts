@@ -178,7 +178,7 @@ function startTree(self: Self, starter: Pid, tree: TreeOptions, storage: RecordS
   const ofLocks = { bucket: LOCK_BUCKET, takeoverMs: (locks ?? LOCK_TIMES).takeoverMs };
   // its log lines go to those who watch the cluster
   const args = { options: tree.options, locks: ofLocks, storage, env, log: () => undefined, ...createKept() };
-  const cluster = clusterChild(args, (own) => {
+  const cluster = clusterChild({ ...args, buckets: tree.buckets.map(({ bucket }) => bucket) }, (own) => {
     guardSupervisor(own, 'the supervisor of the store');
     own.send(starter, own.pid);
     tellStep(innerOf(own).scheduler, `the boot record in ${storage.place}`);

@@ -1,5 +1,6 @@
 /** The cluster service of a node: its size, what it waits for, and when it has a quorum. */
 import type { EventEmitter } from 'eventemitter3';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
@@ -110,7 +111,7 @@ async function request(wanted: Request, options: RequestOptions = {}): Promise<v
   const { timeoutMs = REQUEST_MS, signal } = options;
   if (signal?.aborted === true) throw aborted('not-applied');
   if (!Number.isFinite(timeoutMs) || timeoutMs < 0) {
-    throw new BadArgumentError(`timeoutMs must be a number of milliseconds from 0, not ${String(timeoutMs)}`);
+    throw new BadArgumentError(`timeoutMs must be a number of milliseconds from 0, not ${describeValue(timeoutMs)}`);
   }
   const token = randomId(realEnv);
   const call = { kind: 'request', request: wanted, timeoutMs, token } as const;
@@ -149,7 +150,7 @@ async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
 function checkResize(clusterSize: number): void {
   if (Number.isInteger(clusterSize) && clusterSize >= 1 && clusterSize <= SEATS_MAX) return;
   throw new BadArgumentError(
-    `resizeCluster: the size must be a whole number from 1 to ${SEATS_MAX}, not ${String(clusterSize)}`,
+    `resizeCluster: the size must be a whole number from 1 to ${SEATS_MAX}, not ${describeValue(clusterSize)}`,
   );
 }
 

@@ -1,8 +1,8 @@
 /** Answers the probes of an orchestrator and the scrapes of Prometheus over HTTP. */
 import type { Server, ServerResponse } from 'node:http';
+import { listenAfterFormer } from '../../runtime/dist/former-life.ts';
 import { realEnv } from '../../runtime/env.ts';
-import { QuorateError } from '../../runtime/errors.ts';
-import { createBoundedServer } from '../server/http.ts';
+import { createBoundedServer, listenHttp } from '../server/http.ts';
 import type { Health } from './health.ts';
 
 export interface HealthListen {
@@ -20,12 +20,6 @@ export interface Probed {
 /** For so long a measurement is the answer to all who ask. */
 const FRESH_MS = 1000;
 
-const CODES: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'port_in_use',
-  EMFILE: 'system_limit',
-  ENFILE: 'system_limit',
-};
-
 /**
  * `GET /live`, `/started`, `/ready`: 200 or 503, with what is waited for; `GET /metrics`. Rejects with `port_in_use`,
  * `system_limit` or `badarg`.
@@ -35,13 +29,8 @@ export async function serveHealth({ port, host }: HealthListen, probed: Probed):
   const server = await createBoundedServer(
     ({ url = '' }, response) => void answer(response, url.split('?')[0] ?? '', probed, measured),
   );
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => {
-      const text = `health: ${host ?? ''}:${port} cannot be listened on (${error.message})`;
-      reject(new QuorateError(CODES[error.code ?? ''] ?? 'badarg', text, { cause: error }));
-    });
-    server.listen({ port, host, exclusive: true }, resolve); // workers of node:cluster would share it
-  });
+  // this is the first that a program asks for, and its former life may still have it
+  await listenAfterFormer(realEnv, () => listenHttp(server, 'health', { port, host }));
   return server;
 }
 

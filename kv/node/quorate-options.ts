@@ -99,8 +99,10 @@ export function assertQuorateOptions(options: QuorateOptions): asserts options i
     );
   if (!['memory', 'disk'].includes(storage))
     throw new BadArgumentError(`startQuorate: storage must be 'memory' or 'disk', not ${String(storage)}`);
-  if (buckets !== undefined && !Array.isArray(buckets))
-    throw new BadArgumentError(`startQuorate: buckets must be an array, as in ['sessions'], not ${String(buckets)}`);
+  if (buckets !== undefined && !(Array.isArray(buckets) && buckets.every((one) => one != null)))
+    throw new BadArgumentError(
+      `startQuorate: buckets must be an array, as in ['sessions'], not ${describeValue(buckets)}`,
+    );
   assertFlags(options, ['globalNames', 'stopOnSignals'], 'startQuorate');
   if (health !== undefined) assertHealth(health);
 }
@@ -108,7 +110,7 @@ export function assertQuorateOptions(options: QuorateOptions): asserts options i
 function assertHealth(health: HealthListen): void {
   if (typeof health !== 'object' || (health as unknown) === null)
     throw new BadArgumentError(
-      `startQuorate: health says where to listen, as in { port: 9000 }, not ${String(health)}`,
+      `startQuorate: health says where to listen, as in { port: 9000 }, not ${describeValue(health)}`,
     );
   assertKnown(health, { port: true, host: true }, 'startQuorate: health');
   const { port, host } = health;
@@ -122,7 +124,7 @@ export function lockTimes(locks: QuorateOptions['locks']): LockTimes | null {
   if (locks === undefined) return LOCK_TIMES;
   if (locks === 'quick') return QUICK_LOCK_TIMES;
   if (typeof locks !== 'object' || (locks as unknown) === null)
-    throw new BadArgumentError(`startQuorate: locks must be 'quick', false or times, not ${String(locks)}`);
+    throw new BadArgumentError(`startQuorate: locks must be 'quick', false or times, not ${describeValue(locks)}`);
   return checkLockTimes(locks);
 }
 

@@ -17,7 +17,7 @@ import { LocalNode } from '../../runtime/index.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
-import { assertKnown, assertTimeout } from '../../runtime/process/assert-options.ts';
+import { assertKnown, assertOptions, assertTimeout } from '../../runtime/process/assert-options.ts';
 import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { followCluster, type ClusterEvents } from './cluster.ts';
@@ -122,6 +122,7 @@ export interface Quorate {
  * ```
  */
 export async function startQuorate(given: QuorateOptions = {}): Promise<Quorate> {
+  assertOptions(given, 'startQuorate');
   const options: QuorateOptions = withEnvironment(given, process.env);
   assertQuorateOptions(options);
   return startOnce(options, () => {

@@ -2,14 +2,14 @@
  * The observer page: a small web server on a node, which shows the whole cluster. It has a token in its address,
  * listens on this machine only, and only reads, unless told otherwise. While no browser asks, nothing is looked at.
  */
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
 import { plainText } from '../../runtime/plain-text.ts';
-import { hasCode, QuorateError } from '../../runtime/errors.ts';
+import { hasCode } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { assertFreeHandles } from '../../runtime/node/free-handles.ts';
 import { StoreError } from '../errors.ts';
-import { createBoundedServer } from '../server/http.ts';
+import { createBoundedServer, listenHttp } from '../server/http.ts';
 import { judge, type AccessRules } from './access.ts';
 import { Answers } from './answer.ts';
 import { assertObserveOptions, type ObserveOptions } from './options.ts';
@@ -75,7 +75,7 @@ export async function serveObserver(
         : answer(response, 500, 'text', `${String(error)}\n`),
     );
   });
-  await listen(server, port, host);
+  await listenHttp(server, 'observe', { port, host });
   const { port: actual } = server.address() as { readonly port: number };
   const stop = (): Promise<void> =>
     new Promise((resolve) => {
@@ -90,18 +90,6 @@ export async function serveObserver(
 }
 
 const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
-
-function listen(server: Server, port: number, host: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => {
-      const isTaken = error.code === 'EADDRINUSE';
-      const help = isTaken ? 'another program has it: give another port, or none for a free one' : error.message;
-      const text = `observe: ${host}:${port} cannot be listened on: ${help}`;
-      reject(new QuorateError(isTaken ? 'port_in_use' : 'badarg', text, { cause: error }));
-    });
-    server.listen({ port, host, exclusive: true }, resolve); // workers of node:cluster would share it
-  });
-}
 
 interface Served {
   readonly rules: AccessRules;

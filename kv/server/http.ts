@@ -1,11 +1,19 @@
 /** HTTP servers that strangers can reach: they take neither the node's file handles nor its memory. */
+import { once } from 'node:events';
 import type { RequestListener, Server } from 'node:http';
 import type { Socket } from 'node:net';
+import { QuorateError } from '../../runtime/errors.ts';
 
 const CONNECTIONS_MAX = 100;
 const HEADERS_MS = 5000;
 /** Of what a connection has sent and got no answer to. Each request has a line, and so has each chunk of a body. */
 const UNANSWERED_MAX: Readonly<Input> = { requests: 10, lines: 128, bytes: 128 * 1024 };
+
+const CODES: Readonly<Record<string, string>> = {
+  EADDRINUSE: 'port_in_use',
+  EMFILE: 'system_limit',
+  ENFILE: 'system_limit',
+};
 
 interface Input {
   requests: number;
@@ -40,6 +48,23 @@ export async function createBoundedServer(onRequest: RequestListener): Promise<S
     if (open.size > CONNECTIONS_MAX) open.delete(longestSilent.destroy());
   });
   return server.unref();
+}
+
+/** Rejects with `port_in_use`, `system_limit` or `badarg`; `what` is how the caller asked for it. */
+export async function listenHttp(
+  server: Server,
+  what: string,
+  { port, host }: { readonly port: number; readonly host: string | undefined },
+): Promise<void> {
+  const refuse = (error: NodeJS.ErrnoException): never => {
+    const help = error.code === 'EADDRINUSE' ? 'another program has it: give another port' : error.message;
+    const text = `${what}: ${host ?? ''}:${port} cannot be listened on: ${help}`;
+    throw new QuorateError(CODES[error.code ?? ''] ?? 'badarg', text, { cause: error });
+  };
+  // workers of node:cluster would share it
+  await once(server.listen({ port, host, exclusive: true }), 'listening').catch(refuse);
+  // a failed accept loses that connection, not the program
+  server.on('error', () => undefined);
 }
 
 /** Before Node's parser: that makes thousands of requests of one read, also when the first has closed the socket. */

@@ -1,5 +1,6 @@
 /** What a test says of its cluster, checked before anything starts. */
 import { BadArgumentError } from '../../runtime/errors.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { assertQuorateOptions, type QuorateOptions } from '../node/quorate-options.ts';
 import type { TestNode } from './test-node.ts';
@@ -71,11 +72,11 @@ export function checkOptions(options: TestClusterOptions, of: string): CheckedOp
 /** @throws `badarg` */
 export function assertWhole(value: unknown, least: number, most: number, what: string): asserts value is number {
   if (Number.isInteger(value) && (value as number) >= least && (value as number) <= most) return;
-  throw new BadArgumentError(`${what} must be a whole number from ${least} to ${most}, not ${String(value)}`);
+  throw new BadArgumentError(`${what} must be a whole number from ${least} to ${most}, not ${describeValue(value)}`);
 }
 
 /** @throws `badarg` */
 export function assertMs(value: unknown, what: string): asserts value is number {
   if (typeof value === 'number' && value >= 0 && value < Infinity) return;
-  throw new BadArgumentError(`${what} must be a number of milliseconds, not ${String(value)}`);
+  throw new BadArgumentError(`${what} must be a number of milliseconds, not ${describeValue(value)}`);
 }

@@ -3,6 +3,7 @@
  * may live side by side in one thread with `threads: 0`, as tests and simulations do.
  */
 import { EventEmitter } from 'eventemitter3';
+import { describeValue } from '../term/describe-value.ts';
 import { assertNodeName } from '../dist/node-name.ts';
 import { describeCopies } from '../copies.ts';
 import { realEnv, type Env } from '../env.ts';
@@ -272,7 +273,7 @@ export class LocalNode {
   /** Terminates a worker thread, whatever it does. Its processes exit `killed`; a new thread takes its place. */
   killThread(thread: number): void {
     if (!Number.isInteger(thread) || thread < 1 || this.#threads === null) {
-      throw new BadArgumentError(`killThread: takes the number of a worker thread, not ${String(thread)}`);
+      throw new BadArgumentError(`killThread: takes the number of a worker thread, not ${describeValue(thread)}`);
     }
     this.#threads.kill(thread);
   }

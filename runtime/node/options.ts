@@ -153,7 +153,9 @@ export function assertNodeOptions(options: NodeOptions, of = 'LocalNode.start'):
   assertPlaces(of, options);
   const { name, cookie, threads = 1, env, transport } = options;
   if (!Number.isInteger(threads) || threads < 0 || threads >= THREADS_MAX) {
-    throw new BadArgumentError(`${of}: threads must be a whole number from 0 to ${THREADS_MAX - 1}, not ${threads}`);
+    throw new BadArgumentError(
+      `${of}: threads must be a whole number from 0 to ${THREADS_MAX - 1}, not ${describeValue(threads)}`,
+    );
   }
   if (name !== undefined && (typeof cookie !== 'string' || cookie === '')) {
     throw new BadArgumentError(`${of}: a node with a name needs a cookie, a non-empty string that all nodes share`);
@@ -167,13 +169,16 @@ export function assertNodeOptions(options: NodeOptions, of = 'LocalNode.start'):
   assertKnown(options.limits, LIMITS, `${of}: limits`);
   for (const [limit, value] of Object.entries(options.limits ?? {})) {
     if (typeof value !== 'number' || !(value > 0)) {
-      throw new BadArgumentError(`${of}: limits.${limit} must be a positive number, not ${String(value)}`);
+      throw new BadArgumentError(`${of}: limits.${limit} must be a positive number, not ${describeValue(value)}`);
     }
   }
   assertThreadOptions(of, options);
   assertLogger(options.logger, of);
   if (options.epmd === false && !options.listen?.port) {
     throw new BadArgumentError(`${of}: epmd: false needs listen.port, the same on all nodes`);
+  }
+  if (options.resolve !== undefined && typeof options.resolve !== 'function') {
+    throw new BadArgumentError(`${of}: resolve must be a function, not ${describeValue(options.resolve)}`);
   }
   if (options.epmd !== undefined && options.resolve !== undefined) {
     throw new BadArgumentError(`${of}: epmd and resolve are two ways to find nodes; give one of them`);
@@ -211,7 +216,7 @@ function assertPlaces(of: string, { listen = {}, modules = {}, epmd, tls, ...tim
   for (const name of ['netTicktimeMs', 'silenceMs'] as const) {
     const ms: unknown = times[name];
     if (ms !== undefined && !(typeof ms === 'number' && ms > 0))
-      throw new BadArgumentError(`${of}: ${name} must be a number > 0, not ${String(ms)}`);
+      throw new BadArgumentError(`${of}: ${name} must be a number > 0, not ${describeValue(ms)}`);
   }
   assertOptions(modules, `${of}: modules`);
   for (const [name, exported] of Object.entries(modules)) {
@@ -231,19 +236,25 @@ function assertThreadOptions(
   const isThread = Number.isInteger(placement) && (placement as number) >= 0 && (placement as number) <= threads;
   if (placement !== undefined && !isThread && !PLACEMENTS.includes(placement)) {
     throw new BadArgumentError(
-      `${of}: placement must be ${PLACEMENTS.join(', ')} or a thread from 0 to ${threads}, not ${String(placement)}`,
+      `${of}: placement must be ${PLACEMENTS.join(', ')} or a thread from 0 to ${threads}, not ${describeValue(placement)}`,
     );
   }
   if (offloadThreads !== undefined && (!Number.isInteger(offloadThreads) || offloadThreads < 1)) {
-    throw new BadArgumentError(`${of}: offloadThreads must be a whole number from 1, not ${String(offloadThreads)}`);
+    throw new BadArgumentError(
+      `${of}: offloadThreads must be a whole number from 1, not ${describeValue(offloadThreads)}`,
+    );
   }
   if (longScheduleMs !== undefined && !(longScheduleMs >= 10)) {
-    throw new BadArgumentError(`${of}: longScheduleMs must be a number from 10, not ${String(longScheduleMs)}`);
+    throw new BadArgumentError(`${of}: longScheduleMs must be a number from 10, not ${describeValue(longScheduleMs)}`);
   }
   const { threadMemoryLimitMb: limitMb } = more;
   if (limitMb !== undefined && (!Number.isInteger(limitMb) || limitMb < 16)) {
-    throw new BadArgumentError(`${of}: threadMemoryLimitMb must be a whole number from 16, not ${String(limitMb)}`);
+    throw new BadArgumentError(
+      `${of}: threadMemoryLimitMb must be a whole number from 16, not ${describeValue(limitMb)}`,
+    );
   }
+  if (more.preload !== undefined && !Array.isArray(more.preload))
+    throw new BadArgumentError(`${of}: preload must be an array of URLs, not ${describeValue(more.preload)}`);
   for (const [option, url] of [
     ['resolveFrom', more.resolveFrom],
     ['threadEntry', more.threadEntry],

@@ -31,6 +31,8 @@ export interface InnerSelf extends Self {
   /** Ends the process with that reason, whatever it does, and whether it traps exits or not. */
   end(reason: unknown): void;
   takeNext<T>(match: Matcher<T>): T | null;
+  /** What comes from now on is behind it. */
+  readonly mailLast: MailMark;
   expectReply(): MailMark;
   receiveReply<T>(mark: MailMark, refs: readonly Ref[], match: Matcher<T>, timeoutMs: number): Promise<T | null>;
   receiveWhile(refs: readonly Ref[], match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown>;

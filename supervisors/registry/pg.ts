@@ -25,6 +25,7 @@ import { PgServer } from './pg-server.ts';
 import type { StartOptions } from '../start/start.ts';
 import { stopServer } from '../server/system.ts';
 import { isRef, type Ref } from '../../runtime/term/ref.ts';
+import { markOf, noteAsked } from '../server/answer.ts';
 import { OK } from '../atoms.ts';
 
 export interface PgOptions extends CallerOptions {
@@ -141,7 +142,7 @@ export class Pg {
     options?: PgOptions,
   ): Promise<{ readonly ref: Ref; readonly members: readonly Pid[] }> {
     const self = requireCaller(options, 'Pg.monitor', PG);
-    const [ref, members] = (await ask({ ...options, self }, tuple2(nameAtom('monitor'), group))) as [Ref, Pid[]];
+    const [ref, members] = await askToMonitor<Pid[]>(self, options, tuple2(nameAtom('monitor'), group));
     return { ref, members };
   }
 
@@ -156,8 +157,7 @@ export class Pg {
     options?: PgOptions,
   ): Promise<{ readonly ref: Ref; readonly groups: readonly (readonly [group: unknown, members: readonly Pid[]])[] }> {
     const self = requireCaller(options, 'Pg.monitorScope', PG);
-    const answer = await ask({ ...options, self }, nameAtom('monitor'));
-    const [ref, groups] = answer as [Ref, (readonly [unknown, Pid[]])[]];
+    const [ref, groups] = await askToMonitor<(readonly [unknown, Pid[]])[]>(self, options, nameAtom('monitor'));
     return { ref, groups };
   }
 
@@ -193,8 +193,15 @@ function ask(options: PgOptions | undefined, request: unknown): Promise<unknown>
   return inProcess(options, 'Pg', PG, (self) => callRegistry(self, options?.scope ?? DEFAULT_SCOPE, request));
 }
 
+async function askToMonitor<T>(self: Self, options: PgOptions | undefined, request: unknown): Promise<[Ref, T]> {
+  const mark = innerOf(self).mailLast;
+  const answer = (await ask({ ...options, self }, request)) as [Ref, T];
+  noteAsked(self, answer[0], mark);
+  return answer;
+}
+
 function flush(self: Self, ref: Ref): void {
   const isChange = (message: unknown): message is readonly unknown[] =>
     Array.isArray(message) && message.length === 4 && isRef(message[0]) && message[0].equals(ref);
-  innerOf(self).takeAll(isChange, null);
+  innerOf(self).takeAll(isChange, markOf(self, ref));
 }

@@ -10,6 +10,34 @@ import type { Ref } from '../../runtime/term/ref.ts';
 
 export const ABANDONED: Atom = nameAtom('abandoned');
 
+/** What was in the mailbox when something was asked is not searched for the answer: it may be a long backlog. */
+const marks: WeakMap<Ref, { readonly asker: Self; readonly mark: MailMark }> = new WeakMap();
+
+/** All that will have this reference comes behind the mark. */
+export function noteAsked(asker: Self, ref: Ref, mark: MailMark): void {
+  if (mark !== null) marks.set(ref, { asker, mark });
+}
+
+export function markOf(self: Self, ref: Ref): MailMark {
+  const noted = marks.get(ref);
+  return noted?.asker === self ? noted.mark : null;
+}
+
+/** That of the one that was asked first. */
+export function markOfAll(self: Self, asked: readonly { readonly ref: Ref }[]): MailMark {
+  const { scheduler } = innerOf(self);
+  const refs = asked.map(({ ref }) => ref).sort((a, b) => scheduler.countOf(a) - scheduler.countOf(b));
+  return refs[0] === undefined ? null : markOf(self, refs[0]);
+}
+
+/** A monitor that is an alias too, and ends with the answer. */
+export function monitorForAnswer(self: Self, pid: Pid): Ref {
+  const mark = innerOf(self).mailLast;
+  const ref = self.monitor(pid, { alias: 'replyDemonitor' });
+  noteAsked(self, ref, mark);
+  return ref;
+}
+
 /** Whether its answer is still to come. */
 export function isOpen(self: Self, ref: Ref): boolean {
   const { monitors, scheduler } = innerOf(self);
@@ -31,13 +59,8 @@ export function createTakenError(): QuorateError {
 }
 
 /** Null when the time is up. Rejects with `receive_pending` when somebody has taken it already. */
-export async function receiveAnswer<T>(
-  self: Self,
-  ref: Ref,
-  match: Matcher<T>,
-  timeoutMs: number,
-  mark: MailMark = null,
-): Promise<T | null> {
+export async function receiveAnswer<T>(self: Self, ref: Ref, match: Matcher<T>, timeoutMs: number): Promise<T | null> {
+  const mark = markOf(self, ref);
   if (isOpen(self, ref) || !isToldOfLoss(self, timeoutMs))
     return innerOf(self).receiveReply(mark, [ref], match, timeoutMs);
   return innerOf(self).takeFirst(match, mark) ?? Promise.reject(createTakenError());

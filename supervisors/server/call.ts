@@ -26,6 +26,7 @@ import { isTuple, tuple2, tuple3, type Tuple } from '../../runtime/term/tuple.ts
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
 import { CallError, type CallErrorCode } from '../errors.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
+import { noteAsked } from './answer.ts';
 import {
   holdLane,
   isKeptName,
@@ -206,8 +207,9 @@ function giveUp(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: F
  */
 export function sendRequestTo(self: Self, target: DirectRef, label: Atom, request: unknown, isAwaited = false): Ref {
   const isDirect = isAwaited && isPid(target);
-  if (!isAwaited) innerOf(self).expectReply();
+  const mark = isAwaited ? null : innerOf(self).expectReply();
   const ref = isDirect ? innerOf(self).monitorForCall(target) : self.monitor(target, OF_REQUEST);
+  noteAsked(self, ref, mark);
   const from = tuple2(self.pid, new ImproperList(ALIAS_HEAD, ref));
   try {
     const message = tuple3(label, from, request);

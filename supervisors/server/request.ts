@@ -6,7 +6,6 @@ import { BadArgumentError } from '../../runtime/errors.ts';
 import { keepFollowed } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { answeredBy, isAnswerTo, isDown } from '../../runtime/process/message.ts';
-import type { MailMark } from '../../runtime/process/receiver.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -99,12 +98,11 @@ export async function waitResponseIn<Reply>(
   self: Self,
   id: RequestId<Reply>,
   timeoutMs: number,
-  mark: MailMark = null,
 ): Promise<Response<Reply> | undefined> {
   const { ref } = id;
   if (ref === null) return { kind: 'failed', reason: Exit.noproc, server: id.server };
   const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
-  const answer = await receiveAnswer(self, ref, isAnswer, timeoutMs, mark);
+  const answer = await receiveAnswer(self, ref, isAnswer, timeoutMs);
   return answer === null ? undefined : checkResponse(answer, id);
 }
 
@@ -113,12 +111,11 @@ export async function receiveResponseIn<Reply>(
   self: Self,
   id: RequestId<Reply>,
   timeoutMs: number,
-  mark: MailMark = null,
 ): Promise<Response<Reply> | undefined> {
-  const response = await waitResponseIn(self, id, timeoutMs, mark);
+  const response = await waitResponseIn(self, id, timeoutMs);
   if (response !== undefined || id.ref === null) return response;
   giveUp(self, id);
-  return waitResponseIn(self, id, 0, mark);
+  return waitResponseIn(self, id, 0);
 }
 
 /**
@@ -211,9 +208,8 @@ export async function multiCallFrom(
   request: unknown,
   timeoutMs: number,
 ): Promise<MultiCallResult> {
-  const mark = innerOf(self).expectReply();
   const ids = nodes.map((node) => sendRequestFrom(self, tuple2(name, node), request));
-  const responses = await Promise.all(ids.map((id) => receiveResponseIn(self, id, timeoutMs, mark)));
+  const responses = await Promise.all(ids.map((id) => receiveResponseIn(self, id, timeoutMs)));
   const replies: [string, unknown][] = [];
   const bad: string[] = [];
   for (const [index, node] of nodes.entries()) {

@@ -231,7 +231,7 @@ export async function stopServer(
     innerOf(own).duty = innerOf(self).sender;
     // of a process that other nodes cannot end
     if (innerOf(self).gate !== null) innerOf(own).gate = onlyAsked(innerOf(own));
-    return askToStop(own, self.pid, server, reason);
+    return askToStop(own, self.pid, server, reason, timeoutMs);
   });
   const down = await innerOf(self).receiveReply(mark, [monitor], isDown(monitor), timeoutMs);
   if (down === null) {
@@ -252,8 +252,9 @@ function isOptions(given: unknown): boolean {
   return given?.constructor === Object && Object.keys(given).every((key) => Object.hasOwn(CALL_OPTIONS, key));
 }
 
-async function askToStop(self: Self, caller: Pid, server: ServerRef, reason: unknown): Promise<void> {
-  const args = [serverTerm(server), reason, timeoutTerm(Infinity)];
+/** `ms` is for the reason of a failure only: it is the caller who keeps the time. */
+async function askToStop(self: Self, caller: Pid, server: ServerRef, reason: unknown, ms: number): Promise<void> {
+  const args = [serverTerm(server), reason, timeoutTerm(ms)];
   const fail = (failed: FailedRequest): CallError =>
     createCallError(failed, server, { module: SYS, fn: TERMINATE, args }, Infinity);
   const target = await resolveServer(self, server);

@@ -6,10 +6,12 @@ import type { SupervisorReport } from '../../runtime/channels.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { CheckedFlags } from './supervisor-flags.ts';
+import type { WaitingExits } from './waiting-exits.ts';
 
 export interface KeeperContext {
   readonly self: Self;
   readonly flags: CheckedFlags;
+  readonly exits: WaitingExits;
   now(): number;
   /** Counts one more restart. */
   isTooMany(): boolean;

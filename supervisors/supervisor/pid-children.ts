@@ -77,7 +77,7 @@ export class PidChildren {
 
   protected async end({ pid, spec, restarting }: PidChild): Promise<void> {
     if (restarting) return void this.children.delete(pid.key);
-    const reason = await endChild(this.self, pid, spec.shutdown);
+    const reason = await endChild(this.self, pid, spec.shutdown, this.context.exits);
     this.children.delete(pid.key);
     if (isShutdownError(spec.shutdown, spec.restart, reason))
       this.context.report('shutdown_error', reason, spec.id, pid);

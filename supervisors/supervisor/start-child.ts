@@ -18,6 +18,7 @@ import { loadFunction } from '../start/load.ts';
 import { unpackName } from '../start/names.ts';
 import { isRunnable, startClass } from '../start/start-class.ts';
 import { failedStart, readStartTerm, type StartResult } from '../start/start.ts';
+import type { WaitingExits } from './waiting-exits.ts';
 
 /** One that is being started is known only by its new link. Servers that somebody else has started do not count. */
 export function begunChildren(self: Self): Pid[] {
@@ -69,25 +70,11 @@ function resultOfThrow(thrown: unknown): StartResult {
   return failedStart(tuple2(EXIT, thrown instanceof ProcessExit ? thrown.reason : reasonOf(thrown)));
 }
 
-export type TakeExit = (pid: Pid) => ExitMessage | null;
-
-/** For children that are all about to be ended: one search of the mailbox takes the EXITs of all that are gone. */
-export function exitsOf(self: Self, pids: readonly Pid[]): TakeExit {
-  const keys = new Set(pids.map(({ key }) => key));
-  const taken = new Map<string, ExitMessage>();
-  const isAnyExit = isExit();
-  const isOfThem = (message: unknown): message is ExitMessage => isAnyExit(message) && keys.has(message.pid.key);
-  return ({ key }) => {
-    if (!taken.has(key)) for (const exit of innerOf(self).takeAll(isOfThem, null)) taken.set(exit.pid.key, exit);
-    return taken.get(key) ?? null;
-  };
-}
-
 /**
  * Ends a child as its `shutdown` says and resolves to its exit reason when it is gone. Its EXIT message, sent or to
- * come, is taken away: by `takeExit` when it may be anywhere in the mailbox.
+ * come, is taken away; or claimed among `exits`, where it may be anywhere in the mailbox.
  */
-export async function endChild(self: Self, pid: Pid, shutdown: Shutdown, takeExit?: TakeExit): Promise<unknown> {
+export async function endChild(self: Self, pid: Pid, shutdown: Shutdown, exits?: WaitingExits): Promise<unknown> {
   const inner = innerOf(self);
   const mark = inner.expectReply();
   const monitor = self.monitor(pid);
@@ -96,7 +83,7 @@ export async function endChild(self: Self, pid: Pid, shutdown: Shutdown, takeExi
   self.unlink(pid);
   // A child that had ended before is seen in its EXIT only, which may be older than the mark.
   const wasGone = down.reason === Exit.noproc || down.reason === Exit.noconnection;
-  const exit = wasGone && takeExit ? takeExit(pid) : inner.takeFirst(isExit(pid), wasGone ? null : mark);
+  const exit = wasGone && exits ? exits.claim(pid) : inner.takeFirst(isExit(pid), wasGone ? null : mark);
   return exit !== null && down.reason === Exit.noproc ? exit.reason : down.reason;
 }
 

@@ -33,7 +33,7 @@ import {
   type RestartPlan,
 } from './plan.ts';
 import { isEndReported, isShutdownError } from './report.ts';
-import { endChild, exitsOf, type TakeExit, startChildProcess } from './start-child.ts';
+import { endChild, startChildProcess } from './start-child.ts';
 import { startTerm, type StartResult } from '../start/start.ts';
 
 const ALREADY_STARTED: Atom = nameAtom('already_started');
@@ -161,21 +161,17 @@ export class StaticChildren implements ChildKeeper {
 
   /** Ends them in that order; what is temporary is not coming back. */
   async #end(children: readonly Child[]): Promise<void> {
-    const takeExit = exitsOf(
-      this.#self,
-      children.flatMap(({ pid }) => pid ?? []),
-    );
     for (const child of children) {
       child.restarting = false;
-      if (child.pid !== null) await this.#endOne(child, child.pid, takeExit);
+      if (child.pid !== null) await this.#endOne(child, child.pid);
       this.#setPid(child, null);
       if (child.restart === 'temporary') this.#forget(child);
     }
   }
 
-  async #endOne(child: Child, pid: Pid, takeExit?: TakeExit): Promise<void> {
+  async #endOne(child: Child, pid: Pid): Promise<void> {
     const { shutdown, id } = child.spec;
-    const reason = await endChild(this.#self, pid, shutdown, takeExit);
+    const reason = await endChild(this.#self, pid, shutdown, this.#context.exits);
     if (isShutdownError(shutdown, child.restart, reason)) this.#context.report('shutdown_error', reason, id, pid);
   }
 

@@ -35,6 +35,7 @@ import type { ServerCallbacks } from '../server/server-process.ts';
 import { begunChildren, mayLive } from './start-child.ts';
 import { StaticChildren } from './static-children.ts';
 import { checkFlags, type CheckedFlags } from './supervisor-flags.ts';
+import { WaitingExits } from './waiting-exits.ts';
 
 export const WHICH_CHILDREN: Atom = nameAtom('which_children');
 export const COUNT_CHILDREN: Atom = nameAtom('count_children');
@@ -56,6 +57,7 @@ export class SupervisorProcess implements ServerCallbacks {
   readonly #self: Self;
   readonly #callbacks: SupervisorCallbacks;
   readonly #makeKeeper: KeeperMaker;
+  readonly #exits: WaitingExits;
   #keeper: ChildKeeper | null = null;
 
   get face(): { name: string; kind: 'supervisor' } {
@@ -66,6 +68,7 @@ export class SupervisorProcess implements ServerCallbacks {
     this.#self = self;
     this.#callbacks = callbacks;
     this.#makeKeeper = makeKeeper;
+    this.#exits = new WaitingExits(self);
   }
 
   async init(args: unknown): Promise<InitResult<null>> {
@@ -95,6 +98,7 @@ export class SupervisorProcess implements ServerCallbacks {
     return {
       self,
       flags,
+      exits: this.#exits,
       now,
       isTooMany: () => restarts.add(now()),
       // not copied: an id may be a class
@@ -149,7 +153,8 @@ export class SupervisorProcess implements ServerCallbacks {
   }
 
   handleInfo(message: unknown): Promise<CastResult<null>> | CastResult<null> {
-    if (!isTagged(message, EXIT, 3) || !isPid(message[1])) return Next.noreply(null);
+    if (!isTagged(message, EXIT, 3) || !isPid(message[1]) || this.#exits.wasClaimed(message[1]))
+      return Next.noreply(null);
     return this.#children.onExit(message[1], message[2]).then((ends) => this.#then(ends));
   }
 

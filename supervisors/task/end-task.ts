@@ -1,7 +1,7 @@
 /** Ending a task, which its owner may be awaiting meanwhile. */
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { ABANDONED, isOpen } from '../server/answer.ts';
+import { ABANDONED, isOpen, markOf } from '../server/answer.ts';
 import { killUnlessDown } from '../start/end.ts';
 import { isResultOf, readOutcome, type TaskHandle, type TaskOutcome } from './task-result.ts';
 
@@ -19,7 +19,7 @@ export async function endTask<Result>(
   const monitor = self.monitor(task.pid);
   const answer = isOpen(self, task.ref)
     ? inner.receiveReply(mark, [task.ref], isResult, Infinity)
-    : inner.takeFirst(isResult, null);
+    : inner.takeFirst(isResult, markOf(self, task.ref));
   self.exit(task.pid, signal);
   const down = await killUnlessDown(self, task.pid, monitor, mark, timeoutMs);
   const message = await answer;

@@ -4,6 +4,7 @@
  * running, so that a slow consumer is never flooded.
  */
 import { availableParallelism } from 'node:os';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { presentEnv, scheduler } from '../../runtime/node/default.ts';
 import { currentSelf, isThenable } from '../../runtime/process/context.ts';
@@ -123,10 +124,12 @@ class Stream<Item, Result> {
     const processors = presentEnv().processors ?? availableParallelism();
     const { maxConcurrency = processors, ordered = true, timeoutMs = STREAM_TIMEOUT_MS } = options;
     if (!(maxConcurrency >= 1)) {
-      throw new BadArgumentError(`Task.asyncStream: maxConcurrency must be at least 1, not ${maxConcurrency}`);
+      throw new BadArgumentError(
+        `Task.asyncStream: maxConcurrency must be at least 1, not ${describeValue(maxConcurrency)}`,
+      );
     }
     if (!(typeof timeoutMs === 'number' && timeoutMs >= 0))
-      throw new BadArgumentError(`Task.asyncStream: timeoutMs must be a number >= 0, not ${timeoutMs}`);
+      throw new BadArgumentError(`Task.asyncStream: timeoutMs must be a number >= 0, not ${describeValue(timeoutMs)}`);
     if (![undefined, 'exit', 'killTask'].includes(options.onTimeout))
       throw new BadArgumentError(`Task.asyncStream: onTimeout must be 'exit' or 'killTask', not ${options.onTimeout}`);
     const source = Object(items) as typeof items;

@@ -24,21 +24,15 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { createExitError, timeoutTerm } from '../server/call.ts';
 import { CALL_OPTIONS, CALLER_OPTIONS, type CallerOptions, requireCaller } from '../start/caller.ts';
-import { abandon, createTakenError, isOpen, isToldOfLoss, receiveAnswer } from '../server/answer.ts';
+import { abandon, markOf, monitorForAnswer, receiveAnswer } from '../server/answer.ts';
 import { endTask } from './end-task.ts';
+import { dropResults, receiveEach } from './many-results.ts';
 import type { ModuleStart } from '../start/load.ts';
 import type { ChildOptions, ChildSpec, StartPlace } from '../start/child-spec.ts';
 import type { CallError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 import { sendGo, startPlacedTask } from './task-process.ts';
-import {
-  isResultOf,
-  readOutcome,
-  refOfResult,
-  type TaskFunction,
-  type TaskHandle,
-  type TaskOutcome,
-} from './task-result.ts';
+import { isResultOf, readOutcome, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';
 import { STREAM, type StreamOptions, streamTasks } from './task-stream.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
@@ -138,12 +132,7 @@ export class Task<Result = unknown> implements TaskHandle {
     options: TaskOptions = {},
   ): Promise<Results> {
     const { timeoutMs = TASK_TIMEOUT_MS } = options;
-    const outcomes = await receiveEach(
-      tasks as readonly Task[],
-      options,
-      'Task.awaitMany',
-      ({ kind }) => kind === 'ok',
-    );
+    const outcomes = await outcomesOf(tasks as readonly Task[], options, 'Task.awaitMany', ({ kind }) => kind === 'ok');
     const open = (tasks as readonly Task[]).filter((task) => outcomes.get(task)?.kind !== 'ok');
     const failed = open.find((task) => outcomes.has(task)) ?? open[0];
     const outcomeOf = (task: Task): { value?: unknown; reason?: unknown } => outcomes.get(task) ?? {};
@@ -177,7 +166,7 @@ export class Task<Result = unknown> implements TaskHandle {
     tasks: readonly Task<Result>[],
     options: TaskOptions = {},
   ): Promise<(TaskOutcome<Result> | undefined)[]> {
-    const outcomes = await receiveEach(tasks, options, 'Task.yieldMany', () => true);
+    const outcomes = await outcomesOf(tasks, options, 'Task.yieldMany', () => true);
     return tasks.map((task) => outcomes.get(task));
   }
 
@@ -213,7 +202,8 @@ export class Task<Result = unknown> implements TaskHandle {
   static ignore(task: Task, options?: CallerOptions): void {
     const self = ownerOf(task, options, 'Task.ignore');
     self.unlink(task.pid);
-    if (!abandon(self, task.ref, task.pid)) innerOf(self).takeFirst((one) => isResultOf(task.ref, one), null);
+    if (!abandon(self, task.ref, task.pid))
+      innerOf(self).takeFirst((one) => isResultOf(task.ref, one), markOf(self, task.ref));
   }
 
   /**
@@ -288,7 +278,7 @@ export class Task<Result = unknown> implements TaskHandle {
 export function startTask<Result>(self: Self, fn: TaskFunction<Result>, link: boolean): Task<Result> {
   // The process begins when this code has finished: by then the reference is there.
   const pid = self.spawn(async (own) => reply(own, ref, await fn(own)), { link });
-  const ref: Ref = self.monitor(pid, { alias: 'replyDemonitor' });
+  const ref: Ref = monitorForAnswer(self, pid);
   return new Task<Result>(pid, ref, self.pid);
 }
 
@@ -298,7 +288,7 @@ function reply(own: Self, ref: Ref, result: unknown): void {
 
 /** @internal the task that waits in `pid` for its owner to say where its result is to go */
 export function awaitable<Result>(self: Self, pid: Pid): Task<Result> {
-  const ref = self.monitor(pid, { alias: 'replyDemonitor' });
+  const ref = monitorForAnswer(self, pid);
   sendGo(self, pid, ref);
   return new Task<Result>(pid, ref, self.pid);
 }
@@ -322,54 +312,18 @@ async function receiveOutcome<Result>(
   return message === null ? undefined : readOutcome(task, message);
 }
 
-/** Until all have come or the time is up. In the order in which they come: else each would be searched among all. */
-async function receiveEach<Result>(
+/** The time is up. A result that came between the deadline and the end of the alias still counts. */
+async function outcomesOf<Result>(
   tasks: readonly Task<Result>[],
   options: TaskOptions,
   what: string,
   goesOnAfter: (outcome: TaskOutcome<Result>) => boolean,
-): Promise<Map<Task<Result>, TaskOutcome<Result>>> {
-  const outcomes = new Map<Task<Result>, TaskOutcome<Result>>();
+): Promise<ReadonlyMap<TaskHandle, TaskOutcome<Result>>> {
   const [self] = tasks.map((task) => ownerOf(task, options, what, CALL_OPTIONS));
-  if (self === undefined) return outcomes;
-  const awaited = new Map(tasks.map((task) => [task.ref.key as string | undefined, task]));
-  const isAwaited = (message: unknown): message is unknown => awaited.has(refOfResult(message)?.key);
-  const goesOn = (message: unknown): boolean => {
-    const task = awaited.get(refOfResult(message)?.key);
-    if (task === undefined) return true;
-    const outcome = readOutcome<Result>(task, message as readonly unknown[]);
-    awaited.delete(task.ref.key);
-    outcomes.set(task, outcome);
-    return goesOnAfter(outcome) && awaited.size > 0;
-  };
   const { timeoutMs = TASK_TIMEOUT_MS } = options;
-  if (isToldOfLoss(self, timeoutMs)) assertNoneTaken(self, tasks);
-  if (!innerOf(self).takeAll(isAwaited, null).every(goesOn)) return outcomes;
-  await innerOf(self).receiveWhile(
-    tasks.map(({ ref }) => ref),
-    isAwaited,
-    goesOn,
-    timeoutMs,
-  );
-  return outcomes;
+  return self === undefined ? new Map() : receiveEach(self, tasks, timeoutMs, goesOnAfter);
 }
 
-/** Takes nothing: the other results can still be awaited. */
-function assertNoneTaken(self: Self, tasks: readonly Task[]): void {
-  const missing = new Set(tasks.filter(({ ref }) => !isOpen(self, ref)).map(({ ref }) => ref.key));
-  const passOver = (message: unknown): message is never => (missing.delete(refOfResult(message)?.key ?? ''), false);
-  if (missing.size > 0) innerOf(self).takeFirst(passOver, null);
-  if (missing.size > 0) throw createTakenError();
-}
-
-/** Those that have come, and those that are to come. */
-function dropResults(self: Self, tasks: readonly Task[]): void {
-  const refs = new Set<string | undefined>(tasks.map(({ ref }) => ref.key));
-  for (const { ref, pid } of tasks) abandon(self, ref, pid);
-  innerOf(self).takeAll((message): message is unknown => refs.has(refOfResult(message)?.key), null);
-}
-
-/** The time is up. A result that came between the deadline and the end of the alias still counts. */
 async function giveUp<Result>(self: Self, task: Task<Result>): Promise<TaskOutcome<Result> | undefined> {
   return abandon(self, task.ref, task.pid) ? undefined : receiveOutcome(self, task, 0);
 }

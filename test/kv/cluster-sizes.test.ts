@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, PaxosKV, type Quorate, type QuorateOptions } from '../../kv/index.ts';
+import { Cluster, PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { eventually, settled, withInside } from './kit/cluster-inside.ts';
 import { assertAnswer } from '../kit/answers.ts';
@@ -91,7 +91,16 @@ test('options that could not work are refused before anything starts', async () 
     await refused({ health: 9000 as never }, /health says where to listen, as in { port: 9000 }/);
     await refused({ health: { prot: 1 } as never }, /health: there is no option prot/);
     await refused({ health: { port: '9000' as never } }, /health.port must be a port/);
-    await refused({ locks: 'slow' as never }, /locks must be 'quick', false or times, not slow/);
+    await refused({ locks: 'slow' as never }, /locks must be 'quick', false or times, not "slow"/);
+    await refused({ founders: ['n1@[::1]'] }, /like .*n1@fd00::1/);
+    await refused({ join: ['nä@127.0.0.1'] }, /in ASCII/);
+    await refused({ buckets: [null as never] }, /buckets must be an array/);
+    await refused({ preload: 'setup.js' as never }, /preload must be an array of URLs/);
+    await refused({ resolve: 5 as never }, /resolve must be a function/);
+    await refused({ stateDir: false as never, recordStorage: undefined as never }, /or null for none, not false/);
+    // as it comes from a variable
+    await refused({ silenceMs: '5' as never }, /must be a number > 0, not "5"/);
+    await assert.rejects(startQuorate(null as never), { code: 'badarg' });
     await refused({ locks: { fenceMs: 100 } as never }, /locks.beatMs must be a whole number of milliseconds/);
     await refused({ listen: { prot: 4000 } } as never, /listen: there is no option prot; there are host, port/);
   });

@@ -187,6 +187,15 @@ test('a port that is taken refuses the start, and says which', () =>
     await assert.rejects(startQuorate(options), { code: 'port_in_use', message: new RegExp(`:${port} `) });
   }));
 
+test('a port that the former life of the program still has is waited for', async () => {
+  const listen = { port: await freePort(), host: '127.0.0.1' };
+  const former = createServer().listen(listen);
+  await once(former, 'listening');
+  const served = serveHealth(listen, { health: () => STARTING, metricsText: () => Promise.resolve('') });
+  setTimeout(() => former.close(), 300);
+  (await served).close();
+});
+
 test('a connection that says nothing does not keep the program alive', async (t) => {
   const text = `
     import { connect } from 'node:net';

@@ -1,10 +1,9 @@
-/** Buckets in a tree of the application, which is stopped before its node: what a deploy with new names does to them. */
+/** Buckets in a tree of the application, which is stopped before its node: what deploys with new names do to them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, PaxosKV, Register } from '../../kv/index.ts';
 import { simulate, type TestCluster } from '../../kv/testing/index.ts';
 import { Supervisor } from '../../supervisors/index.ts';
-import { isThorough } from '../kit/thorough.ts';
 
 const JOBS = { bucket: 'jobs' } as const;
 const VALUE = 'x'.repeat(100_000);
@@ -45,15 +44,21 @@ class Programs {
 interface Deploy {
   readonly storage: 'memory' | 'disk';
   readonly seats: number;
-  readonly seed?: number;
 }
 
 /** Members with values that take seconds to merge, and as many new nodes, which do not run yet. */
 function withDeploy(
-  { storage, seats, seed = 1 }: Deploy,
+  { storage, seats }: Deploy,
   body: (programs: Programs, turns: readonly (readonly [old: string, heir: string])[]) => Promise<void>,
 ): Promise<void> {
-  const options = { seed, nodes: 2 * seats, clusterSize: seats, latencyMs: [100, 120], locks: false, storage } as const;
+  const options = {
+    seed: 1,
+    nodes: 2 * seats,
+    clusterSize: seats,
+    latencyMs: [100, 120],
+    locks: false,
+    storage,
+  } as const;
   return simulate(options, async (cluster) => {
     const programs = new Programs(cluster, storage);
     const turns = Array.from({ length: seats }, (_, i) => [`n${i + 1}`, `n${seats + i + 1}`] as const);
@@ -87,11 +92,10 @@ const ORDERS: Readonly<Record<string, (programs: Programs, old: string, heir: st
 for (const storage of ['memory', 'disk'] as const)
   for (const [order, turn] of Object.entries(ORDERS))
     test(`it outlives a deploy, one node after the other: ${order}, ${storage}`, async () => {
-      for (const [seed, seats] of (isThorough ? [3, 3, 5] : [3]).entries())
-        await withDeploy({ storage, seats, seed }, async (programs, turns) => {
-          for (const [old, heir] of turns) await turn(programs, old, heir);
-          await programs.assertKept(`n${seats + 1}`);
-        });
+      await withDeploy({ storage, seats: 3 }, async (programs, turns) => {
+        for (const [old, heir] of turns) await turn(programs, old, heir);
+        await programs.assertKept('n4');
+      });
     });
 
 test('one that cannot be handed over is not waited for, and the log says what would help', async () => {

@@ -281,7 +281,7 @@ test('the owner of a folder in which root has left a lock is told what helps', {
     await mkdir(folder);
     giveAll();
     assert.match(takeAs('0'), /^taken/);
-    assert.match(takeAs('12345'), /another user has run a node there.*chown -R/);
+    assert.match(takeAs('12345'), /chmod -R u\+w.* has run a node there.*chown -R/);
     giveAll();
     assert.match(takeAs('12345'), /^taken/);
   }),

@@ -124,6 +124,47 @@ test('a supervisor that is asked by many at once to start children, or to end th
     await Supervisor.stop(supervisor);
   }));
 
+test('nor does one that is asked to end children which have ended since', () =>
+  node.run(async (self) => {
+    const children = upTo(MANY).map((id) => Idle.childSpec(false, { id }));
+    const supervisor = await Supervisor.startLink({ children }, { self });
+    const pids = (await Supervisor.whichChildren(supervisor)).map(({ pid }) => pid as Pid);
+    const ask = (): Promise<unknown> =>
+      Promise.all(upTo(MANY).map((id) => node.run(() => Supervisor.terminateChild(supervisor, id))));
+    await assertNoSearch(self, supervisor, ask, () => endAll(self, pids));
+    assert.equal((await Supervisor.countChildren(supervisor)).active, 0);
+    await Supervisor.stop(supervisor);
+  }));
+
+test('a backlog is not searched for what was asked for after it', () =>
+  node.run(async (self) => {
+    await Pg.startLink();
+    const supervisor = await DynamicSupervisor.startLink({}, { self });
+    let looks = 0;
+    // an array, as each kind of answer is
+    const watched = new Proxy(tuple(1, 2), { get: (...args) => (looks++, Reflect.get(...args) as unknown) });
+    innerOf(self).scheduler.find(self.pid)?.deliver(watched);
+    looks = 0;
+    const [early, late] = [Task.async(() => 1), Task.async(() => 2)];
+    assert.deepEqual([await Task.await(late), await Task.await(early)], [2, 1]);
+    assert.deepEqual(await Task.awaitMany([Task.async(() => 3), Task.async(() => 4)].reverse()), [4, 3]);
+    const id = GenServer.sendRequest(supervisor, atom('which_children'));
+    assert.deepEqual(await GenServer.receiveResponse(id), { kind: 'reply', reply: [] });
+    await Pg.demonitor((await Pg.monitor('group')).ref);
+    assert.equal(looks, 0);
+    await Supervisor.stop(supervisor);
+    await Pg.stop();
+  }));
+
+test('results of tasks are found on both sides of other mail', () =>
+  node.run(async (self) => {
+    self.send(self.pid, 'first');
+    const early = Task.async(() => 1);
+    await until(() => self.messageQueueLen >= 2);
+    self.send(self.pid, 'between');
+    assert.deepEqual(await Task.awaitMany([Task.async(() => 2), early]), [2, 1]);
+  }));
+
 test('nor does one whose children all end at once, and are started again', () =>
   node.run(async (self) => {
     const children = upTo(MANY).map((id) => Idle.childSpec(false, { id }));

@@ -259,7 +259,7 @@ export function remedyOf(error: unknown, access = 'write'): string {
   const { message, syscall } = error as NodeJS.ErrnoException;
   if (message === HANGS) return 'see to that disk; ';
   if (hasCode(error, 'EACCES') && syscall === 'connect')
-    return 'another user has run a node there: once that has ended, give all in the folder to this one (chown -R); ';
+    return 'let this user write all in the folder (chmod -R u+w); if another one has run a node there: once that has ended, give it to this one (chown -R); ';
   if (hasCode(error, 'EACCES') || hasCode(error, 'EPERM')) return `let this user ${access} there; `;
   if (isOverQuota(error)) return 'free some space there, or raise the quota; ';
   return REMEDIES[(error as NodeJS.ErrnoException).code ?? ''] ?? '';

@@ -250,7 +250,7 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
 );
 
 /** Why a bucket cannot work with as many partitions as it has here; null: that is not what it waits for. */
-export function explainPartitions(state: ClusterState, bucket: string): string | null {
+function explainPartitions(state: ClusterState, bucket: string): string | null {
   const [own, here] = [newestOf(state.record.system), state.running.get(bucket)];
   if (own === null || here === undefined) return null;
   const newest = newestOf(chainOf(state.record, bucket));
@@ -271,22 +271,6 @@ function hasWhatWasDecided(state: ClusterState, own: Config, bucket: string, new
     !newest.members.some((m) => isGone(state, own, bucket, m)) ||
     votingMembers(state, bucket, newest).length >= newest.mergeSize
   );
-}
-
-/** What a bucket here waits for that may never come: members that left, do not run it, or hold what others forgot. */
-export function explainStuck(state: ClusterState): string | null {
-  const own = newestOf(state.record.system);
-  if (own === null) return null;
-  for (const bucket of state.running.keys()) {
-    const newest = newestOf(chainOf(state.record, bucket));
-    if (newest === null) continue;
-    const hasFewRunners = bucketRunners(state, own, bucket).length < quorumSize(newest.seats);
-    const isStuck = hasWhatWasDecided(state, own, bucket, newest)
-      ? deserters(state, own, bucket, newest).length > 0 || hasFewRunners
-      : !everyStateIsGone(state, own, bucket);
-    if (isStuck) return explainQuorum(state, own, bucket, newest);
-  }
-  return null;
 }
 
 /** Members of a bucket that have left the cluster, if the others are too few for a quorum. */

@@ -4,6 +4,7 @@
  * set up before its first instruction.
  */
 import { BadArgumentError, fromPlainError, QuorateError, type PlainError } from '../../errors.ts';
+import { describeValue } from '../../term/describe-value.ts';
 import { atom, nameAtom, type Atom } from '../../term/atom.ts';
 import { Exit } from '../../term/exit-reason.ts';
 import { isPid, type Pid } from '../../term/pid.ts';
@@ -188,11 +189,11 @@ function assertPlace({ node, thread, isolated, memoryLimitMb }: SpawnRequestOpti
   const isNumber = Number.isInteger(thread) && (thread as number) >= 0;
   if (thread !== undefined && !isNumber && !PLACEMENTS.includes(thread)) {
     throw new BadArgumentError(
-      `spawn: thread must be a thread's number, ${PLACEMENTS.join(', ')}; not ${String(thread)}`,
+      `spawn: thread must be a thread's number, ${PLACEMENTS.join(', ')}; not ${describeValue(thread)}`,
     );
   }
   if (isolated !== undefined && typeof isolated !== 'boolean') {
-    throw new BadArgumentError(`spawn: isolated must be true or false, not ${String(isolated)}`);
+    throw new BadArgumentError(`spawn: isolated must be true or false, not ${describeValue(isolated)}`);
   }
   if (isolated === true && (thread !== undefined || node !== undefined)) {
     throw new BadArgumentError('spawn: an isolated process has a thread of its own here; give no thread and no node');
@@ -200,7 +201,7 @@ function assertPlace({ node, thread, isolated, memoryLimitMb }: SpawnRequestOpti
   if (memoryLimitMb === undefined) return;
   if (isolated !== true || !Number.isInteger(memoryLimitMb) || memoryLimitMb < MEMORY_LIMIT_MB_MIN) {
     throw new BadArgumentError(
-      `spawn: memoryLimitMb is for isolated: true, a whole number of at least ${MEMORY_LIMIT_MB_MIN}; not ${String(memoryLimitMb)}`,
+      `spawn: memoryLimitMb is for isolated: true, a whole number of at least ${MEMORY_LIMIT_MB_MIN}; not ${describeValue(memoryLimitMb)}`,
     );
   }
 }
