@@ -2,8 +2,8 @@
 import { isZero } from '../paxos/ballot.ts';
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { hasMember, hasRecord, memberNamed } from './config.ts';
-import { bucketThere, isKept, newcomers, ownBoot, presentMembers, votingMembers } from './evidence.ts';
-import { mergingMembers } from './merging.ts';
+import { bucketThere, helloOf, isKept, newcomers, ownBoot, presentMembers, votingMembers } from './evidence.ts';
+import { mergingMembers, type Merging } from './merging.ts';
 import { isGuest } from './messages/hello.ts';
 import { bucketsThatList, chainOf, epochOf, isRetired, newestOf } from './record/record.ts';
 import type { ClusterState, OpenRequest, StepContext } from './state.ts';
@@ -55,11 +55,19 @@ export function isSourceOfJoiner(state: ClusterState, bucket: string, newest: Co
  */
 export function isSourceOfMerge(state: ClusterState, own: Config, bucket: string, newest: Config): boolean {
   if (votingMembers(state, bucket, newest).length < newest.mergeSize) return false;
-  if (mergingMembers(state, own, bucket).some(({ unwritable }) => unwritable !== true)) return true;
+  if (mergersOf(state, own, bucket).length > 0) return true;
+  const { configs } = chainOf(state.record, bucket);
   // a program that has just got a seat may be ready, and so have this one stopped, before it starts its own trees
   const isYetToStart = (member: Incarnation): boolean =>
-    memberNamed(newest, member.name) === undefined && bucketThere(state, bucket, member)?.running === false;
+    !configs.some((config) => hasRecord(config, member)) && bucketThere(state, bucket, member)?.running === false;
   return !state.isStopping && newlySeated(own).some(isYetToStart);
+}
+
+/** Without those that their disks hold up: a seat is taken by a save of the boot record. */
+function mergersOf(state: ClusterState, own: Config, bucket: string): readonly Merging[] {
+  const getsOn = ({ name, unwritable }: Merging): boolean =>
+    unwritable !== true && helloOf(state, name)?.unsaved !== true;
+  return mergingMembers(state, own, bucket).filter(getsOn);
 }
 
 export function newlySeated({ members, prev }: Config): readonly Incarnation[] {
@@ -104,7 +112,7 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   const { request } = open;
   if (own === null || request.kind !== 'leave') return;
   const buckets = request.bucket === null ? [...state.running.keys()] : [request.bucket];
-  const merging = buckets.flatMap((bucket) => mergingMembers(state, own, bucket));
+  const merging = buckets.flatMap((bucket) => mergersOf(state, own, bucket));
   const handsOver = isStop(open) && (isRetired(state.record) || newcomers(state, own).length > 0);
   if (merging.length === 0 && !handsOver) return;
   // each of these takes a save, which may take seconds; and none changes for ever, as ballots may

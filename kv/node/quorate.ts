@@ -159,17 +159,16 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   assertNodeOptions(nodeOptions, 'startQuorate');
   for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);
   let running: RunningQuorate | null = null;
-  const probes =
-    health === undefined
-      ? null
-      : await serveHealth(health, {
-          health: () => running?.health() ?? STARTING,
-          metricsText: () => running?.metricsText() ?? Promise.reject(new Error(STARTING.waits[0])),
-        });
+  const probed = {
+    health: () => running?.health() ?? STARTING,
+    metricsText: () => running?.metricsText() ?? Promise.reject(new Error(STARTING.waits[0])),
+  };
+  let probes: Server | null = null;
   // simulated nodes live in other worlds than this program's signals
   const takesSignals = isStoppedBySignals && options.env === undefined;
   const onStarted = takesSignals ? endOnSignals() : null;
   try {
+    if (health !== undefined) probes = await serveHealth(health, probed);
     const preload = [...ownModules(globalNames, own), ...(nodeOptions.preload ?? [])];
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);

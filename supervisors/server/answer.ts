@@ -10,17 +10,20 @@ import type { Ref } from '../../runtime/term/ref.ts';
 
 export const ABANDONED: Atom = nameAtom('abandoned');
 
-/** What was in the mailbox when something was asked is not searched for the answer: it may be a long backlog. */
-const marks: WeakMap<Ref, { readonly asker: Self; readonly mark: MailMark }> = new WeakMap();
+/**
+ * What was in the mailbox when something was asked is not searched for the answer: it may be a long backlog. Weakly,
+ * as a reference may be kept for much longer than that mail.
+ */
+const marks: WeakMap<Ref, { readonly asker: string; readonly mark: WeakRef<NonNullable<MailMark>> }> = new WeakMap();
 
 /** All that will have this reference comes behind the mark. */
-export function noteAsked(asker: Self, ref: Ref, mark: MailMark): void {
-  if (mark !== null) marks.set(ref, { asker, mark });
+export function noteAsked(self: Self, ref: Ref, mark: MailMark): void {
+  if (mark !== null) marks.set(ref, { asker: self.pid.key, mark: new WeakRef(mark) });
 }
 
 export function markOf(self: Self, ref: Ref): MailMark {
   const noted = marks.get(ref);
-  return noted?.asker === self ? noted.mark : null;
+  return noted !== undefined && noted.asker === self.pid.key ? (noted.mark.deref() ?? null) : null;
 }
 
 /** That of the one that was asked first. */

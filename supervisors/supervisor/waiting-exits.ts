@@ -14,7 +14,7 @@ export class WaitingExits {
   readonly #self: Self;
   /** By the key of the pid, the first of each; null: it was claimed. */
   readonly #found: Map<string, ExitMessage | null> = new Map();
-  #seen: MailMark = null;
+  #seen: WeakRef<NonNullable<MailMark>> | null = null;
 
   constructor(self: Self) {
     this.#self = self;
@@ -27,8 +27,8 @@ export class WaitingExits {
       if (isAnyExit(message) && !this.#found.has(message.pid.key)) this.#found.set(message.pid.key, message);
       return false;
     };
-    inner.takeFirst(note, this.#seen);
-    this.#seen = inner.mailLast;
+    inner.takeFirst(note, this.#seen?.deref() ?? null);
+    this.#seen = inner.mailLast && new WeakRef(inner.mailLast);
     const exit = this.#found.get(key) ?? null;
     if (exit !== null) this.#found.set(key, null);
     return exit;

@@ -99,8 +99,7 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * The result of a task of this process. As in Elixir the whole mailbox is looked through: a server with thousands of
-   * messages waiting had better take results in `handleInfo`.
+   * The result of a task of this process. Only mail that has come since its start is looked through.
    *
    * ```ts
    * const price = await Task.await(task, { timeoutMs: 1000 });
@@ -312,7 +311,6 @@ async function receiveOutcome<Result>(
   return message === null ? undefined : readOutcome(task, message);
 }
 
-/** The time is up. A result that came between the deadline and the end of the alias still counts. */
 async function outcomesOf<Result>(
   tasks: readonly Task<Result>[],
   options: TaskOptions,
@@ -324,6 +322,7 @@ async function outcomesOf<Result>(
   return self === undefined ? new Map() : receiveEach(self, tasks, timeoutMs, goesOnAfter);
 }
 
+/** The time is up. A result that came between the deadline and the end of the alias still counts. */
 async function giveUp<Result>(self: Self, task: Task<Result>): Promise<TaskOutcome<Result> | undefined> {
   return abandon(self, task.ref, task.pid) ? undefined : receiveOutcome(self, task, 0);
 }

@@ -174,6 +174,16 @@ test('members that stop at about the same time all hand over, however long they 
   }
 });
 
+test('members that all stop, while one of them merges, do not merge from each other first', () =>
+  withHeir(async (cluster) => {
+    cluster.crash('n3');
+    cluster.restart('n3').catch(() => undefined);
+    await cluster.advance(2500);
+    const beganMs = cluster.now.getTime();
+    await Promise.all(cluster.nodes.map((node) => cluster.stop(node)));
+    assert.ok(cluster.now.getTime() - beganMs < 2200, `it took ${cluster.now.getTime() - beganMs} ms`);
+  }, 3));
+
 test('a watch outlasts the restart of all partitions on a node that loses its seat', () =>
   simulate({ nodes: 4, clusterSize: 3, buckets: [{ bucket: 'parts', partitions: 4 }] }, async (cluster) => {
     const [old, heir] = [cluster.node('n1'), cluster.node('n4')];

@@ -1,9 +1,10 @@
 /** Buckets in a tree of the application, which is stopped before its node: what deploys with new names do to them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Bucket, PaxosKV, Register } from '../../kv/index.ts';
+import { Bucket, createMemoryStorage, PaxosKV, Register, type Quorate } from '../../kv/index.ts';
 import { simulate, type TestCluster } from '../../kv/testing/index.ts';
 import { Supervisor } from '../../supervisors/index.ts';
+import { eventually, settled, withInside } from './kit/cluster-inside.ts';
 
 const JOBS = { bucket: 'jobs' } as const;
 const VALUE = 'x'.repeat(100_000);
@@ -108,3 +109,35 @@ test('one that cannot be handed over is not waited for, and the log says what wo
         assert.ok(tookMs < seats * 6000, `${storage}, ${seats}: it took ${tookMs} ms`);
       });
 });
+
+test('its stop does not wait for a new member that has stopped it already', () =>
+  withDeploy({ storage: 'memory', seats: 3 }, async (programs) => {
+    const { cluster } = programs;
+    await ORDERS['the heir runs it first']?.(programs, 'n1', 'n4');
+    await cluster.node('n4').run(() => PaxosKV.waitForBucket('jobs'));
+    await cluster.node('n4').run(() => Supervisor.stop('tree'));
+    await cluster.advance(30_000);
+    const beganMs = cluster.now.getTime();
+    await cluster.node('n2').run(() => Supervisor.stop('tree'));
+    assert.ok(cluster.now.getTime() - beganMs < 1000);
+  }));
+
+test('nor for a member that cannot save its record, and so gets no seat', () =>
+  withInside(async (cluster) => {
+    const kept = createMemoryStorage();
+    let savesLeft = Infinity;
+    const save: typeof kept.save = (record) =>
+      savesLeft-- > 0 ? kept.save(record) : Promise.reject(new Error('ENOSPC'));
+    const recordStorage = { ...kept, save };
+    const nodes = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3, { recordStorage })]);
+    const start = ({ node }: Quorate): Promise<void> =>
+      node.run(async (self) => self.unlink(await Bucket.startLink(JOBS)));
+    await Promise.all(nodes.slice(0, 2).map(start));
+    await eventually(() => nodes[2].status?.buckets.some(({ bucket }) => bucket === 'jobs') === true);
+    await settled(...nodes);
+    savesLeft = 1; // the number of its boot
+    await start(nodes[2]);
+    await eventually(() => /n3\S* cannot write to the state folder/.test(nodes[0].health().waits.join()));
+    await nodes[0].node.run(() => Supervisor.stop('jobs', undefined, { timeoutMs: 10_000 }));
+    savesLeft = Infinity;
+  }));

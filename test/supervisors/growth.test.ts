@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { supervisorChannel } from '../../runtime/channels.ts';
 import { atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -154,6 +155,20 @@ test('a backlog is not searched for what was asked for after it', () =>
     assert.equal(looks, 0);
     await Supervisor.stop(supervisor);
     await Pg.stop();
+  }));
+
+test('a task that is kept does not keep the mail that was there at its start', () =>
+  node.run(async (self) => {
+    const tasks: Task[] = [];
+    const before = heapKept();
+    for (let i = 0; i < 20; i++) {
+      self.send(self.pid, new Array<number>(250_000).fill(i));
+      tasks.push(Task.async(() => i));
+      await Task.await(tasks[i] as Task);
+      while (self.messageQueueLen > 0) await self.receive();
+    }
+    await setImmediate(); // what is weak is kept until the end of a turn
+    assert.ok(heapKept() - before < 10_000_000, `${tasks.length} tasks keep their mail`);
   }));
 
 test('results of tasks are found on both sides of other mail', () =>
