@@ -4,7 +4,7 @@
  */
 import { hasCode } from '../../runtime/errors.ts';
 import { isAnswerTo } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import type { ProcessInfo, Self } from '../../runtime/process/self.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
@@ -43,8 +43,7 @@ const IN_STORE = { bucket: LOCK_BUCKET, noQuorum: 'retry' } as const;
  * nothing to say, or took longer than its shutdown time, which the log says.
  */
 export async function endHandingOver(self: Self, pid: Pid, { key, shutdown }: Job): Promise<HandedOver | null> {
-  const info = shutdown === 'brutalKill' ? undefined : await self.processInfo(pid);
-  if (info === undefined || info.kind === 'process') {
+  if (shutdown === 'brutalKill' || (await kindOf(self, pid)) === 'process') {
     const reason = await endChild(self, pid, shutdown);
     if (shutdown !== 'brutalKill') tellIfKilled(self, key, reason);
     return null;
@@ -60,6 +59,11 @@ export async function endHandingOver(self: Self, pid: Pid, { key, shutdown }: Jo
   }
   tellIfKilled(self, key, await endChild(self, pid, answer === null ? 'brutalKill' : shutdown));
   return answer === null ? null : readHandedOver(answer);
+}
+
+/** What has ended, or was started on another node, is asked nothing: it counts as a plain process. */
+export async function kindOf(self: Self, pid: Pid): Promise<ProcessInfo['kind']> {
+  return (pid.nodeAtom === self.nodeAtom ? await self.processInfo(pid) : undefined)?.kind ?? 'process';
 }
 
 /** Told to end in order, it is killed only when that takes too long. */

@@ -20,7 +20,7 @@ import { obtain } from '../locks/obtain.ts';
 import type { Manner } from '../paxos/tickets.ts';
 import { castTerm, castTo, tellTrouble } from '../server/cast.ts';
 import { guard, runShielded } from '../server/gate.ts';
-import { endHandingOver, findKept, forgetKept, keep, startAfter, tellIfKilled } from './hand-over.ts';
+import { endHandingOver, findKept, forgetKept, keep, kindOf, startAfter, tellIfKilled } from './hand-over.ts';
 import {
   AGAIN,
   encodedLockKeyOf,
@@ -201,8 +201,9 @@ export class Runner {
   async #letRest(singleton: Pid): Promise<Ref | null> {
     const { idleMs, shutdown } = this.#job;
     if (idleMs === null || this.#parent !== null) return null;
-    const info = await this.#self.processInfo(singleton);
-    return info?.kind === 'server' ? askToHandOver(this.#self, singleton, idleMs, shutdown) : null;
+    return (await kindOf(this.#self, singleton)) === 'server'
+      ? askToHandOver(this.#self, singleton, idleMs, shutdown)
+      : null;
   }
 
   /** In a process that takes the answers of other nodes, which this one does not. */

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Paxtor } from '../../kv/index.ts';
-import type { Pid } from '../../runtime/index.ts';
-import { GenServer, Next, type Call, type CallResult, type CastResult } from '../../supervisors/index.ts';
+import { Exit, isDown, type Pid, type Self } from '../../runtime/index.ts';
+import { GenServer, Next, Supervisor, type Call, type CallResult, type CastResult } from '../../supervisors/index.ts';
 import type { From, InitResult } from '../../supervisors/index.ts';
 import { eventually, PATIENT } from './kit/cluster-inside.ts';
 import { ThreeNodes } from './kit/three-nodes.ts';
@@ -123,3 +123,21 @@ test('one that does not come to its end when it falls asleep, or is moved, is ki
     assert.ok(told.length >= 2, cluster.log.join('\n'));
   }
 });
+
+test('one that its start has put on another node does not sleep, and is ended in order', () =>
+  on(1, async (self) => {
+    const start = (runner: Self): Pid => {
+      const pid = cluster.nodes[1].node.spawn((own) => own.receive());
+      runner.link(pid);
+      return pid;
+    };
+    const far = await Paxtor.whereis(Paxtor.name('far', { id: 'far', start }, { placement: 'local', idleMs: 1 }));
+    assert.equal(await self.receive(isDown(self.monitor(far)), { timeoutMs: IDLE_MS, otherwise: null }), null);
+    const name = Paxtor.name('far child', { id: 'far', start }, { placement: 'local' });
+    const children = [Paxtor.childSpec('far child', { id: 'far', start })];
+    const supervisor = await Supervisor.startLink({ children });
+    await eventually(async () => (await Paxtor.lookup(name)) != null);
+    const ref = self.monitor((await Paxtor.lookup(name)) as Pid);
+    await Supervisor.stop(supervisor);
+    assert.equal((await self.receive(isDown(ref))).reason, Exit.shutdown);
+  }));
