@@ -37,7 +37,7 @@ import {
 import { answerSnapshot, joinStep, takeSnapshot } from './join.ts';
 import { connectedHellos, hangsOnJoiner, hasMergedQuorum, hasVotingQuorum, ownHello, resizingTo } from './evidence.ts';
 import { noteLate } from './late.ts';
-import { tryDisk } from './heirs.ts';
+import { noteStarts, tryDisk } from './heirs.ts';
 import { knowPeer, peersToTry } from './peers.ts';
 import { remembered } from './remembered.ts';
 import { finishResize, openRequest, settleRequests, withdrawRequest } from './requests.ts';
@@ -92,6 +92,7 @@ export function stepCluster(state: ClusterState, input: ClusterInput, context: S
   const effects: ClusterEffect[] = [];
   switch (input.kind) {
     case 'message':
+      if (input.message.kind === 'hello') noteStarts(knowPeer(state, input.from), input.message.hello, context);
       onMessage(state, input.from, input.message, effects);
       break;
     case 'down':

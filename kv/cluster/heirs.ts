@@ -4,9 +4,9 @@ import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { hasMember, hasRecord, memberNamed } from './config.ts';
 import { bucketThere, helloOf, isKept, newcomers, ownBoot, presentMembers, votingMembers } from './evidence.ts';
 import { mergingMembers, type Merging } from './merging.ts';
-import { isGuest } from './messages/hello.ts';
+import { isGuest, type Hello } from './messages/hello.ts';
 import { bucketsThatList, chainOf, epochOf, isRetired, newestOf } from './record/record.ts';
-import type { ClusterState, OpenRequest, StepContext } from './state.ts';
+import type { ClusterState, OpenRequest, Peer, StepContext } from './state.ts';
 
 /** For how long a node that stops stays when its heir gets no further: longer when all has been slow so far. */
 const HAND_OVER_MS = 15_000;
@@ -55,12 +55,25 @@ export function isSourceOfJoiner(state: ClusterState, bucket: string, newest: Co
  */
 export function isSourceOfMerge(state: ClusterState, own: Config, bucket: string, newest: Config): boolean {
   if (votingMembers(state, bucket, newest).length < newest.mergeSize) return false;
-  if (mergersOf(state, own, bucket).length > 0) return true;
+  return mergersOf(state, own, bucket).length > 0 || yetToStart(state, own, bucket).length > 0;
+}
+
+/** A program that has just got a seat may be ready, and so have this one stopped, before it starts its own trees. */
+function yetToStart(state: ClusterState, own: Config, bucket: string): readonly Peer[] {
   const { configs } = chainOf(state.record, bucket);
-  // a program that has just got a seat may be ready, and so have this one stopped, before it starts its own trees
-  const isYetToStart = (member: Incarnation): boolean =>
+  const hasNeverRun = (member: Incarnation): boolean =>
     !configs.some((config) => hasRecord(config, member)) && bucketThere(state, bucket, member)?.running === false;
-  return !state.isStopping && newlySeated(own).some(isYetToStart);
+  const members = state.isStopping ? [] : newlySeated(own).filter(hasNeverRun);
+  return members.flatMap(({ name }) => state.peers.get(name) ?? []);
+}
+
+/** It starts its buckets one after the other, and the last of them is the first to be stopped here. */
+export function noteStarts(peer: Peer, hello: Hello, { now }: StepContext): void {
+  const startsOf = ({ buckets }: Hello): string =>
+    JSON.stringify(
+      Object.entries(buckets).flatMap(([bucket, { running, merged }]) => (running ? [bucket, merged] : [])),
+    );
+  if (peer.hello === null || startsOf(peer.hello) !== startsOf(hello)) peer.gotOnAt = now;
 }
 
 /** Without those that their disks hold up: a seat is taken by a save of the boot record. */
@@ -89,7 +102,8 @@ function isLeftBehind(state: ClusterState, own: Config, bucket: string): boolean
 export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs: number): readonly string[] {
   const { record, running, unsaved } = state;
   const own = newestOf(record.system);
-  if (own === null || !isStop(open)) return [];
+  if (own === null || open.request.kind !== 'leave') return [];
+  if (open.request.bucket !== null) return nowMs >= open.until ? explainUnstarted(state, own, open.request.bucket) : [];
   // somebody got its seat: these buckets still count on what it holds
   if (isRetired(record)) {
     const counting = [...running.keys()].filter((bucket) => isCountedOn(state, bucket));
@@ -114,7 +128,13 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   const buckets = request.bucket === null ? [...state.running.keys()] : [request.bucket];
   const merging = buckets.flatMap((bucket) => mergersOf(state, own, bucket));
   const handsOver = isStop(open) && (isRetired(state.record) || newcomers(state, own).length > 0);
-  if (merging.length === 0 && !handsOver) return;
+  if (merging.length === 0 && !handsOver) {
+    const [late] = buckets.flatMap((bucket) => yetToStart(state, own, bucket));
+    // the patience with a merge ends with that
+    if (late !== undefined)
+      open.until = Math.max(open.progress === undefined ? open.until : now, late.gotOnAt + HAND_OVER_MS);
+    return;
+  }
   // each of these takes a save, which may take seconds; and none changes for ever, as ballots may
   const chains = [state.record.system, ...buckets.map((bucket) => chainOf(state.record, bucket))];
   const steps = chains.map((chain) => [epochOf(chain), isZero(chain.vote.promised), chain.vote.config === null]);
@@ -122,6 +142,18 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   const patienceMs = Math.min(HAND_OVER_MS_MAX, Math.max(HAND_OVER_MS, 4 * (now - open.sinceMs)));
   if (progress !== open.progress) open.until = now + patienceMs;
   open.progress = progress;
+}
+
+/** It has waited in vain, and without this member the new one has too few to merge from. */
+function explainUnstarted(state: ClusterState, own: Config, bucket: string): readonly string[] {
+  const newest = newestOf(chainOf(state.record, bucket));
+  const [late] = yetToStart(state, own, bucket);
+  if (newest === null || late === undefined || votingMembers(state, bucket, newest).length !== newest.mergeSize)
+    return [];
+  const then = isKept(state, bucket) ? 'start this node again' : 'its values are lost';
+  return [
+    `${state.record.name} could not hand bucket ${bucket} over, as ${late.name} has not started it: if it is still needed, ${then}`,
+  ];
 }
 
 function isCountedOn(state: ClusterState, bucket: string): boolean {

@@ -21,6 +21,7 @@ export function knowPeer(state: ClusterState, name: NodeName): Peer {
     hello: null,
     hasLeft: false,
     owesAnswer: false,
+    gotOnAt: 0,
     told: '',
     refusal: null,
     tries: 0,

@@ -18,6 +18,8 @@ export interface Peer {
   hasLeft: boolean;
   /** It may get the seat of this node, which stops, and has said nothing since. */
   owesAnswer: boolean;
+  /** When it was last heard to have started a bucket, or to have got on with taking one over. */
+  gotOnAt: number;
   /** What this node last told it about itself: a Hello may wait long for a connection, and be stale when it arrives. */
   told: string;
   /** Why nothing is done with it. */

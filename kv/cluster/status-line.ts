@@ -2,30 +2,25 @@
  * The line of the log about how a node sees its cluster: whether its store works, how many are there, who came and who
  * left.
  */
-import { hasVotingQuorum } from './evidence.ts';
 import { list } from './list-names.ts';
-import { chainOf, newestOf } from './record/record.ts';
 import type { ClusterState } from './state.ts';
-import { statusOf, type ClusterStatus } from './status.ts';
+import { isAnswered, statusOf, type ClusterStatus } from './status.ts';
 
 /** Members that are connected do not vote for a moment at each start, and when a seat changes hands. */
 const PASSING_MS = 1000;
 
 export interface Sight {
   readonly status: ClusterStatus;
-  /** A quorum votes, in the cluster and in each bucket of this node. */
+  /** This node runs its buckets, and a quorum votes in each that anybody runs. */
   readonly works: boolean;
 }
 
-/** `own`: the buckets that the node is started with. Others count once they run here and are founded. */
+/** `own`: the buckets that the node is started with. */
 export function sightOf(state: ClusterState, own: readonly string[]): Sight {
   const status = statusOf(state);
-  const works = (bucket: string): boolean => {
-    const newest = newestOf(chainOf(state.record, bucket));
-    if (newest === null) return !own.includes(bucket);
-    return state.running.has(bucket) && hasVotingQuorum(state, bucket, newest);
-  };
-  return { status, works: status.hasQuorum && [...own, ...state.running.keys()].every(works) };
+  const isUp = (name: string): boolean =>
+    state.running.has(name) && status.buckets.some(({ bucket }) => bucket === name);
+  return { status, works: isAnswered(status) && own.every(isUp) };
 }
 
 export class StatusLog {

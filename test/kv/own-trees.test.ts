@@ -99,6 +99,32 @@ for (const storage of ['memory', 'disk'] as const)
       });
     });
 
+test('nor is it lost while the heir starts the buckets before it, however many they are', () =>
+  withDeploy({ storage: 'disk', seats: 3 }, async (programs) => {
+    const { cluster } = programs;
+    await programs.stop('n1');
+    await cluster.restart('n4');
+    const stopped = programs.stop('n2');
+    for (const bucket of ['a', 'b', 'c']) {
+      await cluster.advance(10_000);
+      await cluster.node('n4').run(async (self) => self.unlink(await Bucket.startLink({ bucket })));
+    }
+    await programs.startTree('n4');
+    await stopped;
+    await programs.assertKept('n4');
+  }));
+
+test('a heir that does not start it is waited for a while, and named', () =>
+  withDeploy({ storage: 'disk', seats: 3 }, async (programs, turns) => {
+    for (const [old, heir] of turns.slice(0, 2)) {
+      assert.ok((await programs.stop(old)) < 16_000);
+      await programs.cluster.restart(heir);
+    }
+    assert.doesNotMatch(programs.log, /could not hand/);
+    await programs.stop('n3');
+    assert.match(programs.log, /could not hand bucket jobs over, as n5@\S+ has not started it.* start this node again/);
+  }));
+
 test('one that cannot be handed over is not waited for, and the log says what would help', async () => {
   for (const storage of ['memory', 'disk'] as const)
     for (const seats of [1, 3])
