@@ -207,7 +207,8 @@ export function seatToGiveUp(state: ClusterState, own: Config, bucket: string, n
   const staying = newest.members.length - 1 - away.length;
   const isEnough = staying >= newest.mergeSize || newest.members.length <= quorumSize(newest.seats);
   // where all stop they would merge only to end
-  if (staying === 0 || isEnough || hasHeir(state, own, newest)) return null;
+  const allStop = staying === 0 && away.every(({ name }) => helloOf(state, name)?.stopping === true);
+  if (allStop || isEnough || hasHeir(state, own, newest)) return null;
   const leaving = away.find(({ name }) => helloOf(state, name)?.stopping === true);
   if (leaving !== undefined) return leaving.name;
   const [lost] = away;

@@ -130,9 +130,10 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   const handsOver = isStop(open) && (isRetired(state.record) || newcomers(state, own).length > 0);
   if (merging.length === 0 && !handsOver) {
     const [late] = buckets.flatMap((bucket) => yetToStart(state, own, bucket));
+    if (late === undefined) return;
+    const awaitedUntil = Math.min(late.gotOnAt + HAND_OVER_MS, open.sinceMs + HAND_OVER_MS_MAX);
     // the patience with a merge ends with that
-    if (late !== undefined)
-      open.until = Math.max(open.progress === undefined ? open.until : now, late.gotOnAt + HAND_OVER_MS);
+    open.until = Math.max(open.progress === undefined ? open.until : now, awaitedUntil);
     return;
   }
   // each of these takes a save, which may take seconds; and none changes for ever, as ballots may

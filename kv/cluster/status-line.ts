@@ -11,7 +11,7 @@ const PASSING_MS = 1000;
 
 export interface Sight {
   readonly status: ClusterStatus;
-  /** This node runs its buckets, and a quorum votes in each that anybody runs. */
+  /** This node runs its buckets, and a quorum votes in each; those of other nodes alone do not count. */
   readonly works: boolean;
 }
 
@@ -20,7 +20,9 @@ export function sightOf(state: ClusterState, own: readonly string[]): Sight {
   const status = statusOf(state);
   const isUp = (name: string): boolean =>
     state.running.has(name) && status.buckets.some(({ bucket }) => bucket === name);
-  return { status, works: isAnswered(status) && own.every(isUp) };
+  // also those that were stopped here: a store does not begin to work by the stop of its node
+  const buckets = status.buckets.filter(({ bucket }) => state.running.has(bucket) || state.leaving.has(bucket));
+  return { status, works: isAnswered({ ...status, buckets }) && own.every(isUp) };
 }
 
 export class StatusLog {

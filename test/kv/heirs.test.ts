@@ -184,6 +184,17 @@ test('members that all stop, while one of them merges, do not merge from each ot
     assert.ok(cluster.now.getTime() - beganMs < 2200, `it took ${cluster.now.getTime() - beganMs} ms`);
   }, 3));
 
+test('but two that stop keep the values for a third that is just connecting', () =>
+  simulate({ seed: 1, latencyMs: [100, 120], locks: false }, async (cluster) => {
+    await cluster.node('n1').run(() => Register.set('key', 1));
+    await cluster.stop('n3');
+    await cluster.advance(500);
+    const back = cluster.restart('n3');
+    await Promise.all([cluster.stop('n1'), cluster.stop('n2')]);
+    await Promise.all([cluster.restart('n1'), cluster.restart('n2'), back]);
+    assert.equal(await cluster.node('n3').run(() => Register.get('key')), 1);
+  }));
+
 test('a watch outlasts the restart of all partitions on a node that loses its seat', () =>
   simulate({ nodes: 4, clusterSize: 3, buckets: [{ bucket: 'parts', partitions: 4 }] }, async (cluster) => {
     const [old, heir] = [cluster.node('n1'), cluster.node('n4')];

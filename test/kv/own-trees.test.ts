@@ -167,3 +167,16 @@ test('nor for a member that cannot save its record, and so gets no seat', () =>
     await nodes[0].node.run(() => Supervisor.stop('jobs', undefined, { timeoutMs: 10_000 }));
     savesLeft = Infinity;
   }));
+
+test('a bucket without a quorum is told by those that ran it, also when they have stopped it, and by nobody else', () =>
+  withDeploy({ storage: 'disk', seats: 3 }, async (programs) => {
+    const { cluster } = programs;
+    await cluster.stop('n3');
+    await cluster.restart('n3');
+    await cluster.node('n2').run(() => Supervisor.stop('tree'));
+    await cluster.advance(5000);
+    const lastOf = (name: string): string =>
+      cluster.story.findLast((line) => line.includes(`${name} info`) && line.includes('[quorum:')) ?? '';
+    for (const name of ['n1', 'n2']) assert.match(lastOf(name), /quorum:no/);
+    assert.match(lastOf('n3'), /quorum:yes/);
+  }));
