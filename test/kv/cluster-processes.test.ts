@@ -301,10 +301,11 @@ test(
       await settled(a, b, c);
       await a.ask('load', 'k', 200, 16);
       await b.stop();
-      const seats = async (): Promise<number | undefined> =>
-        (await a.status()).buckets.find((one) => one.bucket === 'PaxosKV')?.members.length;
-      assert.equal(await seats(), 3);
-      await until(async () => (await seats()) === 2);
+      // each bucket gives it up by itself
+      const allHave = async (count: number): Promise<boolean> =>
+        (await a.status()).buckets.every(({ members }) => members.length === count);
+      assert.ok(await allHave(3));
+      await until(() => allHave(2));
       await settled(a, c);
       await c.kill();
       const again = await cluster.start(3);
