@@ -195,6 +195,23 @@ test('but two that stop keep the values for a third that is just connecting', ()
     assert.equal(await cluster.node('n3').run(() => Register.get('key')), 1);
   }));
 
+test('two that stop as the third comes back do not take each other for heirs', async () => {
+  for (const backMs of [30, 50, 80]) {
+    await simulate({ seed: 1, buckets: ['jobs'], locks: false }, async (cluster) => {
+      await cluster.node('n1').run(() => Register.set('key', 1, { bucket: 'jobs' }));
+      cluster.crash('n3');
+      await cluster.advance(500);
+      const back = cluster.restart('n3');
+      await cluster.advance(backMs);
+      const beganMs = cluster.now.getTime();
+      await Promise.all([cluster.stop('n1'), cluster.advance(10).then(() => cluster.stop('n2'))]);
+      assert.ok(cluster.now.getTime() - beganMs < 2200, `it took ${cluster.now.getTime() - beganMs} ms`);
+      await Promise.all([cluster.restart('n1'), cluster.restart('n2'), back]);
+      assert.equal(await cluster.node('n3').run(() => Register.get('key', { bucket: 'jobs' })), 1);
+    });
+  }
+});
+
 test('a watch outlasts the restart of all partitions on a node that loses its seat', () =>
   simulate({ nodes: 4, clusterSize: 3, buckets: [{ bucket: 'parts', partitions: 4 }] }, async (cluster) => {
     const [old, heir] = [cluster.node('n1'), cluster.node('n4')];

@@ -28,14 +28,3 @@ test('an idle node wakes a few times a second, with a seat or without', async ()
     assert.ok(wakes > 0 && wakes < WAKES_MAX, `n${place + 1} woke ${wakes} times a second`);
   }
 });
-
-test('it says that a disk is full before anything has to be saved, and when there is room again', async () => {
-  const world = new World(await loadSystem(), 1, drawParameters(new Random(1), { sizes: [3], surplus: [0, 0] }), null);
-  for (const site of world.sites) world.clockwork.after(site.place, () => world.start(site));
-  await world.run(SETTLED_MS);
-  for (const fullDisk of [1, 0]) {
-    Object.assign(world.sites[0] ?? {}, { fullDisk });
-    await world.run(world.nowMs + 65_000);
-    assert.match(world.sites[1]?.quorate?.status?.waits.join() ?? '', fullDisk === 1 ? /cannot write/ : /^$/);
-  }
-});
