@@ -6,7 +6,7 @@ const FEW = 32;
  * the chain of its hash until it is laid out anew, so there that costs as much as the Map is large. Here a key that is
  * deleted keeps its entry until half of all are such: the keys have no order to count on.
  */
-export class SteadyMap<K, V extends object> {
+export class SteadyMap<K, V extends object | boolean> {
   readonly #entries: Map<K, V | undefined> = new Map();
   #size = 0;
   /** While there is one, new keys are noted in it. */

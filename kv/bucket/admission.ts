@@ -4,6 +4,7 @@
  * runs. Answers are taken to be about as large as the last ones. What a read brings a member sees in its own table; a
  * node without one begins a burst of reads with a few.
  */
+import { Line } from '../../runtime/fifo.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import type { Operation } from '../paxos/operation.ts';
@@ -32,7 +33,7 @@ function weightOf(operation: Operation): number {
 export class Admission {
   readonly #hasQuorum: () => boolean;
   readonly #own: () => Acceptor | null;
-  readonly #waiting: Set<Operation> = new Set();
+  readonly #waiting: Line<Operation> = new Line();
   #running = 0;
   #bytes = 0;
   #reads = 0;
@@ -69,9 +70,8 @@ export class Admission {
   }
 
   next(nowMs: number): Operation | null {
-    if (this.#waiting.size === 0) return null;
-    const first = this.#waiting.values().next().value as Operation;
-    if (!this.#hasRoom(first, nowMs)) return null;
+    const { first } = this.#waiting;
+    if (first === undefined || !this.#hasRoom(first, nowMs)) return null;
     this.#waiting.delete(first);
     this.#admit(first);
     return first;

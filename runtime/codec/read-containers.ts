@@ -115,11 +115,11 @@ export function readList(reader: ByteReader, left: number): unknown {
   }
 }
 
-/** A list of bytes in its short form. */
+/** A list of bytes in its short form. It is counted as the long one, in which it is sent on. */
 export function readStringList(reader: ByteReader): number[] {
   const length = reader.u16();
   reader.need(length);
-  reader.spend(STRING_LIST_BYTES + 8 * length);
+  reader.spend(STRING_LIST_BYTES + ELEMENT_COST * length);
   const elements: number[] = [];
   for (let i = 0; i < length; i++) elements.push(reader.bytes[reader.position++] as number);
   return elements;

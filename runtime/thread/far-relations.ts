@@ -12,6 +12,7 @@ import { readLatin1 } from '../codec/latin1.ts';
 import * as Tag from '../codec/tags.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
+import { SteadyMap } from '../steady-map.ts';
 import type { Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { isPid, type Pid } from '../term/pid.ts';
@@ -34,7 +35,7 @@ type Monitor = Signal & { readonly kind: 'monitor' | 'demonitor' };
 
 export class FarRelations {
   /** With each end: whether its process was dead before it was asked. */
-  readonly #threads = new Map<number, Map<Atom, Map<string, boolean>>>();
+  readonly #threads = new Map<number, Map<Atom, SteadyMap<string, boolean>>>();
   readonly #writer = new TermWriter(256);
   readonly #isAlive: (pid: Pid) => boolean;
 
@@ -142,7 +143,7 @@ export class FarRelations {
     let nodes = this.#threads.get(thread);
     if (nodes === undefined) this.#threads.set(thread, (nodes = new Map()));
     let ends = nodes.get(node);
-    if (ends === undefined) nodes.set(node, (ends = new Map()));
+    if (ends === undefined) nodes.set(node, (ends = new SteadyMap()));
     if (!ends.has(end)) ends.set(end, wasDead);
   }
 

@@ -353,11 +353,10 @@ export function replyTo(self: Self, from: From, reply: unknown): void {
   innerOf(self).sendMade(aliasOf(tag) ?? from[0], tuple2(tag, reply));
 }
 
-/** The alias that a caller waits at; older releases of OTP have none. */
+/** The alias that a caller waits at: the tag is `[alias | Ref]`, or a list that begins with that. Older OTP has none. */
 export function aliasOf(tag: unknown): Ref | undefined {
-  if (tag instanceof ImproperList) {
-    if (tag.elements[0] === ALIAS && isRef(tag.tail)) return tag.tail;
-    return aliasOf(tag.elements[0]);
-  }
-  return Array.isArray(tag) && tag[0] instanceof ImproperList ? aliasOf(tag[0]) : undefined;
+  const first: unknown = tag instanceof ImproperList ? tag.elements[0] : Array.isArray(tag) && !isTuple(tag) && tag[0];
+  const pair = first === ALIAS ? tag : first;
+  const isPair = pair instanceof ImproperList && pair.elements.length === 1 && pair.elements[0] === ALIAS;
+  return isPair && isRef(pair.tail) ? pair.tail : undefined;
 }

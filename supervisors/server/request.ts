@@ -3,6 +3,7 @@
  * and calls of one name on many nodes. Each request has its own monitor and alias, as a call has.
  */
 import { BadArgumentError } from '../../runtime/errors.ts';
+import { Line } from '../../runtime/fifo.ts';
 import { keepFollowed } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { answeredBy, isAnswerTo, isDown } from '../../runtime/process/message.ts';
@@ -129,7 +130,7 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
   readonly #requests = new Map<RequestId<Reply>, Label>();
   readonly #byRef = new Map<string, RequestId<Reply>>();
   /** Those for which there was no server. */
-  readonly #unsent = new Set<RequestId<Reply>>();
+  readonly #unsent = new Line<RequestId<Reply>>();
 
   get size(): number {
     return this.#requests.size;
@@ -175,7 +176,9 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     self: Self,
     timeoutMs: number,
   ): Promise<{ id: RequestId<Reply>; response: Response<Reply> } | undefined> {
-    for (const id of this.#unsent) return { id, response: { kind: 'failed', reason: Exit.noproc, server: id.server } };
+    const { first } = this.#unsent;
+    if (first !== undefined)
+      return { id: first, response: { kind: 'failed', reason: Exit.noproc, server: first.server } };
     // not in this turn: who polls it would hold up the thread, and with that whoever is to add the next request
     if (this.size === 0)
       return new Promise((resolve) => innerOf(self).scheduler.env.yieldTurn(() => resolve(undefined)));

@@ -150,6 +150,18 @@ test('no kind of term takes much more memory than is counted for it, and what is
   assert.ok(new TermReader(hex('6a')).memoryLeft < 2 ** 24 * 40, 'a frame of 16 MiB of empty lists');
 });
 
+test('a term that is sent on is counted no higher than when it came', () => {
+  const countOf = (bytes: Uint8Array): { term: unknown; spent: number } => {
+    const reader = new TermReader(bytes);
+    const left = reader.memoryLeft;
+    return { term: reader.term(), spent: left - reader.memoryLeft };
+  };
+  for (const one of [...SMALL_ON_THE_WIRE, Buffer.concat([hex('6b 1000'), Buffer.alloc(0x1000)])]) {
+    const { term, spent } = countOf(one);
+    assert.ok(countOf(form(term)).spent <= spent, one.toString('hex', 0, 20));
+  }
+});
+
 test('what goes along with a message, and the message, share what one may take', () => {
   const [from, large] = [new Pid(atom('far@h'), 1, 0, 4), Array.from({ length: 1000 }, () => [])];
   const { control, payload } = encodeSignal({ kind: 'send', from, to: from, message: large, context: large });

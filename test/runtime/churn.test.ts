@@ -1,8 +1,14 @@
 /** One entry that comes and goes costs no more beside many that stay. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Exit, type Self } from '../../runtime/index.ts';
+import { Admission } from '../../kv/bucket/admission.ts';
+import type { Operation } from '../../kv/paxos/operation.ts';
+import { Line } from '../../runtime/fifo.ts';
+import { atom, Exit, type Self } from '../../runtime/index.ts';
 import { SteadyMap } from '../../runtime/steady-map.ts';
+import { Pid } from '../../runtime/term/pid.ts';
+import { Ref } from '../../runtime/term/ref.ts';
+import { FarRelations } from '../../runtime/thread/far-relations.ts';
 import { Groups } from '../../supervisors/registry/pg-groups.ts';
 import { costOf } from '../kit/cost.ts';
 import { heapKept } from '../kit/heap.ts';
@@ -67,6 +73,44 @@ test(
     );
   }),
 );
+
+test('a link between another node and a process of a thread', () => {
+  const there = atom('there@host');
+  const [to, from] = [new Pid(atom('here@host'), 1, 1, 1), new Pid(there, 1, 0, 1)];
+  const relations = new FarRelations(() => true);
+  assertSteady(
+    (i) => relations.onIncoming(1, there, { kind: 'monitor', from, to, ref: new Ref(there, 1, i, 0, 0) }),
+    () => [
+      relations.onIncoming(1, there, { kind: 'link', from, to }),
+      relations.onIncoming(1, there, { kind: 'unlink', from, to, id: null }),
+    ],
+  );
+});
+
+test('the next of the operations that wait for a proposer', () => {
+  const cost = (count: number): number =>
+    costOf(() => {
+      let hasQuorum = true;
+      const admission = new Admission(() => hasQuorum);
+      const operations = Array.from({ length: count }, () => ({ kind: 'read', key: 'key' }) as Operation);
+      const waiting = operations.filter((operation) => !admission.enter(operation, 0));
+      hasQuorum = false;
+      assert.ok(waiting.every((operation) => admission.next(0) === operation));
+    });
+  const [few, many] = [cost(MANY), cost(8 * MANY)];
+  assert.ok(many < 24 * few + 20, `${few} ms, and ${many} ms for eight times as many`);
+});
+
+test('a line gives its first, whoever has left it or come again', () => {
+  const [line, a, b, c] = [new Line<object>(), {}, {}, {}];
+  const firstAfter = (gone: object): object | undefined => (line.delete(gone), line.first);
+  line.add(a).add(b).add(c);
+  assert.ok(firstAfter(b) === a && firstAfter(a) === c);
+  line.add(a);
+  assert.ok(firstAfter(c) === a && firstAfter(a) === undefined && line.add(b).first === b);
+  line.clear();
+  assert.ok(line.add(c).first === c);
+});
 
 test('the keys that have gone take no room', () => {
   const map = new SteadyMap<number, object>();

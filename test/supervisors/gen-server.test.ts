@@ -4,6 +4,7 @@ import { isDown, isExit } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
+import { ImproperList } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import {
@@ -345,6 +346,18 @@ test('getState, suspend and resume work on a live server; an unknown system mess
     self.send(counter, tuple(atom('system'), tuple(self.pid, tag), atom('dance')));
     const answer = (await self.receive()) as readonly unknown[];
     assert.deepEqual(answer[1], tuple(atom('error'), tuple(atom('unknown_system_msg'), atom('dance'))));
+    await GenServer.stop(counter);
+  }));
+
+test('a call whose tag only looks like one with an alias is answered at the pid', () =>
+  node.run(async (self) => {
+    const counter = await Counter.start({ start: 4 });
+    const [alias, ref] = [atom('alias'), self.makeRef()];
+    const pair = new ImproperList([alias], ref);
+    for (const tag of [new ImproperList([alias, 1], ref), [[pair]], tuple(pair)]) {
+      self.send(counter, tuple(atom('$gen_call'), tuple(self.pid, tag), 'get'));
+      assert.deepEqual(await self.receive({ timeoutMs: 5000 }), tuple(tag, 4));
+    }
     await GenServer.stop(counter);
   }));
 
