@@ -5,7 +5,7 @@
  *
  * What a change function throws rejects as it is: nothing was written.
  */
-import { QuorateError, type QuorateErrorOptions } from '../runtime/errors.ts';
+import { hasCode, QuorateError, type QuorateErrorOptions } from '../runtime/errors.ts';
 
 export type StoreErrorCode =
   | 'no_quorum'
@@ -115,5 +115,11 @@ export function findUnknownOption(
   const names = [...known];
   for (const name in options)
     if (!names.includes(name)) return { name, text: `there is no option ${name}; there are ${names.join(', ')}` };
+  return null;
+}
+
+/** For reads of records that every node may write: bytes that are no term count as none. */
+export function unlessUnreadable(error: unknown): null {
+  if (!hasCode(error, 'bad_frame')) throw error;
   return null;
 }

@@ -39,7 +39,8 @@ export const explainBehaviour: Explanation = (reason, explain) => {
     return about(`child ${nameOf(reason[1])} did not start`, explain(reason[2]));
   if (!isTuple(reason) || reason.length !== 2) return undefined;
   const [first, second] = reason;
-  if (first === BAD_RETURN_VALUE) return `a callback returned ${describeValue(second)}; it has to return ${NEXT}`;
+  if (first === BAD_RETURN_VALUE)
+    return `a callback returned or threw ${describeValue(second)}; it has to return ${NEXT}, or throw an Error`;
   if (first === Exit.shutdown && second instanceof Error) return explain(second);
   const refused = explainRefusedInit(first, second);
   if (refused !== undefined || !isTuple(second)) return refused;

@@ -1,4 +1,5 @@
 /** Commands that ask the cluster's process of a running node: `status`, `resize`, `replace`, `force-reset`. */
+import { counted } from '../cluster/list-names.ts';
 import type { Request } from '../cluster/state.ts';
 import { demand, startAsking, statusAt } from './asking.ts';
 import { EXIT_CODES } from './exit-codes.ts';
@@ -17,7 +18,9 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
     if (command.json) printJson(status);
     else printLines(describeStatus(status));
     if (command.command === 'force-reset' && !command.json)
-      printLines(['only those that were named have seats now: give others theirs with quorate resize <seats>']);
+      printLines([
+        `it has ${counted(status.clusterSize, 'seat', 'seats')} now: if it had more, quorate resize <seats> gives them back`,
+      ]);
     return EXIT_CODES.ok.code;
   } finally {
     await asking.stop();

@@ -1,5 +1,6 @@
 /** `quorate reset`: removes what stopped local nodes remember of their cluster, and says what that gives up. */
-import { join } from 'node:path';
+import { existsSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { hasCode } from '../../runtime/errors.ts';
 import { hasValues, ownerOf, removeRecord, resetCommandFor } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
@@ -12,6 +13,10 @@ export async function runResetCommand(command: ResetCommand): Promise<number> {
   // who has set the variable means that node, and not those in the user's folder
   const named = command.stateDir ?? readVariable('QUORATE_STATE_DIR', process.env) ?? undefined;
   const folder = stateFolder(named);
+  // the name of a node, where its folder has that encoded
+  const meant = nodeFolder(dirname(folder), basename(folder));
+  if (!existsSync(folder) && existsSync(meant))
+    throw new CommandError('state', `there is no ${folder}: ${resetCommandFor(meant)} forgets that node`);
   const spared: string[] = [];
   const running: string[] = [];
   let removed = 0;

@@ -16,7 +16,9 @@ export function describeStatus(status: ClusterStatus): string[] {
     lines.push(`reset by force to ${members.join(', ')} (epoch ${epoch}): values may be missing or back since then`);
   }
   for (const text of status.waits) lines.push(`waits: ${text}`);
-  if (status.waits.length === 0) lines.push(missing(status) ?? 'all is well');
+  const { sizeDiffers } = status;
+  if (status.waits.length === 0) lines.push(missing(status) ?? (sizeDiffers ? 'all is served' : 'all is well'));
+  if (sizeDiffers !== undefined) lines.push(sizeDiffers);
   return lines;
 }
 

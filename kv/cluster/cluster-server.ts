@@ -38,6 +38,7 @@ import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
 import { knowPeer, lastingNames } from './peers.ts';
 import { randomId } from './random-id.ts';
+import { resetCommandFor } from './record/record-file.ts';
 import { RecordKeeper } from './record/record-keeper.ts';
 import { assertOwner } from './record/record-storage.ts';
 import { createRecord, isOwn, keeping, keptBoot, type BootRecord } from './record/record.ts';
@@ -107,6 +108,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         clusterSize: options.clusterSize,
         takesAnySize: options.takesAnySize,
         locks: args.locks,
+        ...(storage.folder === null ? {} : { resetCommand: resetCommandFor(storage.folder) }),
       },
       mayFound: options.mayFound,
       join: options.join,
@@ -120,7 +122,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       this.self.monitorNode(nameAtom(node), true);
       knowPeer(this.#state, node);
     }
-    const difference = sizeDifference(record, options);
+    const difference = sizeDifference(record, this.#state.settings);
     if (difference !== null) this.#log('error', difference);
     await this.#tick();
     return Next.ok(null);

@@ -18,11 +18,9 @@ export interface Sight {
 /** `own`: the buckets that the node is started with. */
 export function sightOf(state: ClusterState, own: readonly string[]): Sight {
   const status = statusOf(state);
-  const isUp = (name: string): boolean =>
-    state.running.has(name) && status.buckets.some(({ bucket }) => bucket === name);
   // also those that were stopped here: a store does not begin to work by the stop of its node
   const buckets = status.buckets.filter(({ bucket }) => state.running.has(bucket) || state.leaving.has(bucket));
-  return { status, works: isAnswered({ ...status, buckets }) && own.every(isUp) };
+  return { status, works: isAnswered({ ...status, buckets }) && own.every((name) => state.running.has(name)) };
 }
 
 export class StatusLog {

@@ -14,7 +14,7 @@ import {
   type ClusterCounts,
 } from './words/explain.ts';
 import { memberNamed } from './config.ts';
-import { isGuest } from './messages/hello.ts';
+import { isGuest, sizeDifference } from './messages/hello.ts';
 import { mergingMembers, type Merging } from './merging.ts';
 import { chainOf, newestOf } from './record/record.ts';
 import { remembered } from './remembered.ts';
@@ -56,17 +56,21 @@ export interface ClusterStatus extends ClusterCounts {
   readonly clients: readonly NodeName[];
   /** Buckets that were founded, as this node knows them. */
   readonly buckets: readonly BucketStatus[];
+  /** Buckets that run on this node and were not founded yet, if there are any: they answer nothing. */
+  readonly unfounded?: readonly string[];
+  /** In words, with the ways out, if this node was started with another `clusterSize` than the cluster has. */
+  readonly sizeDiffers?: string;
   /** Every reset by force, for ever: since then values may be missing, or be back. */
   readonly resets: readonly { readonly epoch: number; readonly members: readonly NodeName[] }[];
 }
 
 /** Do enough members vote, in the cluster and in every bucket that anybody runs? */
-export function isAnswered({ hasQuorum, buckets }: ClusterStatus): boolean {
+export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): boolean {
   const isRun = ({ members, merging }: BucketStatus): boolean =>
     merging.length > 0 || members.some(({ state }) => state === 'active' || state === 'merging');
   const votes = ({ members, quorum }: ConfigStatus): boolean =>
     members.filter(({ state }) => state === 'active').length >= quorum;
-  return hasQuorum && buckets.filter(isRun).every(votes);
+  return hasQuorum && unfounded === undefined && buckets.filter(isRun).every(votes);
 }
 
 /** The same object while nothing of it has changed. */
@@ -84,8 +88,12 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
   ];
   const others = connectedHellos(state).filter((hello) => !isGuest(hello));
   const here = [record.name, ...others.map((h) => h.name)].sort();
+  const unfounded = running.filter((bucket) => newestOf(chainOf(record, bucket)) === null);
+  const sizeDiffers = sizeDifference(record, state.settings);
   return {
     ...countCluster(state),
+    ...(unfounded.length > 0 ? { unfounded } : {}),
+    ...(sizeDiffers === null ? {} : { sizeDiffers }),
     node: record.name,
     cluster: own?.cluster ?? null,
     members: own?.members.map((m) => m.name) ?? [],

@@ -155,5 +155,5 @@ export function nodeBuckets(
 
 /** Where log lines go: to stderr, with the name of the node in front, unless a logger is given. */
 export function loggerOf({ name, logger }: NamedOptions): Logger | false {
-  return logger ?? ((_level, text) => writeOrLose(`${name} ${text}\n`));
+  return logger ?? ((level, text) => writeOrLose(`${name} ${level === 'info' ? '' : `${level}: `}${text}\n`));
 }

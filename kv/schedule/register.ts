@@ -7,7 +7,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { StoreError } from '../errors.ts';
+import { StoreError, unlessUnreadable } from '../errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
@@ -96,10 +96,7 @@ export async function findCopy(
   return readRecord(await Register.get(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }));
 }
 
-/** Bytes that are no term are no record either. */
 export function getRecord(key: unknown): Promise<ScheduleRecord | null> {
-  const unlessUnreadable = (error: Error): Promise<never> | null =>
-    hasCode(error, 'bad_frame') ? null : Promise.reject(error);
   return Register.get(key, { bucket: LOCK_BUCKET }).then(readRecord, unlessUnreadable);
 }
 

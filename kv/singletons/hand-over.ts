@@ -22,7 +22,7 @@ import {
 import { loadFunction } from '../../supervisors/start/load.ts';
 import { isRunnable } from '../../supervisors/start/start-class.ts';
 import { argumentOf, endChild } from '../../supervisors/supervisor/start-child.ts';
-import type { StoreError } from '../errors.ts';
+import { unlessUnreadable, type StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
@@ -93,14 +93,14 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
 /** Shuts the one before out, and reads. Every node may write there: anything else counts as nothing. */
 export async function findKept(hold: Hold, { key, start }: Job): Promise<HandedOver | null> {
   // else a write of the one before may arrive after this read, and be found by the one after
-  if (mayHandOver(start)) await unlessRefused(() => hold.fence(keptKeyOf(key), IN_STORE));
-  const found = await Register.get<HandedOver>(keptKeyOf(key), IN_STORE);
+  if (mayHandOver(start)) await isWritten(() => hold.fence(keptKeyOf(key), IN_STORE));
+  const found = await Register.get<HandedOver>(keptKeyOf(key), IN_STORE).catch(unlessUnreadable);
   return Array.isArray(found?.casts) ? found : null;
 }
 
-/** When the next one runs, and before anybody can use it: so nothing is handed over twice. */
-export function forgetKept(hold: Hold, key: unknown): Promise<void> {
-  return unlessRefused(() => Register.delete(keptKeyOf(key), { ...IN_STORE, holding: hold }));
+/** When the next one runs, and before anybody can use it: so nothing is handed over twice. False: it stays there. */
+export function forgetKept(hold: Hold, key: unknown): Promise<boolean> {
+  return isWritten(() => Register.delete(keptKeyOf(key), { ...IN_STORE, holding: hold }));
 }
 
 /** Only a class shows beforehand that it has no state to leave, and is spared a write at each start. */
@@ -109,12 +109,14 @@ function mayHandOver(start: Start): boolean {
   return typeof server !== 'function' || 'handOver' in server.prototype;
 }
 
-async function unlessRefused(write: () => Promise<unknown>): Promise<void> {
+async function isWritten(write: () => Promise<unknown>): Promise<boolean> {
   try {
     await untilKnown(write);
+    return true;
   } catch (error) {
     // a peer has written there for good, or with a token from the future: `keep` says so when that costs something
     if (!hasCode(error, 'write_once') && !hasCode(error, 'fenced')) throw error;
+    return false;
   }
 }
 

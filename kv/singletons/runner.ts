@@ -151,7 +151,8 @@ export class Runner {
       const pid = isOwn ? started.pid : givenBy(SOMEBODY, started.pid);
       this.#tree.onStarted(pid);
       castTo(self, NAMES_SERVER, { kind: 'started', runner: self.pid, singleton: pid });
-      if (left !== null && left === kept) await forgetKept(hold, key);
+      // casts that stay in the store would come again at each start, also one that ends it
+      if (left !== null && left === kept && !(await forgetKept(hold, key))) left = null;
       for (const cast of left?.casts ?? []) self.send(pid, castTerm(cast));
       await this.#tree.watched();
       const end = await this.#serve(pid);

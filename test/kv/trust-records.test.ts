@@ -10,13 +10,14 @@ import { runRequest } from '../../kv/operations/run-request.ts';
 import type { ScheduleRecord } from '../../kv/schedule/record.ts';
 import { recordKeyOf } from '../../kv/schedule/register.ts';
 import { CLUSTER, STOPPING } from '../../kv/server/cast.ts';
-import { lockKeyOf, NAMES_SERVER, NODE_STOPS, WHERE } from '../../kv/singletons/messages.ts';
+import { keptKeyOf, lockKeyOf, NAMES_SERVER, NODE_STOPS, WHERE } from '../../kv/singletons/messages.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { atom, Exit, isDown, tuple, type Atom, type Self } from '../../runtime/index.ts';
 import { givenBy, Pid } from '../../runtime/term/pid.ts';
 import {
   Agent,
   GenServer,
+  getState,
   Next,
   replyTo,
   startable,
@@ -46,6 +47,17 @@ const SPOILERS: readonly ((record: ScheduleRecord) => unknown)[] = [
   (record) => ({ ...record, plan: { ...record.plan, when: 'at times' } }),
   (record) => ({ ...record, plan: { ...record.plan, when: '* * * * * *', timeZone: 'Atlantis' } }),
 ];
+
+function writeNoTerm(key: unknown): Promise<unknown> {
+  const write = { kind: 'write', value: '\x01', lifetime: 'kept', expected: 'any', guard: null } as const;
+  const request = { ...write, key: canonicalKey(key, true), timeoutMs: 10_000 };
+  return runRequest(
+    LOCK_BUCKET,
+    request,
+    {},
+    plain(() => null),
+  );
+}
 
 /** Beside the schedule `job`, which has run. `goesOn` resolves when it has run twice more. */
 function withJob(work: (goesOn: () => Promise<unknown>, log: readonly string[]) => Promise<void>): Promise<void> {
@@ -77,14 +89,7 @@ test('a schedule whose record is spoilt says so, and goes on', () =>
 
 test('a schedule whose record is no term says so, and goes on when that is removed', () =>
   withJob(async (goesOn, log) => {
-    const key = canonicalKey(recordKeyOf('job'), true);
-    const write = { kind: 'write', value: '\x01', lifetime: 'kept', expected: 'any', guard: null } as const;
-    await runRequest(
-      LOCK_BUCKET,
-      { ...write, key, timeoutMs: 10_000 },
-      {},
-      plain(() => null),
-    );
+    await writeNoTerm(recordKeyOf('job'));
     await eventually(() => log.some((line) => /job cannot run.*Schedule.remove/.test(line)));
     assert.deepEqual(await Schedule.list(), []);
     await Schedule.remove('job');
@@ -153,14 +158,19 @@ test('what is written in the place of a global name, or of the list of versions,
     });
   }));
 
-test('a singleton runs although what was handed over to it cannot be deleted', () =>
+test('a singleton runs without what lies in the place of a hand-over and cannot be deleted, or decoded', () =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
-    await quorate.node.run(async () => {
-      await PaxosKV.put(tuple(atom('$handed_over'), 'one'), { casts: [] }, OWN);
-      const one = Paxtor.name('one', (self) => Agent.startLink(() => 1, { self }), { timeoutMs: 2000 });
-      assert.equal(await Agent.get(one, (state) => state), 1);
+    await quorate.node.run(async (self) => {
+      for (const [i, start] of [Still, (own: Self) => Still.startLink(undefined, { self: own })].entries()) {
+        await PaxosKV.put(keptKeyOf([i, 'once']), { casts: ['unknown'] }, OWN);
+        await writeNoTerm(keptKeyOf([i, 'no term']));
+        for (const kind of ['once', 'no term']) {
+          const pid = await Paxtor.whereis(Paxtor.name([i, kind], start as typeof Still, { timeoutMs: 2000 }));
+          assert.equal(await getState(pid as Pid, { self }), null);
+        }
+      }
     });
   }));
 

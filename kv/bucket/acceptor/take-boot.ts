@@ -13,7 +13,7 @@ import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { CallOptions } from '../../../supervisors/index.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
-import { assertOurs } from '../../cluster/record/record-file.ts';
+import { assertOurs, resetCommandFor } from '../../cluster/record/record-file.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
@@ -46,7 +46,7 @@ export function takeBoot(
         isKept: storage === 'disk',
         owner: self.pid,
       } as const;
-      return assertKept(bucket, await ClusterServer.call(server, request, caller));
+      return (await ClusterServer.call(server, request, caller)) ?? refuseKept(server, bucket, caller);
     };
     if (storage !== 'disk') return (await announce(null)).boot;
     const home = await stateDirOf(server, bucket, caller);
@@ -93,7 +93,7 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
   const boot = table.core?.me.boot ?? shared.boot ?? read?.boot ?? null;
   const owner = shared.ownerPid ?? table.holder ?? self.pid;
   const request = { kind: 'bucketUp', bucket, partitions, boot, isKept, owner } as const;
-  const me = assertKept(bucket, await ClusterServer.call(server, request, caller));
+  const me = (await ClusterServer.call(server, request, caller)) ?? (await refuseKept(server, bucket, caller));
   if (table.core !== null && !sameIncarnation(me, table.core.me)) {
     table.isInStep = true;
     throw new QuorateError(
@@ -142,11 +142,11 @@ async function stateDirOf(server: Pid, bucket: string, caller: Caller): Promise<
   );
 }
 
-function assertKept(bucket: string, me: Incarnation | null): Incarnation {
-  if (me !== null) return me;
+async function refuseKept(server: Pid, bucket: string, caller: Caller): Promise<never> {
+  const { stateDir } = await stateDirOf(server, bucket, caller);
   throw new QuorateError(
     'kept_on_disk',
     `bucket ${bucket} keeps its values on this node's disk: start it with storage: 'disk' (--disk), or give them up: ` +
-      'quorate reset --state-dir <its state folder> makes this node forget its values and its cluster',
+      `${resetCommandFor(stateDir)} makes this node forget its values and its cluster`,
   );
 }

@@ -82,6 +82,8 @@ export interface Settings {
   readonly clusterSize: number;
   /** It only joins, and was given no size. */
   readonly takesAnySize?: boolean | undefined;
+  /** The command that makes this node forget its cluster. */
+  readonly resetCommand?: string;
   /** Where locks are kept, and how long after the last word of its members somebody may still believe in one. */
   readonly locks?: { readonly bucket: string; readonly takeoverMs: number } | undefined;
 }
@@ -212,7 +214,7 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
   return (
     `this node was started with clusterSize ${clusterSize}, but the cluster it belongs to has agreed on ${own.seats}, and that counts: to change ` +
     `it, resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); to found another, forget this one on each node ` +
-    '(quorate reset --state-dir <its state folder>)'
+    `(here: ${settings.resetCommand ?? 'quorate reset'})`
   );
 }
 

@@ -111,7 +111,7 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   if (buckets.length === 0) return `${name} is about to take a seat`;
   return (
     `${name} gave up its seat; it can take one again when bucket ${list(buckets)} has followed, which lists it as a member: ` +
-    `a quorum of nodes has to run that, or, where nobody will again, reset the record of ${name} (quorate reset --state-dir <its state folder>)`
+    `a quorum of nodes has to run that, or, where nobody will again, reset the record of ${name} (${state.settings.resetCommand ?? 'quorate reset'})`
   );
 }
 

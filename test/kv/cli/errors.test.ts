@@ -167,6 +167,8 @@ test('reset forgets stopped nodes, refuses running ones, and has nothing to do i
   assertFailure(await machine.run(['reset', '--state-dir', folder]), 'state', /still running: n1@127\.0\.0\.1/);
   node.child.kill('SIGTERM');
   assert.equal((await node.ended).status, 0, 'SIGTERM is a clean stop');
+  const byName = await machine.run(['reset', '--state-dir', join(folder, 'n1@127.0.0.1')]);
+  assertFailure(byName, 'state', /there is no .*: quorate reset --state-dir \S*n1%40127/);
   writeFileSync(join(folder, 'record.json'), '{}');
   assertFailure(await machine.run(['reset', '--state-dir', folder]), 'state', /nothing is removed there/);
   rmSync(join(folder, 'record.json'));
@@ -291,7 +293,7 @@ test('a node that was on disk and is started without, or cannot read its record,
   const folder = join(machine.folder, 'own');
   const node = ['node', '1', '--cluster-size', '1', '--state-dir', folder, '--eval', '1'];
   assert.equal((await machine.run([...node, '--disk'])).status, 0);
-  assertFailure(await machine.run(node), 'state', /keeps its values on this node's disk.*--disk/);
+  assertFailure(await machine.run(node), 'state', /keeps its values on this node's disk.*--disk.*--state-dir \S*n1%40/);
   const record = join(nodeFolder(folder, 'n1@127.0.0.1'), 'record.json');
   rmSync(record);
   mkdirSync(record);

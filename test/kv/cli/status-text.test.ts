@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeStatus } from '../../../kv/cli/status-text.ts';
-import type { ClusterStatus, MemberStatus } from '../../../kv/index.ts';
+import { Bucket, Cluster, type ClusterStatus, type MemberStatus } from '../../../kv/index.ts';
+import { simulate } from '../../../kv/testing/index.ts';
 
 function statusOf(members: readonly MemberStatus[]): ClusterStatus {
   const configuration = { epoch: 2, seats: 3, quorum: 2, members };
@@ -26,3 +27,26 @@ test('nor where a member does not run a bucket that the others do', () => {
   assert.equal(lastWith(all.slice(1)), 'all is served; missing: n1 in bucket jobs');
   assert.deepEqual([lastWith(all), lastWith([])], ['all is well', 'all is well']);
 });
+
+test('nor where nodes were started with another size than the cluster has', () =>
+  simulate({}, async (cluster) => {
+    const { quorate } = cluster.node('n1');
+    await cluster.stop('n3');
+    await cluster.node('n1').run(() => Cluster.resizeCluster(2));
+    const [served, size = ''] = describeStatus(quorate.status as ClusterStatus).slice(-2);
+    assert.equal(served, 'all is served');
+    assert.match(size, /clusterSize 3.*agreed on 2.*quorate resize 3.*here: quorate reset --state-dir /);
+  }));
+
+test('a bucket that too few run for its founding has no quorum', () =>
+  simulate({}, async (cluster) => {
+    const start = (name: string): Promise<void> =>
+      cluster.node(name).run(async (self) => self.unlink(await Bucket.startLink({ bucket: 'jobs' })));
+    const first = (): string | undefined => describeStatus(cluster.node('n1').quorate.status as ClusterStatus)[0];
+    await start('n1');
+    await cluster.advance(5000);
+    assert.match(first() ?? '', /quorum:no/);
+    await start('n2');
+    await cluster.advance(5000);
+    assert.match(first() ?? '', /quorum:yes/);
+  }));
