@@ -58,22 +58,28 @@ export function isSourceOfMerge(state: ClusterState, own: Config, bucket: string
   return mergersOf(state, own, bucket).length > 0 || yetToStart(state, own, bucket).length > 0;
 }
 
-/** A program that has just got a seat may be ready, and so have this one stopped, before it starts its own trees. */
+/**
+ * A program that has just got a seat, or was started again, may be ready, and so have this one stopped, before it
+ * starts its own trees.
+ */
 function yetToStart(state: ClusterState, own: Config, bucket: string): readonly Peer[] {
   const { configs } = chainOf(state.record, bucket);
-  const hasNeverRun = (member: Incarnation): boolean =>
-    !configs.some((config) => hasRecord(config, member)) && bucketThere(state, bucket, member)?.running === false;
-  const members = state.isStopping ? [] : newlySeated(own).filter(hasNeverRun);
-  return members.flatMap(({ name }) => state.peers.get(name) ?? []);
+  const isExpected = (member: Incarnation): boolean =>
+    bucketThere(state, bucket, member)?.running === false &&
+    (newlySeated(own).includes(member) || configs.some((config) => hasRecord(config, member)));
+  const mayStart = ({ hello, hasRun }: Peer): boolean =>
+    hello?.stopping === false && hello.unsaved !== true && !hasRun.has(bucket);
+  return own.members.flatMap((member) => (isExpected(member) && state.peers.get(member.name)) || []).filter(mayStart);
 }
 
 /** It starts its buckets one after the other, and the last of them is the first to be stopped here. */
 export function noteStarts(peer: Peer, hello: Hello, { now }: StepContext): void {
-  const startsOf = ({ buckets }: Hello): string =>
-    JSON.stringify(
-      Object.entries(buckets).flatMap(([bucket, { running, merged }]) => (running ? [bucket, merged] : [])),
-    );
-  if (peer.hello === null || startsOf(peer.hello) !== startsOf(hello)) peer.gotOnAt = now;
+  const runningIn = ({ buckets }: Hello): readonly (readonly [bucket: string, merged: number])[] =>
+    Object.entries(buckets).flatMap(([bucket, { running, merged }]) => (running ? [[bucket, merged] as const] : []));
+  const running = runningIn(hello);
+  if (peer.hello === null) peer.hasRun.clear();
+  if (peer.hello === null || JSON.stringify(runningIn(peer.hello)) !== JSON.stringify(running)) peer.gotOnAt = now;
+  for (const [bucket] of running) peer.hasRun.add(bucket);
 }
 
 /** Without those that their disks hold up: a seat is taken by a save of the boot record. */
@@ -103,7 +109,9 @@ export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs:
   const { record, running, unsaved } = state;
   const own = newestOf(record.system);
   if (own === null || open.request.kind !== 'leave') return [];
-  if (open.request.bucket !== null) return nowMs >= open.until ? explainUnstarted(state, own, open.request.bucket) : [];
+  const unstarted = (bucket: string): readonly string[] =>
+    nowMs >= open.until ? explainUnstarted(state, own, bucket) : [];
+  if (open.request.bucket !== null) return unstarted(open.request.bucket);
   // somebody got its seat: these buckets still count on what it holds
   if (isRetired(record)) {
     const counting = [...running.keys()].filter((bucket) => isCountedOn(state, bucket));
@@ -111,7 +119,8 @@ export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs:
     return [...counting.map((one) => unfinishedText(state, one)), ...stopped.map((one) => stoppedText(state, one))];
   }
   const [heir] = heirs(state, own);
-  if (heir === undefined || !hasRecord(own, record)) return [];
+  if (!hasRecord(own, record)) return [];
+  if (heir === undefined) return [...running.keys()].flatMap(unstarted);
   const stops = `${record.name} stops without a hand-over`;
   if (unsaved !== null) return [`${stops}, as it cannot save its boot record`];
   return nowMs >= open.until ? [`${stops}: the members did not agree in time to give its seat to ${heir.name}`] : [];
@@ -129,9 +138,9 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   const merging = buckets.flatMap((bucket) => mergersOf(state, own, bucket));
   const handsOver = isStop(open) && (isRetired(state.record) || newcomers(state, own).length > 0);
   if (merging.length === 0 && !handsOver) {
-    const [late] = buckets.flatMap((bucket) => yetToStart(state, own, bucket));
-    if (late === undefined) return;
-    const awaitedUntil = Math.min(late.gotOnAt + HAND_OVER_MS, open.sinceMs + HAND_OVER_MS_MAX);
+    const late = buckets.flatMap((bucket) => yetToStart(state, own, bucket)).map(({ gotOnAt }) => gotOnAt);
+    if (late.length === 0) return;
+    const awaitedUntil = Math.min(Math.max(...late) + HAND_OVER_MS, open.sinceMs + HAND_OVER_MS_MAX);
     // the patience with a merge ends with that
     open.until = Math.max(open.progress === undefined ? open.until : now, awaitedUntil);
     return;

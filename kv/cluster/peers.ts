@@ -22,6 +22,7 @@ export function knowPeer(state: ClusterState, name: NodeName): Peer {
     hasLeft: false,
     owesAnswer: false,
     gotOnAt: 0,
+    hasRun: new Set(),
     told: '',
     refusal: null,
     tries: 0,

@@ -20,6 +20,8 @@ export interface Peer {
   owesAnswer: boolean;
   /** When it was last heard to have started a bucket, or to have got on with taking one over. */
   gotOnAt: number;
+  /** Buckets that it was heard to run on this connection: one of them that does not run has been stopped. */
+  readonly hasRun: Set<string>;
   /** What this node last told it about itself: a Hello may wait long for a connection, and be stale when it arrives. */
   told: string;
   /** Why nothing is done with it. */

@@ -114,7 +114,9 @@ export class StoreKeeper {
     return `thread ${thread}, which has ${has}, stands still${who}`;
   }
 
-  onStatus({ members, clients, clusterSize }: ClusterStatus): void {
+  onStatus({ members, clients, clusterSize, waits }: ClusterStatus): void {
+    if (this.#isGettingOn && this.#ended !== null)
+      this.#ended = ['the store of this node is being started again', ...waits].join('; ');
     this.#wasAlone &&= clusterSize === 1 && [...members, ...clients].every((name) => name === this.#node.name);
   }
 

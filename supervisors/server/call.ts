@@ -353,7 +353,7 @@ export function replyTo(self: Self, from: From, reply: unknown): void {
   innerOf(self).sendMade(aliasOf(tag) ?? from[0], tuple2(tag, reply));
 }
 
-/** The alias that a caller waits at: the tag is `[alias | Ref]`, or a list that begins with that. Older OTP has none. */
+/** The alias that a caller waits at: the tag is `[alias | Ref]`, or a list that begins with that. Old OTP has none. */
 export function aliasOf(tag: unknown): Ref | undefined {
   const first: unknown = tag instanceof ImproperList ? tag.elements[0] : Array.isArray(tag) && !isTuple(tag) && tag[0];
   const pair = first === ALIAS ? tag : first;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -47,6 +47,18 @@ test('a node without a state folder founds no second cluster', async (t) => {
   await loseThread(a);
   await a.ready();
   assert.deepEqual(await a.kv.put('key', 'second'), { ok: true, value: 'first' });
+});
+
+test('a node that cannot save its record meanwhile names the file, before that start has failed', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const a = await start(t, { stateDir });
+  t.after(() => rmSync(stateDir, { recursive: true }));
+  const inTheWay = join(stateDir, 'record.json.new');
+  mkdirSync(join(inTheWay, 'below'), { recursive: true });
+  a.node.killThread(a.node.systemThread);
+  await until(() => /being started again.*record\.json/.test(a.health().waits.join()));
+  rmSync(inTheWay, { recursive: true });
+  await until(() => a.health().ready);
 });
 
 test('a node whose port was taken meanwhile says what it waits for', async (t) => {

@@ -45,18 +45,19 @@ class Programs {
 interface Deploy {
   readonly storage: 'memory' | 'disk';
   readonly seats: number;
+  readonly latencyMs?: readonly [number, number];
 }
 
 /** Members with values that take seconds to merge, and as many new nodes, which do not run yet. */
 function withDeploy(
-  { storage, seats }: Deploy,
+  { storage, seats, latencyMs = [100, 120] }: Deploy,
   body: (programs: Programs, turns: readonly (readonly [old: string, heir: string])[]) => Promise<void>,
 ): Promise<void> {
   const options = {
     seed: 1,
     nodes: 2 * seats,
     clusterSize: seats,
-    latencyMs: [100, 120],
+    latencyMs,
     locks: false,
     storage,
   } as const;
@@ -98,6 +99,22 @@ for (const storage of ['memory', 'disk'] as const)
         await programs.assertKept('n4');
       });
     });
+
+for (const names of ['the same', 'new'] as const)
+  for (const stops of ['its tree first', 'only the node'] as const)
+    test(`it outlives a deploy with ${names} names, where each stops ${stops} and starts the tree late`, () =>
+      withDeploy({ storage: 'memory', seats: 3, latencyMs: [0.1, 5] }, async (programs, turns) => {
+        const { cluster } = programs;
+        for (const [old, heir] of turns) {
+          const next = names === 'new' ? heir : old;
+          await (stops === 'only the node' ? cluster.stop(old) : programs.stop(old));
+          await cluster.restart(next);
+          void cluster.advance(10_000).then(() => programs.startTree(next));
+        }
+        await cluster.advance(11_000);
+        await programs.assertKept(names === 'new' ? 'n4' : 'n1');
+        assert.doesNotMatch(programs.log, /what is left|anew/);
+      }));
 
 test('nor is it lost while the heir starts the buckets before it, however many they are', () =>
   withDeploy({ storage: 'disk', seats: 3 }, async (programs) => {
