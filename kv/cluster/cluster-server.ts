@@ -108,6 +108,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         clusterSize: options.clusterSize,
         takesAnySize: options.takesAnySize,
         locks: args.locks,
+        ownBuckets: args.buckets ?? [],
         ...(storage.folder === null ? {} : { resetCommand: resetCommandFor(storage.folder) }),
       },
       mayFound: options.mayFound,
@@ -361,7 +362,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     for (const text of [...explainStorages(this.#state), ...explainOutOfHandles(this.#state)]) this.#logSparingly(text);
     this.#subscribers.tellViews(this.#state);
     const isNew = !equalTerms(status, this.#sight?.status);
-    this.#sight = sightOf(this.#state, this.#args.buckets ?? []);
+    this.#sight = sightOf(this.#state);
     this.#logSight();
     if (isNew) this.#subscribers.tellNews({ kind: 'status', status });
   }

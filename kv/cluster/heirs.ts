@@ -53,20 +53,24 @@ export function isSourceOfJoiner(state: ClusterState, bucket: string, newest: Co
  * Does a member take the bucket over, or is it about to, that may need what this one holds? Where too few vote for
  * that, no staying helps.
  */
-export function isSourceOfMerge(state: ClusterState, own: Config, bucket: string, newest: Config): boolean {
-  if (votingMembers(state, bucket, newest).length < newest.mergeSize) return false;
-  return mergersOf(state, own, bucket).length > 0 || yetToStart(state, own, bucket).length > 0;
+export function isSourceOfMerge(state: ClusterState, own: Config, bucket: string, nowMs: number): boolean {
+  const newest = newestOf(chainOf(state.record, bucket));
+  if (newest === null || votingMembers(state, bucket, newest).length < newest.mergeSize) return false;
+  const isAwaited = ({ gotOnAt }: Peer): boolean => nowMs < gotOnAt + HAND_OVER_MS;
+  return mergersOf(state, own, bucket).length > 0 || yetToStart(state, own, bucket).some(isAwaited);
 }
 
 /**
- * A program that has just got a seat, or was started again, may be ready, and so have this one stopped, before it
- * starts its own trees.
+ * A program may be ready, and so have this one stopped, before it starts its own trees: one that has just got a seat,
+ * or was started again and has forgotten the values.
  */
 function yetToStart(state: ClusterState, own: Config, bucket: string): readonly Peer[] {
   const { configs } = chainOf(state.record, bucket);
+  const isIn = (some: readonly Config[], member: Incarnation): boolean => some.some((one) => hasRecord(one, member));
+  const isNew = (member: Incarnation): boolean => newlySeated(own).includes(member) && !isIn(configs, member);
+  const hasForgotten = (member: Incarnation): boolean => !isKept(state, bucket) && isIn(configs.slice(-2), member);
   const isExpected = (member: Incarnation): boolean =>
-    bucketThere(state, bucket, member)?.running === false &&
-    (newlySeated(own).includes(member) || configs.some((config) => hasRecord(config, member)));
+    bucketThere(state, bucket, member)?.running === false && (isNew(member) || hasForgotten(member));
   const mayStart = ({ hello, hasRun }: Peer): boolean =>
     hello?.stopping === false && hello.unsaved !== true && !hasRun.has(bucket);
   return own.members.flatMap((member) => (isExpected(member) && state.peers.get(member.name)) || []).filter(mayStart);
@@ -109,9 +113,7 @@ export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs:
   const { record, running, unsaved } = state;
   const own = newestOf(record.system);
   if (own === null || open.request.kind !== 'leave') return [];
-  const unstarted = (bucket: string): readonly string[] =>
-    nowMs >= open.until ? explainUnstarted(state, own, bucket) : [];
-  if (open.request.bucket !== null) return unstarted(open.request.bucket);
+  if (open.request.bucket !== null) return state.isStopping ? [] : explainUnstarted(state, own, open.request.bucket);
   // somebody got its seat: these buckets still count on what it holds
   if (isRetired(record)) {
     const counting = [...running.keys()].filter((bucket) => isCountedOn(state, bucket));
@@ -120,7 +122,7 @@ export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs:
   }
   const [heir] = heirs(state, own);
   if (!hasRecord(own, record)) return [];
-  if (heir === undefined) return [...running.keys()].flatMap(unstarted);
+  if (heir === undefined) return [...running.keys()].flatMap((bucket) => explainUnstarted(state, own, bucket));
   const stops = `${record.name} stops without a hand-over`;
   if (unsaved !== null) return [`${stops}, as it cannot save its boot record`];
   return nowMs >= open.until ? [`${stops}: the members did not agree in time to give its seat to ${heir.name}`] : [];
@@ -154,7 +156,7 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   open.progress = progress;
 }
 
-/** It has waited in vain, and without this member the new one has too few to merge from. */
+/** It waits no longer, and without this member the new one has too few to merge from. */
 function explainUnstarted(state: ClusterState, own: Config, bucket: string): readonly string[] {
   const newest = newestOf(chainOf(state.record, bucket));
   const [late] = yetToStart(state, own, bucket);

@@ -90,7 +90,7 @@ export function settleRequests(state: ClusterState, context: StepContext, effect
   for (const open of [...state.requests]) {
     noteProgress(state, open, context);
     if (isGoodbye(state, open) && context.now < open.sinceMs + GOODBYE_MS) continue;
-    const answer = outcomeOf(state, open) ?? (context.now >= open.until ? tooLate(state, open) : null);
+    const answer = outcomeOf(state, open, context.now) ?? (context.now >= open.until ? tooLate(state, open) : null);
     if (answer === null) continue;
     state.requests.splice(state.requests.indexOf(open), 1);
     for (const text of explainUnfinished(state, open, context.now)) effects.push({ kind: 'log', level: 'error', text });
@@ -153,13 +153,13 @@ function isSeated(own: Config, request: Request): boolean {
 }
 
 /** Null: it is still under way. */
-function outcomeOf(state: ClusterState, open: OpenRequest): RequestAnswer | null {
+function outcomeOf(state: ClusterState, open: OpenRequest, nowMs: number): RequestAnswer | null {
   const own = newestOf(state.record.system);
   const { request } = open;
   if (request.kind === 'leave') {
     // a node that stops has waited for all its buckets together; one that was started again waits no more
     const hasWaited = request.bucket !== null && (state.isStopping || !state.leaving.has(request.bucket));
-    return !hasWaited && (awaitsHeir(state, own) || mustStay(state, own, request.bucket)) ? null : DONE;
+    return !hasWaited && (awaitsHeir(state, own) || mustStay(state, own, request.bucket, nowMs)) ? null : DONE;
   }
   if (own === null) return null;
   switch (request.kind) {
@@ -242,9 +242,9 @@ function awaitsHeir(state: ClusterState, own: Config | null): boolean {
  * A bucket that stops here stays while its seat can still be given up, and until those that merge because of it have
  * done so: what this member holds may be needed for that.
  */
-function mustStay(state: ClusterState, own: Config | null, bucket: string | null): boolean {
+function mustStay(state: ClusterState, own: Config | null, bucket: string | null, nowMs: number): boolean {
   if (own === null) return false;
-  if (bucket === null) return [...state.running.keys()].some((one) => mustStay(state, own, one));
+  if (bucket === null) return [...state.running.keys()].some((one) => mustStay(state, own, one, nowMs));
   const newest = newestOf(chainOf(state.record, bucket));
   const me = ownBoot(state, bucket);
   if (newest === null || me === null) return false;
@@ -256,7 +256,7 @@ function mustStay(state: ClusterState, own: Config | null, bucket: string | null
   const others = presentMembers(state, bucket, newest).filter((m) => m.name !== me.name);
   if (hasMember(newest, me) && isGivingUp(state, own, bucket, newest, others.length)) return true;
   const isHere = others.length + (hasMember(newest, me) ? 1 : 0) >= q;
-  return (isHere && !isComplete(state, bucket)) || isSourceOfMerge(state, own, bucket, newest);
+  return (isHere && !isComplete(state, bucket)) || isSourceOfMerge(state, own, bucket, nowMs);
 }
 
 /** A seat can still be given up here: this member's own, or, when the node stops, that of another one that is away. */

@@ -15,8 +15,8 @@ export interface Sight {
   readonly works: boolean;
 }
 
-/** `own`: the buckets that the node is started with. */
-export function sightOf(state: ClusterState, own: readonly string[]): Sight {
+export function sightOf(state: ClusterState): Sight {
+  const { ownBuckets: own = [] } = state.settings;
   const status = statusOf(state);
   // also those that were stopped here: a store does not begin to work by the stop of its node
   const buckets = status.buckets.filter(({ bucket }) => state.running.has(bucket) || state.leaving.has(bucket));

@@ -56,7 +56,7 @@ export interface ClusterStatus extends ClusterCounts {
   readonly clients: readonly NodeName[];
   /** Buckets that were founded, as this node knows them. */
   readonly buckets: readonly BucketStatus[];
-  /** Buckets that run on this node and were not founded yet, if there are any: they answer nothing. */
+  /** Those of this node's `buckets` that run and were not founded yet, if there are any: they answer nothing. */
   readonly unfounded?: readonly string[];
   /** In words, with the ways out, if this node was started with another `clusterSize` than the cluster has. */
   readonly sizeDiffers?: string;
@@ -88,7 +88,9 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
   ];
   const others = connectedHellos(state).filter((hello) => !isGuest(hello));
   const here = [record.name, ...others.map((h) => h.name)].sort();
-  const unfounded = running.filter((bucket) => newestOf(chainOf(record, bucket)) === null);
+  const unfounded = running.filter(
+    (bucket) => state.settings.ownBuckets?.includes(bucket) && newestOf(chainOf(record, bucket)) === null,
+  );
   const sizeDiffers = sizeDifference(record, state.settings);
   return {
     ...countCluster(state),

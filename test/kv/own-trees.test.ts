@@ -142,6 +142,21 @@ test('a heir that does not start it is waited for a while, and named', () =>
     assert.match(programs.log, /could not hand bucket jobs over, as n5@\S+ has not started it.* start this node again/);
   }));
 
+test('a restarted member is waited for once, however many buckets it drops, and not for those on disk', async () => {
+  for (const storage of ['memory', 'disk'] as const)
+    await simulate({ seed: 1, locks: false }, async (cluster) => {
+      const children = ['a', 'b', 'c', 'd'].map((bucket) => Bucket.childSpec({ bucket, storage }));
+      for (const node of cluster.nodes)
+        await node.run(async (self) => self.unlink(await Supervisor.startLink({ children }, { name: 'tree' })));
+      await cluster.advance(5000);
+      const programs = new Programs(cluster, storage);
+      await programs.stop('n1');
+      await cluster.restart('n1');
+      const tookMs = await programs.stop('n2');
+      assert.ok(tookMs < (storage === 'disk' ? 2000 : 17_000), `${storage}: it took ${tookMs} ms`);
+    });
+});
+
 test('one that cannot be handed over is not waited for, and the log says what would help', async () => {
   for (const storage of ['memory', 'disk'] as const)
     for (const seats of [1, 3])

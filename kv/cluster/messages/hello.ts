@@ -82,6 +82,8 @@ export interface Settings {
   readonly clusterSize: number;
   /** It only joins, and was given no size. */
   readonly takesAnySize?: boolean | undefined;
+  /** Those that the node is started with. */
+  readonly ownBuckets?: readonly string[];
   /** The command that makes this node forget its cluster. */
   readonly resetCommand?: string;
   /** Where locks are kept, and how long after the last word of its members somebody may still believe in one. */
@@ -212,8 +214,9 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
   if (own === null || own.seats === settings.clusterSize || settings.takesAnySize === true) return null;
   const { clusterSize } = settings;
   return (
-    `this node was started with clusterSize ${clusterSize}, but the cluster it belongs to has agreed on ${own.seats}, and that counts: to change ` +
-    `it, resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); to found another, forget this one on each node ` +
+    `this node was started with clusterSize ${clusterSize}, but the cluster it belongs to has agreed on ${own.seats}, and that counts: ` +
+    `if that is meant, start it with ${own.seats} from now on; to change it, ` +
+    `resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); to found another, forget this one on each node ` +
     `(here: ${settings.resetCommand ?? 'quorate reset'})`
   );
 }

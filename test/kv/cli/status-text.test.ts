@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeStatus } from '../../../kv/cli/status-text.ts';
-import { Bucket, Cluster, type ClusterStatus, type MemberStatus } from '../../../kv/index.ts';
+import { Bucket, Cluster, type ClusterStatus, type MemberStatus, type Quorate } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/testing/index.ts';
+import { eventually, withInside } from '../kit/cluster-inside.ts';
 
 function statusOf(members: readonly MemberStatus[]): ClusterStatus {
   const configuration = { epoch: 2, seats: 3, quorum: 2, members };
@@ -38,15 +39,18 @@ test('nor where nodes were started with another size than the cluster has', () =
     assert.match(size, /clusterSize 3.*agreed on 2.*quorate resize 3.*here: quorate reset --state-dir /);
   }));
 
-test('a bucket that too few run for its founding has no quorum', () =>
-  simulate({}, async (cluster) => {
-    const start = (name: string): Promise<void> =>
-      cluster.node(name).run(async (self) => self.unlink(await Bucket.startLink({ bucket: 'jobs' })));
-    const first = (): string | undefined => describeStatus(cluster.node('n1').quorate.status as ClusterStatus)[0];
-    await start('n1');
-    await cluster.advance(5000);
-    assert.match(first() ?? '', /quorum:no/);
-    await start('n2');
-    await cluster.advance(5000);
-    assert.match(first() ?? '', /quorum:yes/);
+test("one of a node's buckets that too few run for its founding has no quorum; one that is started besides may wait", () =>
+  withInside(async (cluster) => {
+    const [n1, n2] = await Promise.all([cluster.start(1, { buckets: ['jobs'] }), cluster.start(2)]);
+    const says = ({ status }: Quorate, line: RegExp): boolean =>
+      status !== null && line.test(describeStatus(status).join());
+    const start = (bucket: string): Promise<void> =>
+      n2.node.run(async (self) => self.unlink(await Bucket.startLink({ bucket })));
+    await n2.ready();
+    await start('later');
+    await eventually(() => says(n2, /quorum:yes.*waits: bucket later/));
+    await n1.kv.put('key', 1);
+    assert.ok(says(n1, /quorum:no.*waits: bucket jobs/));
+    await start('jobs');
+    await eventually(() => says(n1, /quorum:yes/));
   }));
