@@ -46,7 +46,7 @@ export interface CrashReport {
 }
 
 export interface ServerDetails {
-  /** What it handled, as it arrived; undefined in `init`. */
+  /** What it handled, as it arrived, and of a state machine the event; undefined in `init`. */
   readonly lastMessage: unknown;
   /** The state before the callback that failed. */
   readonly state: unknown;

@@ -4,7 +4,7 @@
  */
 import { StoreError } from '../errors.ts';
 import { Schedule } from '../schedule/schedule.ts';
-import type { PastTick, ScheduleStatus } from '../schedule/status.ts';
+import { explainUntaken, UNTAKEN_MS, type PastTick, type ScheduleStatus } from '../schedule/status.ts';
 import type { SchedulesCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
@@ -18,7 +18,7 @@ export async function runSchedulesCommand({ act, json, ...asked }: SchedulesComm
   try {
     if (act?.kind === 'run') {
       if ((await Schedule.list()).some(({ name }) => name === act.name))
-        tell(`${act.name} is to run now; this command waits for its end`);
+        tell(`${act.name} is to run now, on an instance that has started it; this command waits for its end`);
       assertDone(await Schedule.run(act.name));
     } else if (act !== undefined) await Schedule[act.kind](act.name);
     const all = await Schedule.list();
@@ -41,8 +41,10 @@ function assertDone({ tick, outcome, error }: PastTick): void {
 function describe({ name, when, timeZone, isPaused, next, due, running, past }: ScheduleStatus): string[] {
   const times = typeof when === 'number' ? `every ${when} ms` : `${when} ${timeZone}`;
   const nextText = isPaused ? 'paused' : next === null ? 'never comes again' : `next ${next.toISOString()}`;
+  const isOverdue = running.length === 0 && next !== null && next.getTime() < Date.now() - UNTAKEN_MS;
   return [
     `${name}: ${times}, ${nextText}`,
+    ...(isOverdue ? [`  overdue: ${explainUntaken(name)}`] : []),
     ...past.slice(-PAST_SHOWN).map(({ tick, outcome, node, error }) => {
       const where = node === null ? '' : ` on ${node}`;
       return `  ${outcome}${where}: ${tick}${error === null ? '' : `: ${error}`}`;

@@ -6,8 +6,8 @@ import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import type { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
+import { KeyMap } from '../key-map.ts';
 import { accepted } from '../operations/kv-options.ts';
-import type { Key } from '../paxos/messages.ts';
 import { presentScheduler } from '../operations/run-request.ts';
 import type { Hold, TicketHold } from './hold.ts';
 import type { Wanted } from './lock-client.ts';
@@ -31,9 +31,10 @@ export async function runWithLocks<T>(
 ): Promise<T> {
   const encoded = keys.map((key) => accepted(of, encodeKey(key)));
   // as they are now: the caller may change them while this waits
-  const terms = new Map(encoded.map((key, i) => [key, copyTerm(keys[i])]));
+  const terms = new KeyMap<unknown>();
+  for (const [i, key] of encoded.entries()) terms.set(key, copyTerm(keys[i]));
   const wanted = readWithLockOptions(of, options);
-  const held = new Map<Key, TicketHold>();
+  const held = new KeyMap<TicketHold>();
   const isFenced = options.takeover === 'fenced';
   let reject: (error: StoreError) => void = () => undefined;
   const lost = new Promise<never>((_, fail) => (reject = fail));

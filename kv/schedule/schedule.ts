@@ -18,14 +18,14 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { presentScheduler } from '../operations/run-request.ts';
-import { castTo, CLUSTER } from '../server/cast.ts';
+import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
 import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { readPlan, type ScheduleOptions } from './options.ts';
 import { DUE_MAX, hasTick, idByHand, pauseOrResume, runNow, type ScheduleRecord } from './record.ts';
 import { changeRecord, getRecord, keepCopy, recordKeyOf, removeRecord, SCHEDULE } from './register.ts';
-import { pastTickOf, statusOf, type PastTick, type ScheduleStatus } from './status.ts';
+import { explainUntaken, pastTickOf, statusOf, UNTAKEN_MS, type PastTick, type ScheduleStatus } from './status.ts';
 import { readRecord } from './read-record.ts';
 
 interface Started {
@@ -143,7 +143,7 @@ async function resume(name: string): Promise<void> {
 
 /**
  * One run more, as soon as an instance has its hands free, also while it is paused. Resolves to what became of it when
- * it has ended.
+ * it has ended. While no instance has started the schedule it waits, and the log says so after ten seconds.
  *
  * ```ts
  * const { outcome, error } = await Schedule.run('report'); // 'done', or 'failed' and why
@@ -182,11 +182,27 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
       'unknown',
       `${of}: ${name} runs again when this run, which asked for it, has ended`,
     );
+  const at = presentScheduler();
+  let latest = agreed;
+  const tellIfLeft = (): void => {
+    if (latest.running.length === 0) tellTrouble(at, `${of} waits: ${explainUntaken(name)}`);
+  };
+  const timer = at.env.setTimer(UNTAKEN_MS, tellIfLeft, true);
+  return endOf(name, id, options, (record) => (latest = record)).finally(() => timer.cancel());
+}
+
+async function endOf(
+  name: string,
+  id: string,
+  options: Pick<WatchOptions, 'signal'>,
+  onRecord: (record: ScheduleRecord) => unknown,
+): Promise<PastTick> {
   for await (const event of PaxosKV.watch({ key: recordKeyOf(name) }, { bucket: LOCK_BUCKET, ...options })) {
     if (event.kind !== 'value' && event.kind !== 'erased') continue;
     const record = event.kind === 'value' ? readRecord(event.value) : null;
     if (record === null)
       throw new StoreError('unknown', 'unknown', `schedule ${name} was removed, and what became of its run with it`);
+    onRecord(record);
     const { due, running, past, plan } = record;
     const ended = past.findLast((one) => one.id === id);
     if (ended !== undefined && !(ended.outcome === 'died' && plan.onDeath === 'again')) return pastTickOf(ended);
@@ -194,7 +210,7 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
       throw new StoreError(
         'unknown',
         'unknown',
-        `${of}: ${name} has run so often since that its past no longer has this run`,
+        `Schedule.run: ${name} has run so often since that its past no longer has this run`,
       );
   }
   throw options.signal?.aborted ? aborted('unknown') : stopped(LOCK_BUCKET, 'unknown');

@@ -36,6 +36,13 @@ export interface PastTick {
   readonly error: string | null;
 }
 
+/** An instance with its hands free begins a run within a second. */
+export const UNTAKEN_MS = 10_000;
+
+export function explainUntaken(name: string): string {
+  return `no instance seems to have started schedule ${name}; start one, or forget it by Schedule.remove`;
+}
+
 export function statusOf(record: ScheduleRecord): ScheduleStatus {
   const { name, plan, isPaused, due, running, past } = record;
   const next = nextLookMs(record);

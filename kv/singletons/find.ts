@@ -8,7 +8,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
+import { copyInner } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
@@ -77,7 +77,7 @@ export function whereIs(at: Scheduler, named: Named, gone?: Pid): Pid | Promise<
 
 /** To the process that has the name now, which may be another than when the cast began to wait; or to the next. */
 export function castSurely(at: Scheduler, named: Named, message: unknown, send: Send): void {
-  const copy = copyTerm(message);
+  const copy = copyInner(message);
   const { unheard, way } = knownFor(at, named);
   unheard.add(copy, send, way);
 }

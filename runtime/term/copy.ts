@@ -36,6 +36,16 @@ export function copyTerm(value: unknown, root = 'message'): unknown {
   }
 }
 
+/** Of what is sent later inside of a tuple, as a cast is: it is refused now if that makes it too deep. @internal */
+export function copyInner(value: unknown): unknown {
+  try {
+    return (copyTerm([value]) as unknown[])[0];
+  } catch (error) {
+    assertSendable(value, 'message'); // names the place as the caller knows it
+    throw error;
+  }
+}
+
 let isKept: ((part: object) => boolean) | null = null;
 
 /** As `copyTerm`, but the parts that `keeps` picks are taken as they are, unchecked. */

@@ -6,6 +6,7 @@
  * What leaves a callback: an outcome (see `Next`); a thrown value that is no Error counts as returned, as OTP has it
  * for `throw`; an exit or error ends the server after `terminate`, which sees the state from before that callback.
  */
+import type { ServerDetails } from '../../runtime/channels.ts';
 import { isThenable } from '../../runtime/process/context.ts';
 import { traceChannel, type TraceReport } from '../../runtime/channels.ts';
 import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
@@ -36,6 +37,8 @@ export interface ServerCallbacks {
   handleContinue(term: unknown, state: unknown): unknown;
   terminate(reason: unknown, state: unknown): unknown;
   handOver?(state: unknown): unknown;
+  /** For the report of a failure, where one message leads to several steps: the last of them, and the state then. */
+  lastStep?(): ServerDetails | null;
   childPids?(): readonly Pid[];
   /** What people are told that runs here; default: a server of the class's name. */
   readonly face?: Pick<ServerFace, 'name' | 'kind'>;
@@ -305,6 +308,7 @@ class ServerProcess implements ServerFace, SystemTarget {
    */
   async #terminate(reason: unknown, thrown?: unknown, isFromParent = false): Promise<never> {
     this.isFailing = !isFromParent && !isCleanExit(reason);
+    Object.assign(this, this.#server.lastStep?.());
     await this.#leave(reason);
     throw thrown ?? new ProcessExit(reason);
   }

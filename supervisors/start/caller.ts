@@ -11,7 +11,7 @@ import { keepFollowed } from '../../runtime/process/follower.ts';
 import { givingWay, innerOf } from '../../runtime/process/inner.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
+import { copyInner, copyTerm } from '../../runtime/term/copy.ts';
 import { nobodyOf } from '../../runtime/term/pid.ts';
 
 /** Every function of this folder that needs a process takes this last. */
@@ -76,7 +76,7 @@ export function withCaller<T>(
   if (options !== undefined) assertGiven(options, names, what);
   const self = options?.self ?? currentSelf();
   if (self !== undefined) return fn(self, message);
-  const copy = copyTerm(message) as T;
+  const copy = copyInner(message) as T;
   scheduler().spawn(keepFollowed((own) => fn(standIn(own), copy)));
 }
 

@@ -7,6 +7,7 @@
  * the postponed ones, oldest first, then what was queued, then timeouts of 0. An event timeout of 0 comes only when
  * nothing is queued. A change of state cancels the state timeout, any event the event timeout.
  */
+import type { ServerDetails } from '../../runtime/channels.ts';
 import { SteadyMap } from '../../runtime/steady-map.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { Fifo } from '../../runtime/fifo.ts';
@@ -74,6 +75,8 @@ export class StateMachineProcess implements ServerCallbacks {
   #data: unknown;
   /** `{State, Data}` as the server loop has it; another one means that somebody replaced it. */
   #pair: unknown = null;
+  /** The one that is being handled. */
+  #event: AnyEvent | null = null;
   /** The next one is the last: whatever is added comes first. */
   readonly #events: AnyEvent[] = [];
   /** Timeouts of 0, which come after these; also some that were cancelled since. */
@@ -137,12 +140,15 @@ export class StateMachineProcess implements ServerCallbacks {
     return this.#machine.terminate(reason, this.#state, this.#data);
   }
 
+  lastStep(): ServerDetails | null {
+    return this.#event === null ? null : { lastMessage: this.#event, state: this.#makePair() };
+  }
+
   #makePair(): unknown {
     this.#pair = tuple2(this.#state, this.#data);
     return this.#pair;
   }
 
-  /** After a failure in the middle of a chain of events the loop still has the pair from before: ours is newer. */
   #adopt(pair: unknown): void {
     if (pair === this.#pair || !isTuple(pair)) return;
     [this.#state, this.#data] = this.#pair = pair;
@@ -158,6 +164,7 @@ export class StateMachineProcess implements ServerCallbacks {
   #drain(): MaybeLater<Outcome> {
     return this.#repeat(null, () => {
       const event = this.#events.pop() ?? this.#nextLate();
+      this.#event = event ?? null;
       if (event === undefined) return Next.noreply(this.#makePair());
       return givingWay(this.#self, () => this.#take(event));
     });

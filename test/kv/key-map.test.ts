@@ -55,6 +55,7 @@ test('no Map or Set of the store has many of them, whatever is done with them', 
       await watch.return?.();
     };
     await Promise.all([n1, n2].map((node) => node.run(() => Promise.all(keys.map(use)))));
+    await n1.run(() => Paxtor.withLocks(keys, () => null));
     cluster.crash(n3);
     await cluster.restart(n3);
     await cluster.advance(10_000);

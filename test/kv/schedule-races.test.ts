@@ -86,3 +86,20 @@ test('a job that begins as its node stops is told, or left to the others', async
       assert.equal(isUntold, false, `stopped at ${stopMs} ms`);
     });
 });
+
+test('a run that no instance is there for says so, and one that takes long does not', () =>
+  simulate({ seed: 1 }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    await n1.run(async () => {
+      Schedule.start('long', '@daily', never);
+      const left = Schedule.start('left', '@daily', never);
+      await Schedule.resume('left');
+      await left.stop();
+      for (const name of ['long', 'left']) Schedule.run(name).catch(() => undefined);
+    });
+    await cluster.advance(11_000);
+    assert.deepEqual(cluster.story.join().match(/Schedule.run waits: .*?;/g), [
+      'Schedule.run waits: no instance seems to have started schedule left;',
+    ]);
+    cluster.crash(n1);
+  }));

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, type Hold } from '../../kv/index.ts';
 import { atom, Exit, isDown, tuple, type Pid } from '../../runtime/index.ts';
+import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From, InitResult, ViaName } from '../../supervisors/index.ts';
 import { eventually } from './kit/cluster-inside.ts';
@@ -137,4 +138,15 @@ test('when its node dies the next use starts it on another', async () => {
   assert.equal(inits.get(key), 2);
   cluster.nodes[2] = await cluster.start(3);
   await eventually(async () => next.equals(await on(3, () => Paxtor.whereis(name))));
+});
+
+test('a cast that is refused as too deep costs no other use its answer', async () => {
+  const name = counterOf(newKey());
+  const deep = Array.from({ length: DEPTH_MAX }).reduce((inner) => [inner], 1) as never;
+  await on(1, async (self) => {
+    const pid = await Paxtor.whereis(name);
+    assert.throws(() => Counter.cast(name, deep), { code: 'not_sendable' });
+    await GenServer.stop(pid, Exit.shutdown, { self });
+    assert.equal(pid.equals(await Paxtor.whereis(name)), false);
+  });
 });

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { crashChannel, subscribe, type CrashReport } from '../../runtime/channels.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { atom } from '../../runtime/term/atom.ts';
@@ -354,4 +355,21 @@ test('a function per state handles its events, with the machine as this', () =>
     self.spawn(async (own) => own.send(self.pid, await Door.call(door, 'close', { self: own })));
     assert.equal(await Door.call(door, 'open'), 'welcome');
     assert.equal(await self.receive({ timeoutMs: 1000 }), 'closed after 1');
+  }));
+
+test('the report of a crash has the event that failed and the state then, also of one that was postponed', () =>
+  node.run(async (self) => {
+    const reports: CrashReport[] = [];
+    const unsubscribe = subscribe(crashChannel, (report) => void reports.push(report));
+    const handle: Handler = (event, state) => {
+      if (state === 'b') throw new Error('it broke');
+      return event.kind === 'cast' && event.message === 'go'
+        ? Transition.next('b', 1)
+        : Transition.keepAll([Action.postpone()]);
+    };
+    const pid = await Probe.start({ handle });
+    const monitor = self.monitor(pid);
+    for (const message of ['early', 'go']) Probe.cast(pid, message);
+    await self.receive(isDown(monitor)).finally(unsubscribe);
+    assert.deepEqual(reports[0]?.server, { lastMessage: { kind: 'cast', message: 'early' }, state: tuple('b', 1) });
   }));
