@@ -2,6 +2,7 @@
  * `quorate schedules`: when they come next and what became of the last ticks; and running one now, pausing it, going
  * on.
  */
+import { realEnv } from '../../runtime/env.ts';
 import { StoreError } from '../errors.ts';
 import { Schedule } from '../schedule/schedule.ts';
 import { explainUntaken, UNTAKEN_MS, type PastTick, type ScheduleStatus } from '../schedule/status.ts';
@@ -41,7 +42,7 @@ function assertDone({ tick, outcome, error }: PastTick): void {
 function describe({ name, when, timeZone, isPaused, next, due, running, past }: ScheduleStatus): string[] {
   const times = typeof when === 'number' ? `every ${when} ms` : `${when} ${timeZone}`;
   const nextText = isPaused ? 'paused' : next === null ? 'never comes again' : `next ${next.toISOString()}`;
-  const isOverdue = running.length === 0 && next !== null && next.getTime() < Date.now() - UNTAKEN_MS;
+  const isOverdue = running.length === 0 && next !== null && next.getTime() < realEnv.systemTime() - UNTAKEN_MS;
   return [
     `${name}: ${times}, ${nextText}`,
     ...(isOverdue ? [`  overdue: ${explainUntaken(name)}`] : []),

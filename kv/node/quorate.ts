@@ -18,7 +18,7 @@ import { tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
 import { assertKnown, assertOptions, assertTimeout } from '../../runtime/process/assert-options.ts';
-import { reserveNames } from '../../supervisors/start/start-class.ts';
+import { reserveNames } from '../../runtime/process/reserved-names.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { followCluster, type ClusterEvents } from './cluster.ts';
 import { PARTITION_MODULE } from '../bucket/partition-tree.ts';

@@ -8,6 +8,7 @@ import { scheduler } from '../../runtime/node/default.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { reserveNames } from '../../runtime/process/reserved-names.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { ProcessFunction, Self, SpawnOptions } from '../../runtime/process/self.ts';
@@ -18,7 +19,6 @@ import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { EXIT, GEN_CALL, GEN_CAST, SYSTEM } from '../../supervisors/atoms.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { aliasOf } from '../../supervisors/server/call.ts';
-import { reserveNames } from '../../supervisors/start/start-class.ts';
 import { castTo, CLUSTER } from './cast.ts';
 
 // also while they are free, as between two starts

@@ -10,6 +10,7 @@ import { QuorateError } from '../errors.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
 import { Pid, THREAD_BITS } from '../term/pid.ts';
 import type { NameTable } from '../process/names.ts';
+import { isReserved } from '../process/reserved-names.ts';
 
 const LOCK = 0;
 const VERSION = 1;
@@ -20,6 +21,8 @@ const SLOT_INTS = 4;
 const NAME_BYTES = 1020;
 /** Most registered names of a node with several threads. */
 export const NAMES_MAX = 6000;
+/** With those that are reserved: the store needs some for its stop, and after a crash. */
+const ALL_NAMES_MAX = 7000;
 const LOCK_ABANDONED_MS = 1000;
 const NAMES_AT: number = (HEADER_INTS + SLOTS * SLOT_INTS) * 4;
 
@@ -74,8 +77,9 @@ export class SharedNames implements NameTable {
       const slot = this.#probe(bytes, hash);
       if (this.#length(slot) !== 0 && this.#options.isAlive(this.#pidAt(slot))) return false;
       if (this.#length(slot) === 0) {
-        if ((this.#ints[USED] as number) >= NAMES_MAX) throw createFullError(name);
-        this.#ints[USED] = (this.#ints[USED] as number) + 1;
+        const used = this.#ints[USED] as number;
+        if (used >= NAMES_MAX && (used >= ALL_NAMES_MAX || !isReserved(name.name))) throw createFullError(name);
+        this.#ints[USED] = used + 1;
       }
       this.#write(slot, bytes, hash, pid);
       return true;

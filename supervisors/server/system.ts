@@ -9,7 +9,7 @@ import { onlyAsked } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isLargeReason } from '../../runtime/process/large-reasons.ts';
 import { shortReason } from '../../runtime/process/relations/own-reason.ts';
-import { isKeptName } from '../start/names.ts';
+import { isKeptName, type DirectRef } from '../start/names.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -226,12 +226,20 @@ export async function stopServer(
   const reason = givenReason(given);
   if (!isKeptName(server)) locate(self, server); // what is no server is refused here, not in the helper
   const mark = innerOf(self).expectReply();
-  const [helper, monitor] = self.spawnMonitor((own) => {
+  /** Of a registry that cannot tell who has the name: nobody is asked to stop then. */
+  const lookup: { failure?: unknown } = {};
+  const [helper, monitor] = self.spawnMonitor(async (own) => {
     // what the caller has sent goes first
     innerOf(own).duty = innerOf(self).sender;
     // of a process that other nodes cannot end
     if (innerOf(self).gate !== null) innerOf(own).gate = onlyAsked(innerOf(own));
-    return askToStop(own, self.pid, server, reason, timeoutMs);
+    let target: DirectRef | undefined;
+    try {
+      target = await resolveServer(own, server);
+    } catch (error) {
+      return void (lookup.failure = error);
+    }
+    return askToStop(own, self.pid, { server, target }, reason, timeoutMs);
   });
   const down = await innerOf(self).receiveReply(mark, [monitor], isDown(monitor), timeoutMs);
   if (down === null) {
@@ -241,6 +249,7 @@ export async function stopServer(
     if (asker !== undefined) scheduler.env.setTimer(ASKING_MS, () => scheduler.terminate(asker, Exit.normal), true);
     throw stopError('timeout', Exit.timeout, server, timeoutMs);
   }
+  if ('failure' in lookup) throw lookup.failure;
   if (equalTerms(down.reason, reason)) return;
   if (isLargeReason(reason) && equalTerms(down.reason, shortReason(reason))) return;
   if (isRefusal(down.reason, Exit.noproc)) throw stopError('noproc', Exit.noproc, server, timeoutMs);
@@ -253,11 +262,16 @@ function isOptions(given: unknown): boolean {
 }
 
 /** `ms` is for the reason of a failure only: it is the caller who keeps the time. */
-async function askToStop(self: Self, caller: Pid, server: ServerRef, reason: unknown, ms: number): Promise<void> {
+async function askToStop(
+  self: Self,
+  caller: Pid,
+  { server, target }: { readonly server: ServerRef; readonly target: DirectRef | undefined },
+  reason: unknown,
+  ms: number,
+): Promise<void> {
   const args = [serverTerm(server), reason, timeoutTerm(ms)];
   const fail = (failed: FailedRequest): CallError =>
     createCallError(failed, server, { module: SYS, fn: TERMINATE, args }, Infinity);
-  const target = await resolveServer(self, server);
   if (target === undefined) throw fail({ code: 'noproc', why: Exit.noproc });
   if (caller.equals(target)) throw fail({ code: 'calling_self', why: CALLING_SELF });
   const monitor = self.monitor(target);

@@ -4,6 +4,7 @@
  */
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { isReserved } from '../../runtime/process/reserved-names.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { ModuleTable, PlacedFunction } from '../../runtime/process/spawn/load-function.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -81,17 +82,6 @@ export async function startClass(
       link,
     });
   return startAndWait(self, spawn, link, options);
-}
-
-const reserved: Set<string | RegExp> = new Set();
-
-/** Names that mean something to those above this folder: no start by another node gets them. */
-export function reserveNames(names: string | RegExp): void {
-  reserved.add(names);
-}
-
-function isReserved(name: string): boolean {
-  return [...reserved].some((names) => (typeof names === 'string' ? names === name : names.test(name)));
 }
 
 /** Under which module name classes are registered for other nodes. */

@@ -3,14 +3,15 @@
  * the holder has ended.
  */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { globalKey } from '../../kv/node/global-names.ts';
 import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
-import { PaxosKV, startQuorate } from '../../kv/index.ts';
+import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { atom, Exit, isDown, tuple, type Pid } from '../../runtime/index.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
-import { GenServer, Next, Supervisor } from '../../supervisors/index.ts';
+import { NAMES_MAX } from '../../runtime/thread/shared-names.ts';
+import { GenServer, Next, startable, Supervisor } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From, InitResult } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { PlacedCounter } from '../supervisors/placed-counter.ts';
@@ -146,6 +147,7 @@ test('without a quorum a name is neither given nor looked up, and a cast is lost
       await eventually(() => node.status !== null);
       await assert.rejects(Counter.call({ global: 'x' }, 'get'), { code: 'no_quorum' });
       await assert.rejects(Counter.start(1, { name: { global: 'x' } }), { code: 'no_quorum' });
+      await assert.rejects(Counter.stop({ global: 'x' }), { code: 'no_quorum', outcome: 'not-applied' });
       Counter.cast({ global: 'x' }, 'inc');
     });
   } finally {
@@ -153,18 +155,53 @@ test('without a quorum a name is neither given nor looked up, and a cast is lost
   }
 });
 
-test('servers on worker threads and threads of their own have global names, and are called from there', async (t) => {
-  const quorate = await startQuorate({
-    name: 'threads@127.0.0.1',
+const THREADS = 'threads@127.0.0.1';
+
+/** Two nodes, of which the first has worker threads and the only seat. */
+async function startTwo(t: TestContext): Promise<readonly [Quorate, Quorate]> {
+  const epmd = { port: await freePort() };
+  const both = {
     cookie: 'global-names',
-    epmd: { port: await freePort() },
-    threads: 2,
+    epmd,
     clusterSize: 1,
+    founders: [THREADS],
     stateDir: null,
-    bootstrap: 'new',
     logger: false,
+  } as const;
+  const member = await startQuorate({
+    ...both,
+    name: THREADS,
+    threads: 2,
+    bootstrap: 'new',
+    modules: startable(Counter),
   });
-  t.after(() => quorate.stop());
+  const client = await startQuorate({ ...both, name: 'client@127.0.0.1', threads: 0, bootstrap: 'join' });
+  t.after(async () => [await client.stop(), await member.stop()]);
+  await Promise.all([member.ready(), client.ready()]);
+  return [member, client];
+}
+
+test('the name of one that has ended on another node is free at once, whichever thread there answers first', async (t) => {
+  const [, client] = await startTwo(t);
+  await client.node.run(async () => {
+    const options = { name: newName(), node: THREADS };
+    for (let i = 0; i < 20; i++) await Counter.stop(await Counter.start(i, options));
+    await Counter.start(0, options);
+    await assert.rejects(Counter.start(0, options), { code: 'already_started' });
+  });
+});
+
+test('a node that has as many names as it may stops in order', async (t) => {
+  const [member, client] = await startTwo(t);
+  await member.kv.put('key', 1);
+  const spawn = (i: number): Pid => member.node.spawn((self) => self.receive(), { name: `name ${i}` });
+  assert.throws(() => Array.from({ length: NAMES_MAX }, (_, i) => spawn(i)), { code: 'system_limit' });
+  await member.stop();
+  assert.deepEqual(await client.kv.put('key', 2, { noQuorum: 'retry' }), { ok: true, value: 1 });
+});
+
+test('servers on worker threads and threads of their own have global names, and are called from there', async (t) => {
+  const [quorate] = await startTwo(t);
   await quorate.node.run(async (self) => {
     await PaxosKV.waitForBucket(LOCK_BUCKET);
     const name = { global: 'far' };

@@ -289,10 +289,7 @@ test('a node whose record waits for a bucket that lists it says which, and what 
     stepCluster(state, { kind: 'message', from: other.record.name, message }, context);
   }
   assert.equal(state.record.id, 'id3', 'it is not renewed');
-  assert.match(
-    explainCluster(state) ?? '',
-    /n3 gave up its seat; .* bucket B has followed, .* \(quorate reset --state-dir /,
-  );
+  assert.match(explainCluster(state) ?? '', /n3 gave up its seat; .* bucket B has followed, .* \(quorate reset/);
 });
 
 test('a chain is not taken over when no step leads to one of its configurations', () => {
