@@ -8,6 +8,7 @@ import { QuorateError } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { DOWN, isDown, isExit } from '../../runtime/process/message.ts';
+import { reserveNames } from '../../runtime/process/reserved-names.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -108,6 +109,7 @@ export async function runClusterRoot(
 ): Promise<void> {
   self.trapExit(true);
   guard(self, 'the root of the store');
+  for (const { bucket } of tree.buckets) reserveNames(bucket); // on this thread too
   const { env = realEnv } = parts;
   let storage: RecordStorage | null = null;
   let supervisor: Pid;

@@ -24,6 +24,7 @@ import { setGlobalRegistry, type NameRegistry } from '../../supervisors/index.ts
 import { stateOfHolder, type HolderState } from '../../supervisors/start/holder.ts';
 import { StoreError } from '../errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
+import type { Failed, Refused } from '../operations/results.ts';
 import { guard, spawnShut } from '../server/gate.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 
@@ -70,8 +71,8 @@ export function removeGlobalNames(): void {
 
 async function holderOf(name: unknown): Promise<Pid | undefined> {
   const found = await PaxosKV.get(globalKey(name), { bucket: LOCK_BUCKET, default: undefined });
-  if (!found.ok) throw refused('find', name, found.error);
-  return isPid(found.value) ? found.value : undefined;
+  if (!found.ok && found.error !== 'not_found') throw refused('find', name, found);
+  return found.ok && isPid(found.value) ? found.value : undefined;
 }
 
 /** A holder of this node that has ended is none, although the members may not have agreed on it yet. */
@@ -85,14 +86,16 @@ function isKnownDead(pid: Pid): boolean {
   return pid.nodeAtom === own.nodeName && !own.isAlive(pid);
 }
 
-/** Rejects with a StoreError: `no_quorum`, `unknown`, `no_bucket`. */
+/** Rejects with a StoreError, by the code that a put fails with. */
 function register(name: unknown, self: Self): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const owner = self.pid;
     const keeper = spawnShut(self, async (own) => {
       guard(own, 'the keeper of a global name');
       const isOwnerDown = isDown(own.monitor(owner));
-      own.signal.addEventListener('abort', () => reject(refused('register', name, 'its keeper was ended')));
+      own.signal.addEventListener('abort', () =>
+        reject(refused('register', name, { error: 'unknown', outcome: 'unknown', message: 'its keeper was ended' })),
+      );
       try {
         if (!(await take(name, owner, own.pid))) return resolve(false);
       } catch (error) {
@@ -112,9 +115,14 @@ async function take(name: unknown, owner: Pid, keeper: Pid): Promise<boolean> {
   let deadline = 0;
   for (;;) {
     const put = await PaxosKV.put(globalKey(name), owner, { bucket: LOCK_BUCKET, pid: keeper });
-    if (!put.ok) throw refused('register', name, put.error);
+    if (!put.ok) throw refused('register', name, put);
     const holder = put.value;
-    if (!isPid(holder)) throw refused('register', name, 'something that is no pid was written to its key');
+    if (!isPid(holder))
+      throw refused('register', name, {
+        error: 'unknown',
+        outcome: 'unknown',
+        message: 'something that is no pid was written to its key',
+      });
     if (owner.equals(holder)) return true;
     if (former !== holder.key) {
       former = holder.key;
@@ -143,8 +151,7 @@ function remember(self: Self, keeping: Keeping): void {
   else all.push(keeping);
 }
 
-function refused(what: string, name: unknown, why: string): StoreError {
-  const code = why === 'no_quorum' || why === 'invalid_value' ? why : 'unknown';
-  const text = `cannot ${what} the name { global: ${describeValue(name)} }: ${why}`;
-  return new StoreError(code, code === 'unknown' ? 'unknown' : 'not-applied', text);
+function refused(what: string, name: unknown, why: Omit<Failed, 'ok'> | Refused): StoreError {
+  const text = `cannot ${what} the name { global: ${describeValue(name)} }: ${why.message}`;
+  return new StoreError(why.error, 'outcome' in why ? why.outcome : 'not-applied', text);
 }

@@ -299,7 +299,7 @@ class RunningQuorate implements Quorate {
         timer?.cancel();
         this.#events.off('status', onStatus);
         if (status !== null) return resolve(status);
-        const waits = this.status?.waits.join('; ') ?? 'the cluster service has not answered';
+        const waits = this.health().waits.join('; ') || 'the cluster service has not answered';
         reject(new QuorateError('timeout', `no quorum in time: ${waits}`));
       };
       this.#events.on('status', onStatus);

@@ -143,7 +143,8 @@ async function resume(name: string): Promise<void> {
 
 /**
  * One run more, as soon as an instance has its hands free, also while it is paused. Resolves to what became of it when
- * it has ended. While no instance has started the schedule it waits, and the log says so after ten seconds.
+ * it has ended. While no instance has started the schedule it waits; the log says so if no run is under way after
+ * ten seconds.
  *
  * ```ts
  * const { outcome, error } = await Schedule.run('report'); // 'done', or 'failed' and why

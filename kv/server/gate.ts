@@ -4,6 +4,7 @@
  * 1st, 10th, 100th ... time; a call gets an error.
  */
 import { encodeTerm } from '../../runtime/codec/terms.ts';
+import { hasCode } from '../../runtime/errors.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
@@ -19,6 +20,7 @@ import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { EXIT, GEN_CALL, GEN_CAST, SYSTEM } from '../../supervisors/atoms.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { aliasOf } from '../../supervisors/server/call.ts';
+import { StoreError } from '../errors.ts';
 import { castTo, CLUSTER } from './cast.ts';
 
 // also while they are free, as between two starts
@@ -86,10 +88,14 @@ export function runShielded<T>(at: Scheduler, fn: (self: Self) => T | Promise<T>
   return runProcess({ spawn: (run) => spawnShut(at, run) }, shielded(fn));
 }
 
-/** In the calling process; in such a helper where there is none. */
+/** In the calling process; where there is none in such a helper, which only the stop of the node ends. */
 export async function inCallerOrShielded<T>(fn: (self: Self) => Promise<T>): Promise<T> {
   const self = currentSelf();
-  return self === undefined ? runShielded(scheduler(), fn) : fn(self);
+  if (self !== undefined) return fn(self);
+  return runShielded(scheduler(), fn).catch((cause: unknown) => {
+    if (!hasCode(cause, 'exited')) throw cause;
+    throw new StoreError('stopped', 'unknown', 'this node was stopped meanwhile; it may have taken effect', { cause });
+  });
 }
 
 /**

@@ -37,11 +37,14 @@ export interface ServerCallbacks {
   handleContinue(term: unknown, state: unknown): unknown;
   terminate(reason: unknown, state: unknown): unknown;
   handOver?(state: unknown): unknown;
-  /** For the report of a failure, where one message leads to several steps: the last of them, and the state then. */
-  lastStep?(): ServerDetails | null;
   childPids?(): readonly Pid[];
   /** What people are told that runs here; default: a server of the class's name. */
-  readonly face?: Pick<ServerFace, 'name' | 'kind'>;
+  readonly face?: Face;
+}
+
+export interface Face extends Pick<ServerFace, 'name' | 'kind'> {
+  /** For the report of a failure, where one message leads to several steps: the last of them, and the state then. */
+  readonly lastStep?: () => ServerDetails | null;
 }
 
 /** No `handleContinue` is due. */
@@ -308,7 +311,7 @@ class ServerProcess implements ServerFace, SystemTarget {
    */
   async #terminate(reason: unknown, thrown?: unknown, isFromParent = false): Promise<never> {
     this.isFailing = !isFromParent && !isCleanExit(reason);
-    Object.assign(this, this.#server.lastStep?.());
+    Object.assign(this, this.#server.face?.lastStep?.());
     await this.#leave(reason);
     throw thrown ?? new ProcessExit(reason);
   }

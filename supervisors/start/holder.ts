@@ -24,13 +24,14 @@ export function stateOfHolder(at: Scheduler, holder: Pid): HolderState | Promise
   }).then(look);
 }
 
+/** Of the same thread, with a number that hardly any node comes to: the first of an Erlang node is its `init`. */
 function nobodyBeside(pid: Pid): Pid {
-  return makePid(pid.nodeAtom, pid.creation, pidThread(pid), 0);
+  return makePid(pid.nodeAtom, pid.creation, pidThread(pid), 7 * 2 ** 32);
 }
 
 /**
  * What its thread says of a process that has ended comes before what it says of one that is asked about afterwards;
- * another thread of that node may be quicker. At an Erlang node that second pid may be alive: then the time runs out.
+ * another thread of that node may be quicker.
  */
 async function askFor(self: Self, holder: Pid): Promise<HolderState> {
   const isEnd = isDown(self.monitor(holder));

@@ -56,8 +56,8 @@ export async function startClass(
   }
   const { name, thread } = options;
   const node = elsewhere(self, options);
-  // Only the node that the process will be of knows who has a name of that node.
-  if (name !== undefined && (node === null || isKeptName(name))) {
+  // Only the node that the process will be of knows who has a name of that node, or of a registry there.
+  if (name !== undefined && (node === null || (isKeptName(name) && 'global' in name))) {
     const found = holderOf(self, name);
     const holder = found instanceof Promise ? await found : found;
     // who takes the name from one that has ended waits until its registry knows

@@ -21,7 +21,7 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { replyTo } from '../server/call.ts';
 import { Next, type CallResult, type CastResult, type From, type InitResult } from '../server/gen-server-types.ts';
-import type { ServerCallbacks } from '../server/server-process.ts';
+import type { Face, ServerCallbacks } from '../server/server-process.ts';
 import { Step, type AnyEvent, type MachineAction, type TimeoutKind } from './state-machine-types.ts';
 
 /** What the engine needs of a machine. */
@@ -92,8 +92,8 @@ export class StateMachineProcess implements ServerCallbacks {
     this.#machine = machine;
   }
 
-  get face(): { name: string; kind: 'server' } {
-    return { name: this.#machine.name, kind: 'server' };
+  get face(): Face {
+    return { name: this.#machine.name, kind: 'server', lastStep: () => this.#lastStep() };
   }
 
   async init(args: unknown): Promise<InitResult<unknown>> {
@@ -140,7 +140,7 @@ export class StateMachineProcess implements ServerCallbacks {
     return this.#machine.terminate(reason, this.#state, this.#data);
   }
 
-  lastStep(): ServerDetails | null {
+  #lastStep(): ServerDetails | null {
     return this.#event === null ? null : { lastMessage: this.#event, state: this.#makePair() };
   }
 

@@ -3,6 +3,9 @@
  * the holder has ended.
  */
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { globalKey } from '../../kv/node/global-names.ts';
 import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
@@ -11,7 +14,7 @@ import { hasCode } from '../../runtime/errors.ts';
 import { atom, Exit, isDown, tuple, type Pid } from '../../runtime/index.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import { NAMES_MAX } from '../../runtime/thread/shared-names.ts';
-import { GenServer, Next, startable, Supervisor } from '../../supervisors/index.ts';
+import { GenServer, Next, Registry, startable, Supervisor } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From, InitResult } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { PlacedCounter } from '../supervisors/placed-counter.ts';
@@ -168,15 +171,17 @@ async function startTwo(t: TestContext): Promise<readonly [Quorate, Quorate]> {
     stateDir: null,
     logger: false,
   } as const;
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-names-'));
   const member = await startQuorate({
     ...both,
+    stateDir,
     name: THREADS,
     threads: 2,
     bootstrap: 'new',
     modules: startable(Counter),
   });
   const client = await startQuorate({ ...both, name: 'client@127.0.0.1', threads: 0, bootstrap: 'join' });
-  t.after(async () => [await client.stop(), await member.stop()]);
+  t.after(async () => [await client.stop(), await member.stop(), rmSync(stateDir, { recursive: true })]);
   await Promise.all([member.ready(), client.ready()]);
   return [member, client];
 }
@@ -191,11 +196,25 @@ test('the name of one that has ended on another node is free at once, whichever 
   });
 });
 
-test('a node that has as many names as it may stops in order', async (t) => {
+test('a name of a registry is looked for on the node that the server is started on', async (t) => {
   const [member, client] = await startTwo(t);
+  await member.node.run(async (self) => self.unlink(await Registry.startLink({ name: 'there', keys: 'unique' })));
+  const start = (): Promise<Pid> => Counter.start(1, { node: THREADS, name: Registry.via('there', 1) });
+  await client.node.run(start);
+  await assert.rejects(client.node.run(start), { code: 'already_started' });
+});
+
+test('a node that has as many names as it may gets its store back, and stops in order', async (t) => {
+  const [member, client] = await startTwo(t);
+  const spawn = (): Pid => member.node.spawn((self) => self.receive(), { name: `name ${count++}` });
+  const fill = (): void => assert.throws(() => Array.from({ length: NAMES_MAX }, spawn), { code: 'system_limit' });
+  fill();
+  // with the names that were the store's
+  const refilled = new Promise((resolve) => member.node.on('thread', (_, what) => what !== 'lost' && resolve(fill())));
+  member.node.killThread(member.node.systemThread);
+  await refilled;
+  await Promise.all([member.ready(), client.ready()]);
   await member.kv.put('key', 1);
-  const spawn = (i: number): Pid => member.node.spawn((self) => self.receive(), { name: `name ${i}` });
-  assert.throws(() => Array.from({ length: NAMES_MAX }, (_, i) => spawn(i)), { code: 'system_limit' });
   await member.stop();
   assert.deepEqual(await client.kv.put('key', 2, { noQuorum: 'retry' }), { ok: true, value: 1 });
 });
