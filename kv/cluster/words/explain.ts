@@ -23,6 +23,7 @@ import { counted, list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
 import { partitionsRefusal } from '../partitions.ts';
 import { keptSeats, mayHearOfCluster } from '../plan.ts';
+import { howToForget } from '../messages/hello.ts';
 import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.ts';
 import { remembered, rememberedByBucket } from '../remembered.ts';
 import { explainRequest } from '../requests.ts';
@@ -111,7 +112,7 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   if (buckets.length === 0) return `${name} is about to take a seat`;
   return (
     `${name} gave up its seat; it can take one again when bucket ${list(buckets)} has followed, which lists it as a member: ` +
-    `a quorum of nodes has to run that, or, where nobody will again, reset the record of ${name} (${state.settings.resetCommand ?? 'quorate reset'})`
+    `a quorum of nodes has to run that, or, where nobody will again, reset the record of ${name} (${howToForget(state.settings)})`
   );
 }
 
