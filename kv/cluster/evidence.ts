@@ -70,14 +70,18 @@ export function newcomers(state: ClusterState, config: Config): readonly Incarna
 /**
  * Is there somebody for the seat of a node that stops: a node without a seat in the cluster, or one that has just got
  * it there and not yet in the bucket? Then the seat changes hands in one step, while the one that stops still serves.
- * Not one that stops too, or cannot save the record by which a seat is taken.
  */
 export function hasHeir(state: ClusterState, own: Config, newest: Config): boolean {
   const isComing = ({ name, id }: Incarnation): boolean => {
     const hello = helloOf(state, name);
-    return memberNamed(newest, name) === undefined && hello?.id === id && !hello.stopping && hello.unsaved !== true;
+    return memberNamed(newest, name) === undefined && hello?.id === id && canTakeOver(hello);
   };
   return newcomers(state, own).length > 0 || own.members.some(isComing);
+}
+
+/** Not one that stops too, or cannot save the record by which a seat is taken. */
+export function canTakeOver(hello: Hello | null): boolean {
+  return hello !== null && !hello.stopping && hello.unsaved !== true;
 }
 
 /**

@@ -2,7 +2,16 @@
 import { isZero } from '../paxos/ballot.ts';
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { hasMember, hasRecord, memberNamed } from './config.ts';
-import { bucketThere, helloOf, isKept, newcomers, ownBoot, presentMembers, votingMembers } from './evidence.ts';
+import {
+  bucketThere,
+  canTakeOver,
+  helloOf,
+  isKept,
+  newcomers,
+  ownBoot,
+  presentMembers,
+  votingMembers,
+} from './evidence.ts';
 import { mergingMembers, type Merging } from './merging.ts';
 import { isGuest, type Hello } from './messages/hello.ts';
 import { bucketsThatList, chainOf, epochOf, isRetired, newestOf } from './record/record.ts';
@@ -71,8 +80,7 @@ function yetToStart(state: ClusterState, own: Config, bucket: string): readonly 
   const hasForgotten = (member: Incarnation): boolean => !isKept(state, bucket) && isIn(configs.slice(-2), member);
   const isExpected = (member: Incarnation): boolean =>
     bucketThere(state, bucket, member)?.running === false && (isNew(member) || hasForgotten(member));
-  const mayStart = ({ hello, hasRun }: Peer): boolean =>
-    hello?.stopping === false && hello.unsaved !== true && !hasRun.has(bucket);
+  const mayStart = ({ hello, hasRun }: Peer): boolean => canTakeOver(hello) && !hasRun.has(bucket);
   return own.members.flatMap((member) => (isExpected(member) && state.peers.get(member.name)) || []).filter(mayStart);
 }
 

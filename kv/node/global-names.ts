@@ -46,6 +46,12 @@ const FREED_WITHIN_MS = 5000;
 const PATIENCE_MS: Readonly<Record<HolderState, number>> = { there: 0, ended: FREED_WITHIN_MS, lost: 1000 };
 const LOOK_AGAIN_MS = 2;
 
+const NO_PID = {
+  error: 'write_once',
+  outcome: 'not-applied',
+  message: 'its key holds something that is no pid',
+} as const;
+
 interface Keeping {
   readonly name: unknown;
   readonly keeper: Pid;
@@ -70,9 +76,10 @@ export function removeGlobalNames(): void {
 }
 
 async function holderOf(name: unknown): Promise<Pid | undefined> {
-  const found = await PaxosKV.get(globalKey(name), { bucket: LOCK_BUCKET, default: undefined });
-  if (!found.ok && found.error !== 'not_found') throw refused('find', name, found);
-  return found.ok && isPid(found.value) ? found.value : undefined;
+  const found = await PaxosKV.get(globalKey(name), { bucket: LOCK_BUCKET });
+  if (found.ok) return isPid(found.value) ? found.value : undefined;
+  if (found.error === 'not_found') return undefined;
+  throw refused('find', name, found);
 }
 
 /** A holder of this node that has ended is none, although the members may not have agreed on it yet. */
@@ -117,12 +124,7 @@ async function take(name: unknown, owner: Pid, keeper: Pid): Promise<boolean> {
     const put = await PaxosKV.put(globalKey(name), owner, { bucket: LOCK_BUCKET, pid: keeper });
     if (!put.ok) throw refused('register', name, put);
     const holder = put.value;
-    if (!isPid(holder))
-      throw refused('register', name, {
-        error: 'unknown',
-        outcome: 'unknown',
-        message: 'something that is no pid was written to its key',
-      });
+    if (!isPid(holder)) throw refused('register', name, NO_PID);
     if (owner.equals(holder)) return true;
     if (former !== holder.key) {
       former = holder.key;

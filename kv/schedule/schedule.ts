@@ -19,6 +19,7 @@ import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
+import { stateOfHolder } from '../../supervisors/start/holder.ts';
 import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
@@ -184,26 +185,24 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
       `${of}: ${name} runs again when this run, which asked for it, has ended`,
     );
   const at = presentScheduler();
-  let latest = agreed;
-  const tellIfLeft = (): void => {
-    if (latest.running.length === 0) tellTrouble(at, `${of} waits: ${explainUntaken(name)}`);
-  };
-  const timer = at.env.setTimer(UNTAKEN_MS, tellIfLeft, true);
-  return endOf(name, id, options, (record) => (latest = record)).finally(() => timer.cancel());
+  const timer = at.env.setTimer(UNTAKEN_MS, () => void tellIfUntaken(at, name).catch(() => undefined), true);
+  return endOf(name, id, options).finally(() => timer.cancel());
 }
 
-async function endOf(
-  name: string,
-  id: string,
-  options: Pick<WatchOptions, 'signal'>,
-  onRecord: (record: ScheduleRecord) => unknown,
-): Promise<PastTick> {
+/** Rejects without a quorum: then that is what the run waits for, and the log says it. */
+async function tellIfUntaken(at: Scheduler, name: string): Promise<void> {
+  const record = await getRecord(recordKeyOf(name));
+  if (record === null || record.due.length + record.running.length === 0) return;
+  for (const { runner } of record.running) if ((await stateOfHolder(at, runner)) === 'there') return;
+  tellTrouble(at, `Schedule.run waits: ${explainUntaken(name)}`);
+}
+
+async function endOf(name: string, id: string, options: Pick<WatchOptions, 'signal'>): Promise<PastTick> {
   for await (const event of PaxosKV.watch({ key: recordKeyOf(name) }, { bucket: LOCK_BUCKET, ...options })) {
     if (event.kind !== 'value' && event.kind !== 'erased') continue;
     const record = event.kind === 'value' ? readRecord(event.value) : null;
     if (record === null)
       throw new StoreError('unknown', 'unknown', `schedule ${name} was removed, and what became of its run with it`);
-    onRecord(record);
     const { due, running, past, plan } = record;
     const ended = past.findLast((one) => one.id === id);
     if (ended !== undefined && !(ended.outcome === 'died' && plan.onDeath === 'again')) return pastTickOf(ended);
@@ -272,7 +271,7 @@ async function changed(
 ): Promise<ScheduleRecord> {
   assertName(of, name);
   for (const begun of [...(beginning.get(name) ?? [])]) await begun;
-  const record = await inCallerOrShielded(async (self) => {
+  const record = await inCallerOrShielded('unknown', async (self) => {
     const after = await changeRecord(self, name, (before, nowMs) => before && step(before, nowMs));
     await keepCopy(self, after); // else the instances see to it
     return after;

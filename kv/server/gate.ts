@@ -20,7 +20,7 @@ import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { EXIT, GEN_CALL, GEN_CAST, SYSTEM } from '../../supervisors/atoms.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { aliasOf } from '../../supervisors/server/call.ts';
-import { StoreError } from '../errors.ts';
+import { stopped } from '../errors.ts';
 import { castTo, CLUSTER } from './cast.ts';
 
 // also while they are free, as between two starts
@@ -88,13 +88,18 @@ export function runShielded<T>(at: Scheduler, fn: (self: Self) => T | Promise<T>
   return runProcess({ spawn: (run) => spawnShut(at, run) }, shielded(fn));
 }
 
-/** In the calling process; where there is none in such a helper, which only the stop of the node ends. */
-export async function inCallerOrShielded<T>(fn: (self: Self) => Promise<T>): Promise<T> {
+/**
+ * In the calling process; where there is none in such a helper, which only the stop of the node ends. `ifStopped` is
+ * the outcome then.
+ */
+export async function inCallerOrShielded<T>(
+  ifStopped: 'unknown' | 'not-applied',
+  fn: (self: Self) => Promise<T>,
+): Promise<T> {
   const self = currentSelf();
   if (self !== undefined) return fn(self);
-  return runShielded(scheduler(), fn).catch((cause: unknown) => {
-    if (!hasCode(cause, 'exited')) throw cause;
-    throw new StoreError('stopped', 'unknown', 'this node was stopped meanwhile; it may have taken effect', { cause });
+  return runShielded(scheduler(), fn).catch((error: unknown) => {
+    throw hasCode(error, 'exited') ? stopped('Paxtor', ifStopped) : error;
   });
 }
 

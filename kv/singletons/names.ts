@@ -163,7 +163,7 @@ export function lookup<Server>(given: NameOfServer<Server>): Promise<ServerPid<S
 export function lookup(given: ViaName): Promise<Pid | undefined>;
 export function lookup(given: ViaName): Promise<Pid | undefined> {
   const named = namedOf('Paxtor.lookup', given);
-  return inCallerOrShielded((self) => lookUp(self, named));
+  return inCallerOrShielded('not-applied', (self) => lookUp(self, named));
 }
 
 /**
@@ -183,7 +183,7 @@ export function move<Server>(given: NameOfServer<Server>): Promise<ServerPid<Ser
 export function move(given: ViaName): Promise<Pid>;
 export function move(given: ViaName): Promise<Pid> {
   const named = namedOf('Paxtor.move', given);
-  return inCallerOrShielded((self) => moveAway(self, named));
+  return inCallerOrShielded('unknown', (self) => moveAway(self, named));
 }
 
 /**

@@ -32,7 +32,7 @@ export interface RegistryOptions {
   readonly keys: 'unique' | 'duplicate';
   /**
    * Registered names that get `{register, Registry, Key, Pid, Value}` and `{unregister, Registry, Key, Pid}`; unlike in
-   * Elixir the latter also when the process has ended.
+   * Elixir the latter once for each entry, and also when the process has ended.
    */
   readonly listeners?: readonly (string | Atom)[];
 }

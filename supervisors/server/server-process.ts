@@ -6,9 +6,8 @@
  * What leaves a callback: an outcome (see `Next`); a thrown value that is no Error counts as returned, as OTP has it
  * for `throw`; an exit or error ends the server after `terminate`, which sees the state from before that callback.
  */
-import type { ServerDetails } from '../../runtime/channels.ts';
 import { isThenable } from '../../runtime/process/context.ts';
-import { traceChannel, type TraceReport } from '../../runtime/channels.ts';
+import { traceChannel, type ServerDetails, type TraceReport } from '../../runtime/channels.ts';
 import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
 import { endReasonOf, ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';

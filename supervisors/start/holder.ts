@@ -9,6 +9,9 @@ import { makePid, pidThread, type Pid } from '../../runtime/term/pid.ts';
 /** A node or thread that is that slow is there. */
 const ANSWER_MS = 1000;
 
+/** Hardly any node comes to it. Not the first: that is the `init` of an Erlang node. */
+const UNUSED_NUMBER = 7 * 2 ** 32;
+
 /** `lost`: its node cannot be reached from here, while others may reach it. */
 export type HolderState = 'there' | 'ended' | 'lost';
 
@@ -24,9 +27,9 @@ export function stateOfHolder(at: Scheduler, holder: Pid): HolderState | Promise
   }).then(look);
 }
 
-/** Of the same thread, with a number that hardly any node comes to: the first of an Erlang node is its `init`. */
+/** Of the same thread. */
 function nobodyBeside(pid: Pid): Pid {
-  return makePid(pid.nodeAtom, pid.creation, pidThread(pid), 7 * 2 ** 32);
+  return makePid(pid.nodeAtom, pid.creation, pidThread(pid), UNUSED_NUMBER);
 }
 
 /**

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { setImmediate } from 'node:timers/promises';
 import { Leader, Paxtor, Schedule, startQuorate, type StoreError } from '../../kv/index.ts';
 import { simulate, type TestCluster } from '../../kv/testing/index.ts';
+import { Exit, type Pid } from '../../runtime/index.ts';
 import { Supervisor } from '../../supervisors/index.ts';
 import { Tally, type Quirk } from '../fixtures/tally.ts';
 import { freePort } from '../kit/ports.ts';
@@ -116,24 +116,17 @@ test('under steady traffic all work that is let in gets its second lock', () =>
     assert.equal(done, begun);
   }));
 
-test('uses of names and schedules that a stop cuts short have a code and an outcome of the store', async () => {
+test('uses of names and schedules that a stop cuts short have a code and an outcome of the store', async (t) => {
   const common = { cookie: 'secret', epmd: { port: await freePort() }, stateDir: null, logger: false } as const;
   const quorate = await startQuorate({ ...common, name: 'n1@127.0.0.1', clusterSize: 1, bootstrap: 'new' });
+  t.after(() => quorate.stop());
   await quorate.ready();
-  Schedule.start('job', '@daily', () => undefined);
-  await Schedule.pause('job');
-  const seen = new Set<string>();
-  let isOver = false;
-  const keepUsing = async (use: () => Promise<unknown>): Promise<void> => {
-    for (; !isOver; await setImmediate())
-      await Promise.resolve()
-        .then(use)
-        .catch(({ code, outcome }: StoreError) => seen.add(`${code} ${outcome}`));
-  };
-  const uses = [() => Schedule.pause('job'), () => Paxtor.lookup(tally('slow')), () => Tally.whereis({ global: 'it' })];
-  const using = Promise.all(uses.map(keepUsing));
-  await quorate.stop();
-  isOver = true;
-  await using;
-  assert.ok(seen.has('stopped unknown') && !seen.has('unknown unknown'), [...seen].join());
+  const { scheduler } = quorate.node;
+  const spawn = t.mock.method(scheduler, 'spawn');
+  const uses = [Schedule.pause('job'), Paxtor.lookup(tally('slow'))];
+  spawn.mock.restore();
+  // as the stop does with a helper that is still there
+  for (const { result } of spawn.mock.calls) scheduler.spawn((self) => self.exit(result as Pid, Exit.kill));
+  const ends = await Promise.all(uses.map((use) => use.catch(({ code, outcome }: StoreError) => `${code} ${outcome}`)));
+  assert.deepEqual(ends, ['stopped unknown', 'stopped not-applied']);
 });

@@ -103,3 +103,20 @@ test('a run that no instance is there for says so, and one that takes long does 
     ]);
     cluster.crash(n1);
   }));
+
+test('a run says so when the only instance died in it, and blames no instance while the quorum is missing', async () => {
+  for (const isCutOff of [false, true])
+    await simulate({ seed: 1 }, async (cluster) => {
+      const [n1, n2] = cluster.nodes;
+      const job = await n2.run(() => Schedule.start('job', '@daily', never));
+      await cluster.advance(1000);
+      if (isCutOff) await n2.run(() => job.stop());
+      await n1.run(() => void Schedule.run('job').catch(() => undefined));
+      await cluster.advance(2000);
+      if (isCutOff) cluster.cut(n1);
+      else cluster.crash(n2);
+      await cluster.advance(30_000);
+      assert.equal(cluster.story.join().includes('Schedule.run waits: no instance'), !isCutOff);
+      cluster.crash(n1);
+    });
+});

@@ -1,7 +1,7 @@
 /** Every node may write where the store's own parts keep their records: that costs the record, and ends nothing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions } from '../../kv/index.ts';
+import { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions, type StoreError } from '../../kv/index.ts';
 import { proclaimedKeyOf } from '../../kv/leader/proclaimed.ts';
 import { LOCK_BUCKET, noticeTerm, readNotice } from '../../kv/locks/messages.ts';
 import { globalKey } from '../../kv/node/global-names.ts';
@@ -96,7 +96,7 @@ test('a schedule whose record is no term says so, and goes on when that is remov
     await goesOn();
   }));
 
-test('an election and a singleton begin without what they cannot read', () =>
+test('an election and a singleton begin without what they cannot read; a campaign fails at what cannot change', () =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
@@ -104,6 +104,8 @@ test('an election and a singleton begin without what they cannot read', () =>
       await Register.set(proclaimedKeyOf('vote'), 7, OWN);
       await using _ = await Leader.campaign('vote', 'me');
       for await (const { value } of Leader.observe('vote')) if (value === 'me') break;
+      await PaxosKV.put(proclaimedKeyOf('barred'), 7, OWN);
+      await assert.rejects(Leader.campaign('barred', 'me'), { code: 'write_once' });
       await Register.set(tuple(atom('$handed_over'), 'one'), { casts: 7 }, OWN);
       const one = Paxtor.name('one', (self) => Agent.startLink(() => 1, { self }));
       assert.ok(await Paxtor.whereis(one));
@@ -153,12 +155,12 @@ test('what is written in the place of a global name, or of the list of versions,
       await PaxosKV.put(globalKey('name'), 'nobody', OWN);
       await assert.rejects(
         Agent.start(() => 1, { name: { global: 'name' } }),
-        { message: /no pid/ },
+        ({ message, cause }: Error) => message.includes('no pid') && (cause as StoreError).outcome === 'not-applied',
       );
     });
   }));
 
-test('a singleton runs without what lies in the place of a hand-over and cannot be deleted, or decoded', () =>
+test('a singleton runs without the casts of a hand-over that cannot be deleted, and without one that is no term', () =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();

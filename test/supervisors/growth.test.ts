@@ -313,6 +313,15 @@ test('the requests of a collection are not all looked at for each answer', () =>
     assert.ok(looks < 10 * MANY, `${looks} looks`);
   }));
 
+test('requests that found no server are taken from their collection', () =>
+  assertLinearFar(10_000, (count) =>
+    node.run(async (self) => {
+      const requests = new RequestCollection<number>();
+      for (const i of upTo(count)) requests.add(GenServer.sendRequest('nobody', i, { self }), i);
+      for (const i of upTo(count)) assert.equal((await requests.next(self, 0))?.label, i);
+    }),
+  ));
+
 test('another scope says much in one message, and the same group again and again', () =>
   assertLinear(1500, (count) =>
     node.run(async (self) => {

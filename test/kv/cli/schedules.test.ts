@@ -45,3 +45,20 @@ test('names and errors are printed without the characters that a terminal obeys'
   }
   assert.ok((JSON.parse(json?.stdout ?? '') as { name: string }[]).some((lock) => lock.name === name));
 });
+
+test('a schedule that no instance runs any more is shown as overdue', async (context) => {
+  const machine = await Machine.create(context);
+  const node = machine.start(['node', '1', '--cluster-size', '1']);
+  await node.type(
+    `const job = Schedule.start('left', '@daily', () => undefined); await Schedule.resume('left'); 'runs'`,
+    /runs/,
+  );
+  assert.doesNotMatch((await machine.run(['schedules'])).stdout, /overdue/);
+  // as if that was days ago
+  const earlier = `(record) => ({ ...record, sinceMs: record.sinceMs - 2e8, decidedMs: record.decidedMs - 2e8 })`;
+  await node.type(
+    `await job.stop(); await Register.change(tuple(atom('$schedule'), 'left'), ${earlier}, { bucket: 'Paxtor' }); 'gone'`,
+    /gone/,
+  );
+  assert.match((await machine.run(['schedules'])).stdout, /overdue: no instance seems to have started schedule left/);
+});
