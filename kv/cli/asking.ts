@@ -110,6 +110,8 @@ async function findAnswering(
   node.on('unreachable', (name, reason) => {
     if (reason === 'closed' || reason === 'reset')
       trouble ??= `${name} closes the connection: if it uses TLS, set QUORATE_TLS_CERT, _KEY and _CA here too`;
+    if (reason === 'setup_timeout')
+      trouble ??= `${name} has its port and says nothing: it is paused or held up, or a firewall is in the way`;
     if (reason === 'bad_cookie') strangers.push(name);
   });
   // whoever holds the name of one that is down gets no proof that would open an Erlang node

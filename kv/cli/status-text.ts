@@ -1,6 +1,6 @@
 /** The status of a cluster as lines of text. */
 import { counted } from '../cluster/list-names.ts';
-import { isAnswered, type BucketStatus, type ClusterStatus, type ConfigStatus } from '../cluster/status.ts';
+import { isAnswered, isStuck, type BucketStatus, type ClusterStatus, type ConfigStatus } from '../cluster/status.ts';
 
 export function describeStatus(status: ClusterStatus): string[] {
   const { configuration, connected, clusterSize, buckets } = status;
@@ -17,7 +17,10 @@ export function describeStatus(status: ClusterStatus): string[] {
   }
   for (const text of status.waits) lines.push(`waits: ${text}`);
   const { sizeDiffers } = status;
-  if (status.waits.length === 0) lines.push(missing(status) ?? (sizeDiffers ? 'all is served' : 'all is well'));
+  const stuck = buckets.filter((one) => isStuck(one) && (one.notRunHere === true || status.waits.length === 0));
+  for (const { bucket } of stuck) lines.push(`bucket ${bucket} has no quorum: a node that runs it says why`);
+  if (status.waits.length + stuck.length === 0)
+    lines.push(missing(status) ?? (sizeDiffers ? 'all is served' : 'all is well'));
   if (sizeDiffers !== undefined) lines.push(sizeDiffers);
   return lines;
 }

@@ -18,9 +18,7 @@ export interface Sight {
 export function sightOf(state: ClusterState): Sight {
   const { ownBuckets: own = [] } = state.settings;
   const status = statusOf(state);
-  // also those that were stopped here: a store does not begin to work by the stop of its node
-  const buckets = status.buckets.filter(({ bucket }) => state.running.has(bucket) || state.leaving.has(bucket));
-  return { status, works: isAnswered({ ...status, buckets }) && own.every((name) => state.running.has(name)) };
+  return { status, works: isAnswered(status) && own.every((name) => state.running.has(name)) };
 }
 
 export class StatusLog {

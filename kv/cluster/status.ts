@@ -41,6 +41,8 @@ export interface BucketStatus extends ConfigStatus {
   readonly bucket: string;
   /** Nodes that will vote and do not yet: until they do, the bucket survives the loss of fewer members. */
   readonly merging: readonly Merging[];
+  /** This node does not run it: it has no part in whether this node has a quorum, and is not in `waits`. */
+  readonly notRunHere?: true;
 }
 
 export interface ClusterStatus extends ClusterCounts {
@@ -64,13 +66,15 @@ export interface ClusterStatus extends ClusterCounts {
   readonly resets: readonly { readonly epoch: number; readonly members: readonly NodeName[] }[];
 }
 
-/** Do enough members vote, in the cluster and in every bucket that anybody runs? */
+/** Do enough members vote, in the cluster and in every bucket of this node? */
 export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): boolean {
-  const isRun = ({ members, merging }: BucketStatus): boolean =>
-    merging.length > 0 || members.some(({ state }) => state === 'active' || state === 'merging');
-  const votes = ({ members, quorum }: ConfigStatus): boolean =>
-    members.filter(({ state }) => state === 'active').length >= quorum;
-  return hasQuorum && unfounded === undefined && buckets.filter(isRun).every(votes);
+  return hasQuorum && unfounded === undefined && !buckets.some((one) => one.notRunHere !== true && isStuck(one));
+}
+
+/** Somebody runs it, and too few vote. */
+export function isStuck({ members, merging, quorum }: BucketStatus): boolean {
+  const isRun = merging.length > 0 || members.some(({ state }) => state === 'active' || state === 'merging');
+  return isRun && members.filter(({ state }) => state === 'active').length < quorum;
 }
 
 /** The same object while nothing of it has changed. */
@@ -122,7 +126,10 @@ function bucketStatuses(state: ClusterState, own: Config): BucketStatus[] {
       return isGone(state, own, bucket, m) ? 'restarted' : 'missing';
     };
     const merging = mergingMembers(state, own, bucket);
-    statuses.push({ bucket, ...configStatus(newest, stateOf), merging });
+    // also one that was stopped here: a store does not begin to work by the stop of its node
+    const isHere =
+      state.running.has(bucket) || state.leaving.has(bucket) || state.settings.ownBuckets?.includes(bucket);
+    statuses.push({ bucket, ...configStatus(newest, stateOf), merging, ...(isHere ? {} : { notRunHere: true }) });
   }
   return statuses;
 }

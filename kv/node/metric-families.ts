@@ -64,7 +64,7 @@ function clusterFamilies(cluster: ClusterStatus | null): Family[] {
       members.add(all.filter((member) => member.state === state).length, { bucket, state });
   }
   return [
-    new Family('quorum', 'gauge', '1 when enough members vote, in the cluster and in every bucket').add(
+    new Family('quorum', 'gauge', '1 when enough members vote, in the cluster and in every bucket of this node').add(
       cluster !== null && isAnswered(cluster) ? 1 : 0,
     ),
     new Family('connected_members', 'gauge', 'Members that are connected, this node included').add(

@@ -194,7 +194,7 @@ function takeStatus(body: Uint8Array, dialled: string): HandshakeStep<DiallerSta
     case 'nok':
       return { state: DONE, effects: [{ kind: 'yield' }] };
     case 'not_allowed':
-      return failed('refused_by_peer', `${dialled} does not allow this node to connect`);
+      return failed('refused_by_peer', `what answers for ${dialled} does not allow this node to connect`);
     default:
       return failed('bad_handshake', `${dialled} answered with no status that we know`);
   }

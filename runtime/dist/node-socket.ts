@@ -155,7 +155,10 @@ export class NodeSocket implements ConnectionEvents {
 
   onClose(reason: CloseReason, error: QuorateError | null = null): void {
     if (this.#awaitsAck && reason !== 'timeout' && error === null) {
-      this.fail('bad_cookie', this.#error('bad_cookie', 'it does not take our proof of the cookie'));
+      this.fail(
+        'bad_cookie',
+        this.#error('bad_cookie', 'it does not take our proof of the cookie, unless it ended just then'),
+      );
     } else this.#end(reason, error);
     this.#owner.onGone(this);
   }

@@ -99,3 +99,20 @@ test('a node without TLS says that the other may have it', { skip: skipWithoutOp
     PATIENCE_MS,
   );
 });
+
+test('a node that dials itself for another does not ask for that to be started', async (t) => {
+  const port = await freePort();
+  const record = { stateDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2 } as const;
+  const quorate = await startQuorate({
+    name: N1,
+    cookie: 'one',
+    epmd: false,
+    listen: { port },
+    logger: false,
+    ...record,
+  });
+  t.after(() => quorate.stop());
+  const waits = (): string => waitsOf({ quorate, lines: [] });
+  await until(() => waits().includes(`what answers for ${N2} does not let this node in`), waits, PATIENCE_MS);
+  assert.doesNotMatch(waits(), /; start n/);
+});

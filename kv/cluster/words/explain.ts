@@ -208,11 +208,16 @@ function closedText(state: ClusterState, name: NodeName): string | null {
   return `what answers for ${name} closes the connection: if that node runs, see its log; do both use TLS, or neither?`;
 }
 
+const MISFITS: readonly string[] = ['other_version', 'missing_flags', 'bad_handshake', 'bad_frame'];
+
 function unreachableText(state: ClusterState, name: NodeName): string | null {
   const reason = state.unreachable.get(name) ?? '';
   if (reason === 'bad_cookie') return `${name} runs with another cookie: start all nodes with the same one`;
   if (reason === 'reserved_name') return `what runs as ${name} is no node of quorate: end it, or give it another name`;
   if (reason === 'bad_name') return `what answers for ${name} has another name: write hosts the same way on all nodes`;
+  if (reason === 'refused_by_peer')
+    return `what answers for ${name} does not let this node in: it may be this node itself, or have its name; see the log`;
+  if (MISFITS.includes(reason)) return `what answers for ${name} does not fit (${reason}): the log says what is wrong`;
   if (isOutOfHandles(reason)) return explainHandles(name);
   if (reason.startsWith('tls_')) return `there is no TLS connection to ${name} (${reason}): the log says what is wrong`;
   return null;
@@ -236,10 +241,10 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
     const newest = newestOf(chainOf(state.record, bucket));
     if (newest === null) {
       const q = quorumSize(own.seats);
-      const needed = counted(q, 'node of the cluster has', 'nodes of the cluster have');
-      return bucketRunners(state, own, bucket).length >= q
-        ? `bucket ${bucket} is about to be founded`
-        : `bucket ${bucket} is not founded: ${needed} to run it (a new one: see docs/deploy.md)`;
+      if (bucketRunners(state, own, bucket).length >= q) return `bucket ${bucket} is about to be founded`;
+      const members = list(own.members.map(({ name }) => name));
+      const needed = `${counted(q, 'node', 'nodes')} with a seat (${members}) ${q === 1 ? 'has' : 'have'}`;
+      return `bucket ${bucket} is not founded: ${needed} to run it (a new one: see docs/deploy.md)`;
     }
     if (resetsOf(newest) < resetsOf(own)) return `bucket ${bucket} is about to go on with what the survivors hold`;
     return (

@@ -126,3 +126,12 @@ test('a program is found by its own state folder, and by its variables', async (
   for (const { stdout, stderr } of await Promise.all(asked).finally(() => quorate.stop()))
     assert.match(stdout, /seen by app@127\.0\.0\.1/, stderr);
 });
+
+test('a node that is paused is not taken for one that has to be started', async (context) => {
+  const machine = await Machine.create(context);
+  await machine.start(['node', '2', '--no-repl']).until(/quorum:no/); // it serves the EPMD
+  const node = machine.start(['node', '1', '--no-repl']);
+  await node.until(/quorum:/);
+  node.kill('SIGSTOP');
+  assert.match((await machine.run(['status', '--name', 'n1@127.0.0.1'])).stderr, /says nothing: it is paused/);
+});

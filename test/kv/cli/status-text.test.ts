@@ -54,3 +54,26 @@ test("one of a node's buckets that too few run for its founding has no quorum; o
     await start('jobs');
     await eventually(() => says(n1, /quorum:yes/));
   }));
+
+test('a bucket without a quorum that this node does not run is named, and takes no quorum from this node', () =>
+  simulate({}, async (cluster) => {
+    for (const node of cluster.nodes)
+      await node.run(async (self) => self.unlink(await Bucket.startLink({ bucket: 'jobs' })));
+    await cluster.advance(1000);
+    for (const name of ['n2', 'n3']) {
+      cluster.crash(name);
+      await cluster.restart(name);
+    }
+    await cluster.advance(30_000);
+    const saidBy = (name: string): string => describeStatus(cluster.node(name).quorate.status as ClusterStatus).join();
+    assert.match(saidBy('n1'), /quorum:no.*waits: .*bucket jobs/);
+    assert.match(saidBy('n2'), /quorum:yes.*bucket jobs has no quorum: a node that runs it says why$/);
+  }));
+
+test('clients that alone run a bucket are told who has to', () =>
+  withInside(async (cluster) => {
+    const member = await cluster.start(1, { clusterSize: 1, join: () => [] });
+    const known = { clusterSize: 1, founders: [member.node.name], join: [member.node.name] };
+    const client = await cluster.start(2, { ...known, buckets: ['jobs'] });
+    await eventually(() => /jobs is not founded: 1 node with a seat \(n1@\S+\) has/.test(String(client.status?.waits)));
+  }));
