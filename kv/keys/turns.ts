@@ -3,6 +3,7 @@
  * all, and a load that never drains. It is for speed alone; a swap out of turn is as safe as any.
  * The callers of one `once` take turns too: there it is the lock that keeps them apart.
  */
+import { Line } from '../../runtime/fifo.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { KeyMap } from '../key-map.ts';
@@ -16,12 +17,12 @@ const SPARE_MS_MAX = 250;
 const SPARE_SHARE = 0.1;
 
 /** There is a line for as long as somebody has the turn. */
-const linesOf: WeakMap<Scheduler, Map<Key, Set<Offer>>> = new WeakMap();
+const linesOf: WeakMap<Scheduler, Map<Key, Line<Offer>>> = new WeakMap();
 
 /** The place of one operation in the line of its key. */
 export class Turn {
   readonly #at: Scheduler;
-  readonly #lines: Map<Key, Set<Offer>>;
+  readonly #lines: Map<Key, Line<Offer>>;
   readonly #name: string;
   #isHeld = false;
 
@@ -35,7 +36,7 @@ export class Turn {
   /** False when it is another's. */
   take(): boolean {
     if (!this.#lines.has(this.#name)) {
-      this.#lines.set(this.#name, new Set());
+      this.#lines.set(this.#name, new Line());
       this.#isHeld = true;
     }
     return this.#isHeld;
@@ -48,7 +49,7 @@ export class Turn {
     spareMs: number = Math.min(SPARE_MS_MAX, timeoutMs * SPARE_SHARE),
   ): Promise<boolean> {
     const { env } = this.#at;
-    const line = this.#lines.get(this.#name) as Set<Offer>;
+    const line = this.#lines.get(this.#name) as Line<Offer>;
     const latestMs = env.now() + timeoutMs - spareMs;
     return new Promise((resolve) => {
       const end = (): void => {
@@ -73,8 +74,8 @@ export class Turn {
   pass(isNeeded = true): void {
     if (!this.#isHeld) return;
     this.#isHeld = false;
-    const line = this.#lines.get(this.#name) as Set<Offer>;
-    for (const offer of line) {
+    const line = this.#lines.get(this.#name) as Line<Offer>;
+    for (let offer = line.first; offer !== undefined; offer = line.first) {
       line.delete(offer);
       if (offer(isNeeded)) return;
     }

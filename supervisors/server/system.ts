@@ -96,7 +96,8 @@ export function resume(server: ServerRef, options: SystemOptions = {}): Promise<
 
 /**
  * Puts `change(state)` in place of a live server's state and resolves to it. The server goes on meanwhile: when its
- * state has changed in between, `change` is asked again, with the new one. For servers of quorate only.
+ * state has changed in between, `change` is asked again, with the new one. It is for debugging and repairs: of n at
+ * once each is asked up to n times, so what many do belongs in a call. For servers of quorate only.
  *
  * ```ts
  * await replaceState('counter', (count: number) => count + 1);

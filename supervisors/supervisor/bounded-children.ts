@@ -29,7 +29,7 @@ export class BoundedChildren extends PidChildren implements ChildKeeper {
   async startChild(given: unknown): Promise<unknown> {
     let spec: CheckedSpec;
     try {
-      spec = checkChildSpec(given, null);
+      spec = checkChildSpec(given, this.context.flags.autoShutdown);
     } catch (error) {
       if (error instanceof ChildSpecError) return tuple2(ERROR, error.reason);
       throw error;

@@ -204,6 +204,8 @@ const makeBoundedKeeper: KeeperMaker = ({ flags: given }, createContext) => {
     if (flags.strategy !== 'oneForOne') {
       throw fieldError('strategy', flags.strategy, "'oneForOne', the only one of a dynamic supervisor");
     }
+    if (flags.autoShutdown !== 'never')
+      throw fieldError('autoShutdown', flags.autoShutdown, "'never': a Supervisor with simpleOneForOne has the others");
     if (maxChildren !== Infinity && !(Number.isInteger(maxChildren) && maxChildren >= 0)) {
       throw fieldError('maxChildren', maxChildren, 'a whole number >= 0, or Infinity');
     }

@@ -38,11 +38,6 @@ export function planExit(ended: PlannedChild, reason: unknown, autoShutdown: Aut
   return { child, shutdown: ended.significant && isEnough };
 }
 
-export function isLastSignificant<C extends PlannedChild>(children: Iterable<C>, ended: C): boolean {
-  for (const child of children) if (child !== ended && child.significant && child.active) return false;
-  return true;
-}
-
 /** The plan that ends `affected` last started first, and starts again those that are not temporary. */
 function planGroup<C extends PlannedChild>(affected: readonly C[], failed: C): RestartPlan<C> {
   return {

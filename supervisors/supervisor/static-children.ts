@@ -23,15 +23,7 @@ import {
 } from '../start/child-spec.ts';
 import type { ChildCounts, ChildKeeper, KeeperContext } from './child-keeper.ts';
 import { ChildSpecError } from '../errors.ts';
-import {
-  isLastSignificant,
-  planExit,
-  planOneForAll,
-  planOneForOne,
-  planRestForOne,
-  type PlannedChild,
-  type RestartPlan,
-} from './plan.ts';
+import { planExit, planOneForAll, planOneForOne, planRestForOne, type PlannedChild, type RestartPlan } from './plan.ts';
 import { isEndReported, isShutdownError } from './report.ts';
 import { endChild, startChildProcess } from './start-child.ts';
 import { startTerm, type StartResult } from '../start/start.ts';
@@ -74,7 +66,7 @@ export class StaticChildren implements ChildKeeper {
   readonly #children: Set<Child> = new Set();
   readonly #byKey: SteadyMap<unknown, Child> = new SteadyMap();
   readonly #byPid: Map<string, Child> = new Map();
-  /** The significant ones that may be active: an end is not followed by a look at all that have ended before. */
+  /** The significant ones that are active. */
   readonly #significant: Set<Child> = new Set();
 
   constructor(context: KeeperContext, specs: readonly CheckedSpec[]) {
@@ -97,7 +89,7 @@ export class StaticChildren implements ChildKeeper {
   async onExit(pid: Pid, reason: unknown): Promise<boolean> {
     const child = this.#byPid.get(pid.key);
     if (child === undefined) return false;
-    const plan = planExit(child, reason, this.#context.flags.autoShutdown, isLastSignificant(this.#significant, child));
+    const plan = planExit(child, reason, this.#context.flags.autoShutdown, this.#significant.size === 1);
     if (isEndReported(child.restart, reason)) this.#context.report('child_terminated', reason, child.spec.id, pid);
     this.#setPid(child, null);
     if (plan.child === 'restart') return this.#restart(child);
@@ -155,8 +147,8 @@ export class StaticChildren implements ChildKeeper {
 
   #started(child: Child, result: StartResult): void {
     child.restarting = false;
-    if (result.kind === 'ok') this.#setPid(child, result.pid);
-    else if (child.restart === 'temporary') this.#forget(child);
+    this.#setPid(child, result.kind === 'ok' ? result.pid : null);
+    if (!child.active && child.restart === 'temporary') this.#forget(child);
   }
 
   /** Ends them in that order; what is temporary is not coming back. */

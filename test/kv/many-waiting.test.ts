@@ -3,8 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ChangeQueue } from '../../kv/bucket/proposer/change-queue.ts';
 import { Paxtor, Schedule, type StoreError } from '../../kv/index.ts';
+import { Turn } from '../../kv/keys/turns.ts';
 import type { Operation } from '../../kv/paxos/operation.ts';
 import { simulate } from '../../kv/testing/index.ts';
+import { realEnv } from '../../runtime/env.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { assertLinearFar } from '../supervisors/linear.ts';
 
 test('changes of one key leave its line in linear time, and the others keep their order', () =>
@@ -15,6 +18,16 @@ test('changes of one key leave its line in linear time, and the others keep thei
     for (let i = 1; i < count; i += 2) assert.ok(queue.remove(all[i] as Operation));
     for (let i = 2; i < count; i += 2) assert.equal(queue.next('hot'), all[i]);
     assert.equal(queue.next('hot'), null);
+  }));
+
+test('so do swaps of one key get their turns', () =>
+  assertLinearFar(20_000, async (count) => {
+    const at = { env: realEnv } as Scheduler;
+    const turns = Array.from({ length: count }, () => new Turn(at, 'bucket', 'hot'));
+    const waits = turns.map((turn) => turn.take() || turn.wait(Infinity, undefined));
+    for (const turn of turns) turn.pass();
+    await Promise.all(waits);
+    assert.ok(new Turn(at, 'bucket', 'hot').take());
   }));
 
 test('a process keeps its place in the queue of a lock as long as one of its calls waits', () =>

@@ -148,6 +148,14 @@ test('options are checked at once, with the field that is wrong', () =>
     await assert.rejects(start({ maxChildren: -1 }), /invalid max children -1/);
     await assert.rejects(start({ strategy: 'oneForAll' } as never), /invalid strategy/);
     await assert.rejects(start({ extraArguments: 'a' } as unknown as DynamicSupervisorInit), /invalid extra arguments/);
+    await assert.rejects(start({ autoShutdown: 'allSignificant' } as never), /invalid auto shutdown/);
+    const significant = {
+      id: 1,
+      start: () => assert.fail('it is not started'),
+      restart: 'temporary',
+      significant: true,
+    } as const;
+    await assert.rejects(DynamicSupervisor.startChild(await start({}), significant), /bad.combination/);
     const bad = DynamicSupervisor.startChild('nobody', { id: 1, restart: 'always' } as unknown as ChildSpec);
     await assert.rejects(bad, { code: 'bad_child_spec' });
   }));

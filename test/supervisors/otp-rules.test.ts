@@ -68,6 +68,23 @@ for (const restart of ['temporary', 'transient'] as const) {
     }));
 }
 
+test('a significant child whose restart failed, and was then ignored, does not keep its supervisor', () =>
+  node.run(async (self) => {
+    self.trapExit(true);
+    const pids: Pid[] = [];
+    const wait = (own: Self): Pid => (pids[pids.length] = own.spawnLink((child) => child.receive()));
+    const starts = [wait, () => assert.fail('not now'), () => Supervisor.ignore];
+    const fading = ((own: Self) => starts.shift()?.(own)) as typeof wait;
+    const children = [fading, wait].map(
+      (start, id) => ({ id, start, restart: 'transient', significant: true }) as const,
+    );
+    const tree = await Supervisor.startLink({ autoShutdown: 'allSignificant', intensity: 5, children });
+    self.exit(pids[0] as Pid, Exit.kill);
+    while (starts.length > 0) await Supervisor.countChildren(tree);
+    self.exit(pids[1] as Pid, Exit.shutdown);
+    assert.equal((await self.receive(isExit(tree), PATIENCE)).reason, Exit.shutdown);
+  }));
+
 test('a significant dynamic child that is restarted, or told to end, takes nobody with it', () =>
   node.run(async (self) => {
     const [tree, first, second] = await startTwo('anySignificant', 'transient');

@@ -5,7 +5,6 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import type { AutoShutdown, Restart } from '../../supervisors/start/child-spec.ts';
 import {
-  isLastSignificant,
   planExit,
   planOneForAll,
   planOneForOne,
@@ -92,7 +91,8 @@ for (const [autoShutdown, before, ended, reason, shutdown] of automatic) {
     const children = parse(before);
     const child = children.find((one) => one.id === ended);
     assert.ok(child !== undefined);
-    assert.equal(planExit(child, reason, autoShutdown, isLastSignificant(children, child)).shutdown, shutdown);
+    const isLast = children.filter((one) => one.significant && one.active).length === 1;
+    assert.equal(planExit(child, reason, autoShutdown, isLast).shutdown, shutdown);
   });
 }
 
