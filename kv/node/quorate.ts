@@ -79,8 +79,9 @@ export interface Quorate {
    * Resolves when this node does all that it is there for: each of its buckets answers, `{ global }` names work, this
    * node votes if it has a seat or one is free for it, and no other member is still merging. No operation answers
    * `no_quorum` after that while the same members stay, and the next node of a rolling restart may be stopped, unless
-   * another is down or cannot write. Rejects with `timeout`, saying what is awaited, `aborted`, `stopped`, and
-   * `invalid_value`; without `timeoutMs` it waits for ever.
+   * one is down or cannot write: this one too may serve as a client while its folder is full (`status.waits` says so).
+   * Rejects with `timeout`, saying what is awaited, `aborted`, `stopped`, and `invalid_value`; without `timeoutMs` it
+   * waits for ever.
    */
   ready(options?: WaitOptions): Promise<Ready>;
   /**

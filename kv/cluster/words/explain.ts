@@ -7,6 +7,7 @@ import {
   awaitedSources,
   bucketRunners,
   bucketThere,
+  connectedHellos,
   everyStateIsGone,
   helloOf,
   isGone,
@@ -50,6 +51,8 @@ export const explainCluster: (state: ClusterState) => string | null = remembered
   const refused = [...state.peers.values()].map(({ refusal }) => refusal).filter((text) => text !== null);
   const also = refused.length === 0 ? '' : `; refused: ${refused.join('; ')}`;
   if (own === null) return explainFounding(state) + also;
+  if (state.unsaved !== null && connectedHellos(state).some(({ epoch }) => epoch > own.epoch))
+    return `who is a member has changed: ${state.record.name} learns how, and takes a seat that it was given, when it can save again${also}`;
   const connected = reachableMembers(state, own);
   if (connected.length < quorumSize(own.seats)) return explainNoQuorum(state, own, connected) + also;
   const open = state.requests.find(({ request }) => request.kind !== 'leave');
