@@ -81,6 +81,7 @@ export function createCluster(options: CoreOptions): ClusterState {
     snapshots: new Map(),
     snapshotsAskedAt: 0,
     unreachable: new Map(),
+    lookupFailure: null,
     unsaved: null,
   };
   for (const name of [...options.settings.founders, ...options.join]) knowPeer(state, name);
@@ -123,6 +124,7 @@ export function stepCluster(state: ClusterState, input: ClusterInput, context: S
       break;
     case 'discovered':
       state.join = input.names;
+      state.lookupFailure = input.failure;
       for (const name of input.names) knowPeer(state, name);
       break;
     case 'unreachable':

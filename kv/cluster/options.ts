@@ -113,7 +113,7 @@ export function isNodeName(name: unknown): name is NodeName {
 }
 
 /** Not with the quotes of a file of variables, nor with one colon: an IPv6 address has more, and no brackets. */
-function isDialable(name: unknown): boolean {
+export function isDialable(name: unknown): boolean {
   return typeof name === 'string' && parseNodeName(name) !== null && !/["']|@\[|@[^:]*:\d+$/.test(name);
 }
 

@@ -30,8 +30,8 @@ export function rememberedByBucket<T>(
 
 /** Values that a step replaces when it changes them. */
 function factsOf(state: ClusterState): readonly unknown[] {
-  const { record, join, isStopping, unreachable, unsaved } = state;
-  const facts: unknown[] = [record, join, isStopping, unreachable, unsaved, state.unannounced.size];
+  const { record, join, isStopping, unreachable, lookupFailure, unsaved } = state;
+  const facts: unknown[] = [record, join, isStopping, unreachable, lookupFailure, unsaved, state.unannounced.size];
   for (const bucket of state.leaving) facts.push(bucket);
   for (const here of state.running.values()) facts.push(here);
   for (const late of state.late.values()) facts.push(late);

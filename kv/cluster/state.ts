@@ -147,6 +147,8 @@ export interface ClusterState {
   snapshotsAskedAt: number;
   /** Why nodes could not be connected when that was last tried: codes of the runtime, such as `bad_cookie`. */
   unreachable: ReadonlyMap<NodeName, string>;
+  /** In words, when the last lookup of whom to join has failed. */
+  lookupFailure: string | null;
   /**
    * Why the record cannot be saved now, in words; null while it can. Until then this node makes no promise: no vote, no
    * boot, no step of the cluster. What a bucket's decided configurations are it still learns, as that binds it to

@@ -7,6 +7,8 @@ import { isIPv6 } from 'node:net';
 import type { Env } from '../../runtime/env.ts';
 import { BadArgumentError, stringOf } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
+import { isDialable } from '../cluster/options.ts';
 import { pause, RETRY_MS } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
@@ -58,26 +60,25 @@ export function finderOf(nodeName: string, given: Discovery, resolvers: Resolver
 export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: (why: string) => void): Promise<void> {
   guard(self, 'who looks for nodes');
   let names: readonly string[] = [];
-  let hasFailed = false;
+  let failure: string | null = null;
   while (!self.signal.aborted && self.whereis(CLUSTER) === undefined) await pause(env, RETRY_MS, self.signal);
   while (!self.signal.aborted) {
     try {
-      const found = await within(
-        find().then((all) => [...all]),
-        env,
-        ANSWER_MS,
-        self.signal,
-      );
-      if (found === null) throw new Error(`no answer within ${ANSWER_MS} ms`);
-      names = found.sort();
-      hasFailed = false;
+      const found = await within(find(), env, ANSWER_MS, self.signal);
+      if (found === null) throw new Error(`no list of names within ${ANSWER_MS} ms`);
+      const all = [...found];
+      names = all.filter(isDialable).sort();
+      if (names.length < all.length)
+        throw new Error(`join gave ${describeValue(found, 200)}, not only names like 'n1@10.0.0.1', without ports`);
+      failure = null;
     } catch (error) {
       if (self.signal.aborted) return;
-      if (!hasFailed) onFailed(stringOf(error));
-      hasFailed = true;
+      const why = `nodes cannot be looked for: ${stringOf(error)}`;
+      if (failure === null) onFailed(why);
+      failure = why;
     }
     // each time: that process may be a new one
-    castTo(self, CLUSTER, { kind: 'discovered', names });
+    castTo(self, CLUSTER, { kind: 'discovered', names, failure });
     await pause(env, AGAIN_MS, self.signal);
   }
 }

@@ -314,8 +314,7 @@ class RunningQuorate implements Quorate {
   }
 
   #look(find: Finder): void {
-    const onFailed = (why: string): void =>
-      tellListeners(this.#events, 'log', 'error', `nodes cannot be looked for: ${why}`);
+    const onFailed = (why: string): void => tellListeners(this.#events, 'log', 'error', why);
     spawnShut(this.node, (self) => keepLooking(self, this.#env ?? realEnv, find, onFailed));
   }
 

@@ -160,7 +160,7 @@ test('nodes are looked for again after a look that never ends', () =>
       self.spawn((own) => keepLooking(own, innerOf(own).scheduler.env, find, (why) => seen.push(why))),
     );
     await cluster.advance(70_000);
-    assert.match(seen.join(), /^look,.*no answer.*,look$/);
+    assert.match(seen.join(), /^look,.*no list of names.*,look$/);
   }));
 
 test('a start under a global name fails with what init threw, although the quorum has gone', () =>

@@ -146,5 +146,5 @@ test('nothing is founded while a node to join has not been heard of, for three s
   assert.equal(foundedAt({ join: ['g1'] }), 3000);
   assert.equal(foundedAt({ join: ['g1'] }, { kind: 'unreachable', reasons: new Map([['g1', 'refused']]) }), 1000);
   for (const names of [[], ['n1'], ['g1']])
-    assert.equal(foundedAt({ listensFirst: true }, { kind: 'discovered', names }), 3000);
+    assert.equal(foundedAt({ listensFirst: true }, { kind: 'discovered', names, failure: null }), 3000);
 });

@@ -37,3 +37,15 @@ test('a node that is found later joins, and a function that fails is asked again
     await until(() => second.health().ready);
     assert.ok(asked >= 2);
   }));
+
+test('a node without a cluster says that its lookup fails, or gives no names of nodes', () =>
+  withInside(async (cluster) => {
+    const lookups = [
+      [() => Promise.reject(new Error('ENOTFOUND peers')), /cannot be looked for: .*ENOTFOUND peers/],
+      [() => ['10.0.0.7:4369'], /cannot be looked for: .*join gave .*10.0.0.7:4369.* without ports/],
+    ] as const;
+    for (const [i, [join, words]] of lookups.entries()) {
+      const quorate = await cluster.start(i + 1, { bootstrap: 'join', join });
+      await until(() => words.test(quorate.health().waits.join()));
+    }
+  }));

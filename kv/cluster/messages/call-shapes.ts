@@ -58,7 +58,7 @@ export const isClusterCast: Shape = union({
   bootGivenUp: { bucket: isText, boot: isCount },
   learned: { bucket: isText, config: isConfig },
   withdraw: { token: isText },
-  discovered: { names: listOf(isName, MEMBERS_MAX) },
+  discovered: { names: listOf(isName, MEMBERS_MAX), failure: orNull(isText) },
   said: { level: isLevel, text: isText },
   trouble: { text: isText },
 });

@@ -47,7 +47,7 @@ export type ClusterCast =
   /** The request that was made with this token is not wanted any more. */
   | { readonly kind: 'withdraw'; readonly token: string }
   /** Nodes that there may be now. */
-  | { readonly kind: 'discovered'; readonly names: readonly NodeName[] }
+  | { readonly kind: 'discovered'; readonly names: readonly NodeName[]; readonly failure: string | null }
   /** For the log of this node. */
   | { readonly kind: 'said'; readonly level: 'info' | 'error'; readonly text: string }
   /** The same for what may come very often, such as a message that cannot be read: it is logged sparingly. */
