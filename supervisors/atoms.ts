@@ -13,6 +13,7 @@ export const DOWN: Atom = word('DOWN');
 export const EXIT: Atom = word('EXIT');
 export const OK: Atom = word('ok');
 export const ERROR: Atom = word('error');
+export const NOTSUP: Atom = word('notsup');
 export const IGNORE: Atom = word('ignore');
 export const TIMEOUT: Atom = word('timeout');
 export const NODEDOWN: Atom = word('nodedown');

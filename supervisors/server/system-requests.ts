@@ -4,9 +4,10 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
+import { NodeLocal } from '../../runtime/term/node-local.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple2 } from '../../runtime/term/tuple.ts';
-import { ERROR, OK } from '../atoms.ts';
+import { ERROR, NOTSUP, OK } from '../atoms.ts';
 import { replyTo } from './call.ts';
 import type { From } from './gen-server-types.ts';
 
@@ -26,8 +27,8 @@ const DATA: Atom = nameAtom('data');
 const HEADER: Atom = nameAtom('header');
 const UNKNOWN_SYSTEM_MSG: Atom = nameAtom('unknown_system_msg');
 /**
- * `{'$replace_state', Old, New}`: takes New if the state is still Old. OTP sends a function instead, which cannot come
- * here.
+ * `{'$replace_state', [Old, New]}`: takes New if the state is still Old. OTP sends a function instead, which cannot come
+ * here. The pair is a `NodeLocal`: a server trusts its own state with what it loads, starts or opens.
  */
 export const REPLACE_STATE: Atom = nameAtom('$replace_state');
 /** `{error, {'$not_sendable', Why}}` in the place of a state that holds a socket, say. */
@@ -59,7 +60,7 @@ export function answerSystem(server: SystemTarget, from: From, request: unknown)
 function answerOf(server: SystemTarget, request: unknown): unknown {
   if (request === GET_STATE) return server.state;
   if (request === GET_STATUS) return statusTerm(server);
-  if (isTagged(request, REPLACE_STATE, 3)) return replaceState(server, request[1], request[2]);
+  if (isTagged(request, REPLACE_STATE, 2)) return replaceState(server, request[1]);
   if (request === SUSPEND || request === RESUME) {
     server.isSuspended = request === SUSPEND;
     return OK;
@@ -70,7 +71,9 @@ function answerOf(server: SystemTarget, request: unknown): unknown {
   return OK;
 }
 
-function replaceState(server: SystemTarget, before: unknown, after: unknown): unknown {
+function replaceState(server: SystemTarget, sent: unknown): unknown {
+  if (!(sent instanceof NodeLocal)) return tuple2(ERROR, NOTSUP);
+  const [before, after] = sent.value as readonly unknown[];
   if (!equalTerms(server.state, before)) return tuple2(ERROR, CHANGED);
   server.state = after;
   return tuple2(OK, after);

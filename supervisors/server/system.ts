@@ -17,9 +17,10 @@ import { textOf } from '../../runtime/term/describe-value.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
+import { NodeLocal } from '../../runtime/term/node-local.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { ERROR, OK, SYSTEM } from '../atoms.ts';
+import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { ERROR, NOTSUP, OK, SYSTEM } from '../atoms.ts';
 import {
   CALLING_SELF,
   createCallError,
@@ -97,14 +98,14 @@ export function resume(server: ServerRef, options: SystemOptions = {}): Promise<
 /**
  * Puts `change(state)` in place of a live server's state and resolves to it. The server goes on meanwhile: when its
  * state has changed in between, `change` is asked again, with the new one. It is for debugging and repairs: of n at
- * once each is asked up to n times, so what many do belongs in a call. For servers of quorate only.
+ * once each is asked up to n times, so what many do belongs in a call. For servers of this node only.
  *
  * ```ts
  * await replaceState('counter', (count: number) => count + 1);
  * ```
  *
- * @throws CallError (rejects) as a call does; `timeout` when the state keeps changing; `unknown_system_msg` of a server
- * that is not ours
+ * @throws CallError (rejects) as a call does; `timeout` when the state keeps changing; `notsup` for a server on another
+ * node, `unknown_system_msg` if that is one of Erlang
  */
 export function replaceState<State = unknown>(
   server: ServerRef,
@@ -118,7 +119,13 @@ export function replaceState<State = unknown>(
       const before = await askState(self, server, options);
       // The change gets a copy, since it may write into what it is given.
       const after = change(copyTerm(before) as State);
-      const answer = await askSystem(self, server, tuple3(REPLACE_STATE, before, after), options);
+      const request = tuple2(REPLACE_STATE, new NodeLocal(copyTerm([before, after])));
+      const answer = await askSystem(self, server, request, options);
+      if (isTagged(answer, ERROR, 2) && answer[1] === NOTSUP)
+        throw new QuorateError(
+          'notsup',
+          'replaceState: only the node of a server can replace its state: call it there',
+        );
       if (isTagged(answer, OK, 2)) return answer[1] as State;
       if (!isTagged(answer, ERROR, 2) || answer[1] !== CHANGED)
         throw createUnknownError('replaceState', server, answer);

@@ -14,7 +14,7 @@ import { isForeign } from '../../runtime/term/foreign.ts';
 import { isStruct, struct } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTuple, tuple, tuple2 } from '../../runtime/term/tuple.ts';
-import { INFINITY } from '../atoms.ts';
+import { INFINITY, NOTSUP } from '../atoms.ts';
 import { ChildSpecError } from '../errors.ts';
 import type { ModuleStart } from './load.ts';
 import type { ServerName } from './names.ts';
@@ -160,7 +160,7 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
   }
   if (isForeign(fields['start'])) {
     const right = 'of this program: it came from another node, which cannot name what runs here';
-    throw specError('start', fields['start'], right, nameAtom('notsup'), id);
+    throw specError('start', fields['start'], right, NOTSUP, id);
   }
   const restart = readWord(RESTARTS, 'restart', fields, 'permanent', 'invalid_restart_type', id);
   const significant = readSignificant(fields['significant'] ?? false, restart, autoShutdown, id);

@@ -5,7 +5,7 @@
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isPid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
-import { ERROR, OK } from '../atoms.ts';
+import { ERROR, NOTSUP, OK } from '../atoms.ts';
 import type { ChildCounts, ChildKeeper, KeeperContext } from './child-keeper.ts';
 import { checkChildSpec, specTerm, type CheckedSpec, type Start } from '../start/child-spec.ts';
 import { ChildSpecError } from '../errors.ts';
@@ -13,7 +13,6 @@ import { PidChildren } from './pid-children.ts';
 import { startTerm } from '../start/start.ts';
 
 const NOT_FOUND: Atom = nameAtom('not_found');
-const NOTSUP: Atom = nameAtom('notsup');
 const MAX_CHILDREN: Atom = nameAtom('max_children');
 
 export class BoundedChildren extends PidChildren implements ChildKeeper {

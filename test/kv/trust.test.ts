@@ -66,7 +66,7 @@ function wrongTerms(self: Self, to: ProcessState): unknown[] {
     tuple(a('$gen_call'), tuple(to.pid, 1), { kind: 'status' }),
     ...system,
     tuple(a('system'), from, tuple(a('terminate'), a('gone'))),
-    tuple(a('system'), from, tuple(a('$replace_state'), null, 5)),
+    tuple(a('system'), from, tuple(a('$replace_state'), [null, 5])),
     tuple(a('EXIT'), parent, a('gone')),
     tuple(a('DOWN'), self.makeRef(), a('process'), parent, a('gone')),
     tuple(a('nodedown'), 7),

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, Exit, LocalNode, type Pid } from '../../runtime/index.ts';
-import { Application, Supervisor, Task } from '../../supervisors/index.ts';
+import { Application, getState, replaceState, Supervisor, Task } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
+import { Seen } from './seen-server.ts';
 
 const PATIENCE = { timeout: 60_000 };
 
@@ -43,3 +44,20 @@ test('the process of an Application obeys no peer', PATIENCE, async (t) => {
   });
   assert.equal((await application.stop()).exitCode, 0);
 });
+
+for (const threads of [0, 2])
+  test(`a peer reads the state of a server and cannot replace it, threads ${threads}`, PATIENCE, async (t) => {
+    const options = { cookie: 'far', epmd: { port: await freePort() } };
+    const own = await LocalNode.start({ ...options, name: 'own@127.0.0.1', threads });
+    const server = await Seen.start(undefined, { thread: threads });
+    const peer = await LocalNode.start({ ...options, name: 'peer@127.0.0.1', threads: 0 });
+    t.after(() => Promise.all([own.stop(), peer.stop()]));
+    await peer.run(async (self) => {
+      await assert.rejects(
+        replaceState(server, () => 'mine', { self }),
+        { code: 'notsup' },
+      );
+      assert.deepEqual(await getState(server, { self }), { count: 7 });
+    });
+    assert.equal(await own.run((self) => replaceState(server, () => 'own', { self })), 'own');
+  });
