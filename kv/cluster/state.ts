@@ -147,7 +147,7 @@ export interface ClusterState {
   snapshotsAskedAt: number;
   /** Why nodes could not be connected when that was last tried: codes of the runtime, such as `bad_cookie`. */
   unreachable: ReadonlyMap<NodeName, string>;
-  /** In words, when the last lookup of whom to join has failed. */
+  /** In words, when the last lookup of whom to join has failed, or found nobody. */
   lookupFailure: string | null;
   /**
    * Why the record cannot be saved now, in words; null while it can. Until then this node makes no promise: no vote, no

@@ -87,7 +87,6 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
     state.unsaved,
     own && explainUnsaved(state), // before there is a cluster, its founding says so
     explainCluster(state),
-    countCluster(state).hasQuorum ? null : state.lookupFailure,
     ...explainUnreachable(state),
     ...buckets,
   ];

@@ -77,8 +77,9 @@ export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: 
       if (failure === null) onFailed(why);
       failure = why;
     }
+    const nobody = names.every((name) => name === self.pid.node) ? 'the lookup of join finds no other node' : null;
     // each time: that process may be a new one
-    castTo(self, CLUSTER, { kind: 'discovered', names, failure });
+    castTo(self, CLUSTER, { kind: 'discovered', names, failure: failure ?? nobody });
     await pause(env, AGAIN_MS, self.signal);
   }
 }

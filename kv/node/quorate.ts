@@ -361,7 +361,8 @@ class RunningQuorate implements Quorate {
       [...buckets, ...more].map(({ bucket }) => bucket),
     );
     // a store that is away tells of no change
-    const away = this.#trouble === null ? {} : { hasQuorum: false, waits: [this.#trouble] };
+    const waits = this.#trouble === null ? explainForeign(this.node, more) : [this.#trouble];
+    const away = waits.length === 0 ? {} : { hasQuorum: false, waits };
     return { cluster: this.status && { ...this.status, ...away }, ...measured };
   }
 

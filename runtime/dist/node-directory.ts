@@ -17,6 +17,8 @@ export interface Registration {
 }
 
 export interface NodeDirectory {
+  /** Others would not have found this node when it was registered. */
+  wasOutOfReach?(): boolean;
   /**
    * Makes a node known under the part of its name before `@`.
    *

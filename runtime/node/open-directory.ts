@@ -35,7 +35,9 @@ export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, li
   const { host = LOOPBACK, port = epmdPortOf(process.env), embedded = true } = epmd;
   const directory = createEpmdDirectory({ env, transport, port, serve: embedded, host });
   let door: EpmdDoor | null = null;
+  let wasOutOfReach = false;
   return {
+    wasOutOfReach: () => wasOutOfReach,
     async register(name, nodePort, hidden) {
       const registration = await directory.register(name, nodePort, hidden);
       if (embedded && listenHost !== host) {
@@ -44,7 +46,8 @@ export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, li
         );
         await door.open();
       }
-      void reportUnreachable({ name, listenHost, port: nodePort, epmdPort: port }, directory);
+      const listening = { name, listenHost, port: nodePort, epmdPort: port };
+      void reportUnreachable(listening, directory).then((found) => (wasOutOfReach = found));
       return registration;
     },
     lookup: (node) => directory.lookup(node),

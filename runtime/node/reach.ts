@@ -52,27 +52,24 @@ interface ListeningNode {
   readonly epmdPort: number;
 }
 
-/** Says so when others will not find the node under its name. */
+/** Says so, and resolves to true, when others will not find the node under its name. */
 export async function reportUnreachable(
   { name, listenHost, port, epmdPort }: ListeningNode,
   directory: NodeDirectory,
-): Promise<void> {
+): Promise<boolean> {
   const host = hostOf(name);
-  if (isLoopback(host)) return;
-  const say = (why: string): void =>
-    distChannel.publish({
-      node: name,
-      peer: name,
-      code: 'out_of_reach',
-      message: `other hosts cannot reach ${name}: ${why}`,
-    });
+  if (isLoopback(host)) return false;
+  const say = (why: string): true => {
+    const message = `other hosts cannot reach ${name}: ${why}`;
+    distChannel.publish({ node: name, peer: name, code: 'out_of_reach', message });
+    return true;
+  };
   if (isLoopback(listenHost)) return say(`it listens on ${listenHost} only; give listen: { host: '0.0.0.0' }`);
   const found = await directory.lookup(nameAtom(name));
-  if (typeof found === 'string' || found.port !== port) {
-    say(
-      `the EPMD at ${host}:${epmdPort} does not know it; see whether that is an address of this machine, and what answers there`,
-    );
-  }
+  if (typeof found !== 'string' && found.port === port) return false;
+  return say(
+    `the EPMD at ${host}:${epmdPort} does not know it; see whether that is an address of this machine, and what answers there`,
+  );
 }
 
 function hostOf(name: string): string {

@@ -23,6 +23,7 @@ import type { NetworkOptions, NodeControl } from '../thread/control.ts';
 import type { Network } from '../thread/network.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
 import { createTlsTransport } from '../transport/tls.ts';
+import type { Unreachable } from '../process/outside.ts';
 import type { Transport } from '../transport/transport.ts';
 import { startNetKernel } from './net-kernel.ts';
 
@@ -92,7 +93,9 @@ export async function startNetwork(
     await directory.close();
     throw error;
   });
-  thread.network = createNetwork(dist, reserved, events);
+  thread.network = createNetwork(dist, reserved, events, () =>
+    directory.wasOutOfReach?.() ? [[name, 'out_of_reach']] : [],
+  );
   startNetKernel(scheduler);
   return {
     port: dist.port,
@@ -110,7 +113,13 @@ export async function startNetwork(
  */
 type Reserved = Map<Atom, string | null>;
 
-function createNetwork(dist: Distribution, reserved: Reserved, events: NetworkEvents): Network {
+/** `ofItself`: the same of this node. */
+function createNetwork(
+  dist: Distribution,
+  reserved: Reserved,
+  events: NetworkEvents,
+  ofItself: () => Unreachable,
+): Network {
   return {
     send: (node, signal) => dist.send(node, signal),
     sendEncoded: (node, control, payload) => dist.sendEncoded(node, control, payload),
@@ -130,7 +139,8 @@ function createNetwork(dist: Distribution, reserved: Reserved, events: NetworkEv
       if (!isSame) events.reserved(names.map(({ name }) => name));
       for (const node of reserved.keys()) if (!names.includes(node)) reserved.delete(node);
       for (const node of names) if (!reserved.has(node)) reserved.set(node, null);
-      return [...reserved].flatMap(([node, reason]) => (reason === null ? [] : [[node.name, reason] as const]));
+      const others = [...reserved].flatMap(([node, reason]) => (reason === null ? [] : [[node.name, reason] as const]));
+      return [...others, ...ofItself()];
     },
   };
 }

@@ -27,8 +27,8 @@ const DATA: Atom = nameAtom('data');
 const HEADER: Atom = nameAtom('header');
 const UNKNOWN_SYSTEM_MSG: Atom = nameAtom('unknown_system_msg');
 /**
- * `{'$replace_state', [Old, New]}`: takes New if the state is still Old. OTP sends a function instead, which cannot come
- * here. The pair is a `NodeLocal`: a server trusts its own state with what it loads, starts or opens.
+ * `{'$replace_state', [Old, New]}`: takes New if the state is still Old. OTP sends a function instead, which cannot
+ * come here. The pair is a `NodeLocal`: a server trusts its own state with what it loads, starts or opens.
  */
 export const REPLACE_STATE: Atom = nameAtom('$replace_state');
 /** `{error, {'$not_sendable', Why}}` in the place of a state that holds a socket, say. */

@@ -24,7 +24,7 @@ test('so do swaps of one key get their turns', () =>
   assertLinearFar(20_000, async (count) => {
     const at = { env: realEnv } as Scheduler;
     const turns = Array.from({ length: count }, () => new Turn(at, 'bucket', 'hot'));
-    const waits = turns.map((turn) => turn.take() || turn.wait(Infinity, undefined));
+    const waits = turns.map(async (turn) => turn.take() || turn.wait(Infinity, undefined));
     for (const turn of turns) turn.pass();
     await Promise.all(waits);
     assert.ok(new Turn(at, 'bucket', 'hot').take());

@@ -214,6 +214,7 @@ test('a node of a cluster has such a bucket beside its own, and all its threads 
   const quorate = await startCluster(t, { threads: 2, buckets: [{ bucket, storage: redis(clients) }, 'Own'] });
   await quorate.ready();
   assert.equal(quorate.health().ready, true);
+  assert.match(await quorate.metricsText(), /^quorate_quorum 1$/m);
   await PaxosKV.put('key', 'here', { bucket: 'Own' });
   const isPut = await quorate.node.run(async (self) => {
     const module = new URL('./kit/busy-holder.js', import.meta.url).href;
@@ -232,6 +233,7 @@ test('a node of a cluster has such a bucket beside its own, and all its threads 
   await servers[2]?.kill();
   await until(() => /bucket Foreign waits for .*server 3: /.test(log));
   assert.equal(quorate.health().ready, false);
+  assert.match(await quorate.metricsText(), /^quorate_quorum 0$/m);
   assert.match(quorate.health().waits.join(), /bucket Foreign: too few of its Redis servers.*server 3: /);
   await assert.rejects(quorate.ready({ timeoutMs: 100 }), /bucket Foreign was not up in time: .*2 of 3 cannot be used/);
   assert.equal((await PaxosKV.put('other', 1, { bucket: 'Own' })).ok, true);

@@ -265,6 +265,8 @@ test('a node that others cannot reach says so, and why', { skip }, async (t) => 
     /warn out_of_reach: other hosts cannot reach n1@.*: it listens on 127\.0\.0\.1 only; give listen/,
     PATIENCE_MS,
   );
+  const member = ['node', '1', '--name', `m1@${hosts.address(1)}`, '--listen', '127.0.0.1', '--no-repl'];
+  await hosts.start(1, COMMAND, ...member).printed(/start m2@.*; other hosts could not reach m1@/, PATIENCE_MS);
   const elsewhere = hosts.start(1, ...EVAL, ONE_NODE, foreign);
   await elsewhere.printed(/cannot listen on 10\.77\.9\.9:0: this machine has no such address; listen on/, PATIENCE_MS);
   const behind = hosts.start(1, ...EVAL, ONE_NODE, foreign, '0.0.0.0');

@@ -50,11 +50,11 @@ export const explainCluster: (state: ClusterState) => string | null = remembered
   const own = newestOf(state.record.system);
   const refused = [...state.peers.values()].map(({ refusal }) => refusal).filter((text) => text !== null);
   const also = refused.length === 0 ? '' : `; refused: ${refused.join('; ')}`;
-  if (own === null) return explainFounding(state) + also;
+  if (own === null) return explainFounding(state) + aloneText(state) + also;
   if (state.unsaved !== null && connectedHellos(state).some(({ epoch }) => epoch > own.epoch))
     return `who is a member has changed: ${state.record.name} learns how, and takes a seat that it was given, when it can save again${also}`;
   const connected = reachableMembers(state, own);
-  if (connected.length < quorumSize(own.seats)) return explainNoQuorum(state, own, connected) + also;
+  if (connected.length < quorumSize(own.seats)) return explainNoQuorum(state, own, connected) + aloneText(state) + also;
   const open = state.requests.find(({ request }) => request.kind !== 'leave');
   const waits = open === undefined ? explainSeat(state, own) : explainRequest(state, open.request);
   return [waits, ...refused].filter((text) => text !== null).join('; ') || null;
@@ -144,6 +144,7 @@ function explainFounding(state: ClusterState): string {
       return `${name} waits for a cluster that it fits`;
     if (there.length > 0)
       return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet${foundersText(state)}`;
+    if (joined.length === 0 && state.lookupFailure !== null) return `${name} waits for a node of the cluster`;
     const hint =
       joined.length > 0 || founders.includes(name)
         ? ''
@@ -203,6 +204,15 @@ export function explainUnreachable(state: ClusterState): readonly string[] {
   return away
     .map(({ name }) => unreachableText(state, name) ?? closedText(state, name))
     .filter((text) => text !== null);
+}
+
+/** Why a node without a quorum may find none of the others, or they not it, although they run. */
+function aloneText({ lookupFailure, unreachable, record }: ClusterState): string {
+  const unfound = `; other hosts could not reach ${record.name} when it started: its log says why (out_of_reach)`;
+  return (
+    (lookupFailure === null ? '' : `; ${lookupFailure}`) +
+    (unreachable.get(record.name) === 'out_of_reach' ? unfound : '')
+  );
 }
 
 /** That may as well be a proxy before a node that does not run. */
