@@ -24,6 +24,7 @@ import {
   awayMembers,
   bucketRunners,
   bucketThere,
+  canTakeOver,
   everyStateIsGone,
   hasHeir,
   helloOf,
@@ -103,10 +104,13 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
   }
   const begun = begunPlan(state, bucket, turn);
   const wish = wishes(state, own, bucket, newest).find(({ step }) => isOfferable(state, bucket, newest, step));
+  const planOf = ({ afterMs, ...rest }: Wish): Plan => ({
+    ...rest,
+    chain: bucket,
+    delayMs: afterMs === 0 ? 0 : afterMs + turn,
+  });
   return soonerOf(
-    wish === undefined
-      ? null
-      : { chain: bucket, step: wish.step, delayMs: wish.afterMs === 0 ? 0 : wish.afterMs + turn },
+    wish === undefined ? null : planOf(wish),
     begun !== null && isOfferable(state, bucket, newest, begun.step) ? begun : null,
   );
 }
@@ -154,6 +158,7 @@ interface Wish {
   readonly step: ConfigStep;
   /** 0: this node's own affair, at once. */
   readonly afterMs: number;
+  readonly awaitsHeir?: true;
 }
 
 function wishes(state: ClusterState, own: Config, bucket: string, newest: Config): readonly Wish[] {
@@ -216,6 +221,12 @@ export function seatToGiveUp(state: ClusterState, own: Config, bucket: string, n
   return staying >= nextConfig(newest, { kind: 'vacate', name: lost.name }).mergeSize ? lost.name : null;
 }
 
+/** Has a node of that name, with a new folder, got its seat in the cluster? Then that is its heir in the bucket. */
+function hasNamesake(state: ClusterState, own: Config, newest: Config, name: NodeName): boolean {
+  const seated = memberNamed(own, name);
+  return seated !== undefined && !hasRecord(newest, seated) && canTakeOver(helloOf(state, name));
+}
+
 /** What any member may propose: the bucket follows the cluster, and gives up seats of those that do not need them. */
 function commonWishes(state: ClusterState, own: Config, bucket: string, newest: Config): readonly Wish[] {
   const wished: Wish[] = [];
@@ -225,7 +236,10 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
     for (const name of names) wished.push({ step: { kind: 'shrink', name }, afterMs: TURN_MS });
   }
   if (newest.seats < own.seats) wished.push({ step: { kind: 'grow', member: null }, afterMs: TURN_MS });
-  const vacateMs = (): number => (hasHeir(state, own, newest) ? HEIR_MS : OTHERS_MS);
+  const soon = (name: NodeName): Omit<Wish, 'step'> =>
+    hasHeir(state, own, newest) || hasNamesake(state, own, newest, name)
+      ? { afterMs: HEIR_MS, awaitsHeir: true }
+      : { afterMs: OTHERS_MS };
   for (const name of departed) {
     if (awaitsJoiner(state, own, bucket, newest, name)) continue;
     // what it holds may be needed by those that are away, when they come back
@@ -234,7 +248,7 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
     // one that is away itself may be back in a moment: that counts where those who stay are too few without it
     const isShort = newest.members.length - 1 - others.length < newest.mergeSize;
     const isNeeded = others.length > 0 && (others.length === away.length || isShort);
-    wished.push({ step: { kind: 'vacate', name }, afterMs: isNeeded ? BACK_SOON_MS : vacateMs() });
+    wished.push({ step: { kind: 'vacate', name }, ...(isNeeded ? { afterMs: BACK_SOON_MS } : soon(name)) });
   }
   const keepsSeats = isKept(state, bucket);
   for (const member of newest.members) {
@@ -247,7 +261,7 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
       continue;
     }
     if (there.leaving && !keepsSeats && helloOf(state, member.name)?.stopping !== true)
-      wished.push({ step, afterMs: vacateMs() });
+      wished.push({ step, ...soon(member.name) });
     else if (!there.running && there.boot > member.boot) wished.push({ step, afterMs: BACK_SOON_MS });
   }
   return wished;

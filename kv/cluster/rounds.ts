@@ -45,7 +45,8 @@ function decidedRound(state: ClusterState): Round | undefined {
 
 function dropPointless(state: ClusterState, plans: readonly Plan[], context: StepContext): void {
   for (const [chain, pending] of state.pending) {
-    if (!plans.some((plan) => plan.chain === chain && plan.step.kind === pending.plan.step.kind))
+    const plan = plans.find((one) => one.chain === chain);
+    if (plan?.step.kind !== pending.plan.step.kind || plan.awaitsHeir !== pending.plan.awaitsHeir)
       state.pending.delete(chain);
   }
   for (const round of [...state.rounds.values()]) {

@@ -38,6 +38,8 @@ export interface Plan {
   readonly step: ConfigStep | { readonly kind: 'found'; readonly members: readonly Incarnation[] };
   /** How long the plan has to stand first: others may have more reason, or an earlier turn. */
   readonly delayMs: number;
+  /** It stands so that an heir can act first: how long it stood before for another reason does not count. */
+  readonly awaitsHeir?: boolean;
 }
 
 /** What an operator, or a part of this node, asked for. */

@@ -10,7 +10,9 @@ import type { Style } from './results.ts';
 import { asOperation, pause, presentScheduler, RETRY_MS, runRequest } from './run-request.ts';
 import { within } from './within.ts';
 
+/** Each further probe gets twice as long: over a slow link none would be answered. */
 const PROBE_MS = 500;
+const PROBE_MS_MAX = 4000;
 /** So long the thread of the bucket has to say what it waits for, however short the time is. */
 const ANSWER_MS = 1000;
 const FIRST_PAUSE_MS = 2;
@@ -34,11 +36,15 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
   const at = presentScheduler();
   const { env } = at;
   const deadline = env.now() + timeoutMs;
+  let patienceMs = PROBE_MS;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(RETRY_MS, 1.5 * pauseMs)) {
     if (signal?.aborted === true) throw aborted('not-applied');
     const state = await within(readiness(at, name), env, Math.max(ANSWER_MS, deadline - env.now()), signal);
-    const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(PROBE_MS, deadline - env.now());
-    if (state?.isReady === true && (await isAnswered(name, state.partitions, probeMs, signal))) return;
+    const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(patienceMs, deadline - env.now());
+    if (state?.isReady === true) {
+      if (await isAnswered(name, state.partitions, probeMs, signal)) return;
+      patienceMs = Math.min(PROBE_MS_MAX, 2 * patienceMs);
+    }
     if (env.now() >= deadline) {
       const silent = isBucketHere(at, name)
         ? 'it is being restarted here, or its thread stands still'
