@@ -35,11 +35,11 @@ export class Groups {
     });
   }
 
-  /** Takes a process out of all; gives its groups, each as often as it was in. */
-  removePid(pid: Pid): unknown[] {
+  /** Takes a process out of all; gives what it was in, each as often as it had joined. */
+  removePid(pid: Pid): Membership[] {
     const left = [...this.#table.of(pid)];
     for (const membership of left) this.#table.delete(membership);
-    return left.map(({ group }) => group);
+    return left;
   }
 
   has(pid: Pid): boolean {

@@ -157,9 +157,11 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #onLocalEnd(pid: Pid): void {
     this.#monitors.delete(pid.key);
-    const groups = this.#local.removePid(pid);
-    if (groups.length === 0) return;
-    for (const group of groups) this.#removed(group, [pid]);
+    const left = this.#local.removePid(pid);
+    if (left.length === 0) return;
+    this.#all.removePid(pid);
+    for (const { group, id } of left) this.#tell(LEAVE, group, [pid], id);
+    const groups = left.map(({ group }) => group);
     this.#broadcast(tuple(LEAVE, this.self.pid, pid, groups));
   }
 
@@ -208,10 +210,12 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     const leaving = new Groups();
     for (const group of groups) leaving.add(group, pids);
     for (const { group, pids: all } of leaving.entries()) {
+      const id = canonicalId(group);
       const left = peer.groups.remove(group, all);
       this.#all.remove(group, left);
       // once for each time that the group was named
-      for (let at = 0; at < left.length; at += pids.length) this.#tell(LEAVE, group, left.slice(at, at + pids.length));
+      for (let at = 0; at < left.length; at += pids.length)
+        this.#tell(LEAVE, group, left.slice(at, at + pids.length), id);
     }
   }
 
@@ -250,9 +254,9 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     this.#tell(LEAVE, group, pids);
   }
 
-  #tell(what: Atom, group: unknown, pids: readonly Pid[]): void {
+  #tell(what: Atom, group: unknown, pids: readonly Pid[], ofGroup: string = canonicalId(group)): void {
     if (pids.length === 0) return;
-    for (const id of [ALL_GROUPS, canonicalId(group)]) {
+    for (const id of [ALL_GROUPS, ofGroup]) {
       for (const { ref, pid } of this.#watchers.under(id)) this.self.send(pid, tuple(ref, what, group, [...pids]));
     }
   }

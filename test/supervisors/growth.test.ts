@@ -10,7 +10,7 @@ import { atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
-import { isExit } from '../../runtime/process/message.ts';
+import { isDown, isExit } from '../../runtime/process/message.ts';
 import type { ProcessState } from '../../runtime/process/process-state.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
@@ -319,6 +319,23 @@ test('requests that found no server are taken from their collection', () =>
       const requests = new RequestCollection<number>();
       for (const i of upTo(count)) requests.add(GenServer.sendRequest('nobody', i, { self }), i);
       for (const i of upTo(count)) assert.equal((await requests.next(self, 0))?.label, i);
+    }),
+  ));
+
+test('a process ends that has joined one group often, and its name is long', () =>
+  assertLinearFar(500, (count) =>
+    node.run(async (self) => {
+      const scope = await Pg.startLink();
+      const [pid] = waiting(self, 1) as [Pid];
+      const group = 'g'.repeat(40 * count);
+      await Pg.join(
+        group,
+        upTo(count).map(() => pid),
+      );
+      self.exit(pid, Exit.kill);
+      await self.receive(isDown(self.monitor(pid)));
+      assert.deepEqual(await Pg.getMembers(group), []);
+      await GenServer.stop(scope);
     }),
   ));
 
