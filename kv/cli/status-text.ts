@@ -1,6 +1,12 @@
 /** The status of a cluster as lines of text. */
 import { counted } from '../cluster/list-names.ts';
-import { isAnswered, isStuck, type BucketStatus, type ClusterStatus, type ConfigStatus } from '../cluster/status.ts';
+import {
+  explainStuck,
+  isAnswered,
+  type BucketStatus,
+  type ClusterStatus,
+  type ConfigStatus,
+} from '../cluster/status.ts';
 
 export function describeStatus(status: ClusterStatus): string[] {
   const { configuration, connected, clusterSize, buckets } = status;
@@ -17,8 +23,8 @@ export function describeStatus(status: ClusterStatus): string[] {
   }
   for (const text of status.waits) lines.push(`waits: ${text}`);
   const { sizeDiffers } = status;
-  const stuck = buckets.filter((one) => isStuck(one) && (one.notRunHere === true || status.waits.length === 0));
-  for (const { bucket } of stuck) lines.push(`bucket ${bucket} has no quorum: a node that runs it says why`);
+  const stuck = explainStuck(status);
+  lines.push(...stuck);
   if (status.waits.length + stuck.length === 0)
     lines.push(missing(status) ?? (sizeDiffers ? 'all is served' : 'all is well'));
   if (sizeDiffers !== undefined) lines.push(sizeDiffers);

@@ -45,8 +45,7 @@ function decidedRound(state: ClusterState): Round | undefined {
 
 function dropPointless(state: ClusterState, plans: readonly Plan[], context: StepContext): void {
   for (const [chain, pending] of state.pending) {
-    const plan = plans.find((one) => one.chain === chain);
-    if (plan?.step.kind !== pending.plan.step.kind || plan.awaitsHeir !== pending.plan.awaitsHeir)
+    if (!plans.some((plan) => plan.chain === chain && plan.step.kind === pending.plan.step.kind))
       state.pending.delete(chain);
   }
   for (const round of [...state.rounds.values()]) {
@@ -87,7 +86,8 @@ export function dropRound(state: ClusterState, round: Round): void {
 function startWhenDue(state: ClusterState, plan: Plan, context: StepContext, effects: ClusterEffect[]): void {
   const pending = pendingFor(state, plan, context);
   const epoch = epochOf(chainOf(state.record, plan.chain));
-  const dueAt = Math.max(pending.since + plan.delayMs, pending.failedIn === epoch ? pending.retryAt : 0);
+  const since = plan.awaitsHeir === true ? (pending.heirSince ??= context.now) : pending.since;
+  const dueAt = Math.max(since + plan.delayMs, pending.failedIn === epoch ? pending.retryAt : 0);
   if (state.rounds.has(plan.chain) || context.now < dueAt) return;
   const { voters, quorum } = electorate(state, plan);
   if (voters.length < quorum) return;

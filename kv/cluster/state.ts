@@ -93,6 +93,8 @@ export interface Round {
 export interface Pending {
   readonly plan: Plan;
   readonly since: number;
+  /** When it first awaited an heir: one that comes and goes does not put it off for ever. */
+  heirSince?: number;
   /** Not before this, after a failed attempt, as long as the chain stands at that epoch. */
   retryAt: number;
   failedIn: number | null;

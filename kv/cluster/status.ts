@@ -71,8 +71,14 @@ export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): bo
   return hasQuorum && unfounded === undefined && !buckets.some((one) => one.notRunHere !== true && isStuck(one));
 }
 
+/** Of buckets without a quorum about which `waits` is silent, as they do not run on this node. */
+export function explainStuck({ buckets, waits }: ClusterStatus): string[] {
+  const untold = buckets.filter((one) => isStuck(one) && (one.notRunHere === true || waits.length === 0));
+  return untold.map(({ bucket }) => `bucket ${bucket} has no quorum: a node that runs it says why`);
+}
+
 /** Somebody runs it, and too few vote. */
-export function isStuck({ members, merging, quorum }: BucketStatus): boolean {
+function isStuck({ members, merging, quorum }: BucketStatus): boolean {
   const isRun = merging.length > 0 || members.some(({ state }) => state === 'active' || state === 'merging');
   return isRun && members.filter(({ state }) => state === 'active').length < quorum;
 }

@@ -361,8 +361,9 @@ class RunningQuorate implements Quorate {
       [...buckets, ...more].map(({ bucket }) => bucket),
     );
     // a store that is away tells of no change
-    const waits = this.#trouble === null ? explainForeign(this.node, more) : [this.#trouble];
-    const away = waits.length === 0 ? {} : { hasQuorum: false, waits };
+    const foreign = explainForeign(this.node, more);
+    const waits = this.#trouble === null ? [...(this.status?.waits ?? []), ...foreign] : [this.#trouble];
+    const away = this.#trouble === null && foreign.length === 0 ? {} : { hasQuorum: false, waits };
     return { cluster: this.status && { ...this.status, ...away }, ...measured };
   }
 

@@ -1,7 +1,7 @@
 /** What a node says of itself to the observer page, from what it counts anyway. */
 import type { ThreadStats } from '../../runtime/index.ts';
 import type { PartitionMetrics } from '../bucket/proposer/proposer-server.ts';
-import { isAnswered, type ClusterStatus } from '../cluster/status.ts';
+import { explainStuck, isAnswered, type ClusterStatus } from '../cluster/status.ts';
 import type { BucketFigures, Happening, NodeFigures, OperationFigures, PeerFigures, StoreStatus } from './answers.ts';
 
 /** What `quorate.metrics` gives. */
@@ -61,6 +61,7 @@ function operationFigures(kind: OperationFigures['kind'], parts: readonly Partit
 }
 
 export function storeStatus(status: ClusterStatus): StoreStatus {
-  const { cluster, connected, clusterSize, waits, configuration, clients, buckets } = status;
+  const { cluster, connected, clusterSize, configuration, clients, buckets } = status;
+  const waits = [...status.waits, ...explainStuck(status)];
   return { cluster, hasQuorum: isAnswered(status), connected, clusterSize, waits, configuration, clients, buckets };
 }

@@ -17,7 +17,7 @@ import { keepsLocks } from '../locks/lock-client.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
-import { presentScheduler } from '../operations/run-request.ts';
+import { pause as pauseFor, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
 import { stateOfHolder } from '../../supervisors/start/holder.ts';
 import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
@@ -144,8 +144,8 @@ async function resume(name: string): Promise<void> {
 
 /**
  * One run more, as soon as an instance has its hands free, also while it is paused. Resolves to what became of it when
- * it has ended. While no instance has started the schedule it waits; the log says so if no run is under way after
- * ten seconds.
+ * it has ended. While no instance has started the schedule it waits; the log says so when no run has been under way
+ * for up to ten seconds.
  *
  * ```ts
  * const { outcome, error } = await Schedule.run('report'); // 'done', or 'failed' and why
@@ -184,17 +184,26 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
       'unknown',
       `${of}: ${name} runs again when this run, which asked for it, has ended`,
     );
-  const at = presentScheduler();
-  const timer = at.env.setTimer(UNTAKEN_MS, () => void tellIfUntaken(at, name).catch(() => undefined), true);
-  return endOf(name, id, options).finally(() => timer.cancel());
+  const over = new AbortController();
+  void tellIfUntaken(presentScheduler(), name, over.signal);
+  return endOf(name, id, options).finally(() => over.abort());
 }
 
-/** Rejects without a quorum: then that is what the run waits for, and the log says it. */
-async function tellIfUntaken(at: Scheduler, name: string): Promise<void> {
-  const record = await getRecord(recordKeyOf(name));
-  if (record === null || record.due.length + record.running.length === 0) return;
-  for (const { runner } of record.running) if ((await stateOfHolder(at, runner)) === 'there') return;
+/** At the second look in a row: after the death of one instance it takes a moment until another goes on. */
+async function tellIfUntaken(at: Scheduler, name: string, signal: AbortSignal): Promise<void> {
+  for (let looks = 0; looks < 2;) {
+    await pauseFor(at.env, UNTAKEN_MS / 2, signal);
+    if (signal.aborted) return;
+    // without a quorum that is what the run waits for, and the log says it
+    looks = (await isUntaken(at, name).catch(() => false)) ? looks + 1 : 0;
+  }
   tellTrouble(at, `Schedule.run waits: ${explainUntaken(name)}`);
+}
+
+async function isUntaken(at: Scheduler, name: string): Promise<boolean> {
+  const { due = [], running = [] } = (await getRecord(recordKeyOf(name))) ?? {};
+  for (const { runner } of running) if ((await stateOfHolder(at, runner)) === 'there') return false;
+  return due.length + running.length > 0;
 }
 
 async function endOf(name: string, id: string, options: Pick<WatchOptions, 'signal'>): Promise<PastTick> {

@@ -1,7 +1,7 @@
 /** Nodes that are given a seat, and are slow to take it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, createMemoryStorage } from '../../kv/index.ts';
+import { Bucket, Cluster, createMemoryStorage } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { eventually, settled, withInside } from './kit/cluster-inside.ts';
 import { World } from './kit/cluster-world.ts';
@@ -49,6 +49,22 @@ test('so does one of the same name with a new folder, whose bucket starts two se
   world.run(5000);
   assert.deepEqual([world.config('n2', 'jobs')?.epoch, world.config('n2', 'jobs')?.members.length], [before + 1, 3]);
 });
+
+test('one that comes and goes, and never starts a bucket, is waited for once', () =>
+  simulate({ seed: 1, nodes: 4, clusterSize: 3 }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    for (const node of [n1, n2, n3])
+      await node.run(async (self) => self.unlink(await Bucket.startLink({ bucket: 'jobs' })));
+    await cluster.advance(3000);
+    let isReplaced = false;
+    await n3.run(() => void Cluster.replaceMember('n1@127.0.0.1', 'n4@127.0.0.1').then(() => (isReplaced = true)));
+    for (let i = 0; i < 4; i++) {
+      await cluster.advance(2000);
+      cluster.crash('n4');
+      await cluster.restart('n4');
+    }
+    assert.ok(isReplaced);
+  }));
 
 test('a node gets ready over links on which no answer comes within half a second', () =>
   simulate({ seed: 1, nodes: 4, clusterSize: 3, latencyMs: [400, 420], locks: false }, async (cluster) => {

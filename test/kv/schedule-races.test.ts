@@ -112,11 +112,28 @@ test('a run says so when the only instance died in it, and blames no instance wh
       await cluster.advance(1000);
       if (isCutOff) await n2.run(() => job.stop());
       await n1.run(() => void Schedule.run('job').catch(() => undefined));
-      await cluster.advance(2000);
+      await cluster.advance(isCutOff ? 2000 : 12_000);
       if (isCutOff) cluster.cut(n1);
       else cluster.crash(n2);
       await cluster.advance(30_000);
       assert.equal(cluster.story.join().includes('Schedule.run waits: no instance'), !isCutOff);
       cluster.crash(n1);
+    });
+});
+
+test('nor when another instance goes on after the death of one, whenever that is', async () => {
+  for (const diesMs of [4800, 9800])
+    await simulate({ seed: 1 }, async (cluster) => {
+      const [n1, n2, n3] = cluster.nodes;
+      await n2.run(() => void Schedule.start('job', '@daily', never, { onDeath: 'again' }));
+      await cluster.advance(1000);
+      await n1.run(() => void Schedule.run('job').catch(() => undefined));
+      await cluster.advance(1000);
+      await n3.run(() => void Schedule.start('job', '@daily', never, { onDeath: 'again' }));
+      await cluster.advance(diesMs - 1000);
+      cluster.crash(n2);
+      await cluster.advance(30_000);
+      assert.doesNotMatch(cluster.story.join(), /Schedule.run waits/);
+      for (const node of [n1, n3]) cluster.crash(node);
     });
 });

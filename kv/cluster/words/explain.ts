@@ -194,7 +194,7 @@ const OBSTACLES: readonly (readonly [reasons: readonly string[], words: string])
   [['host_silent'], "the host does not answer at EPMD's port, see whether it is up and a firewall lets that in"],
   [
     ['setup_timeout', 'timeout', 'unreachable'],
-    "no answer at the node's own port, see whether a firewall lets that in",
+    "no answer at the node's own port, see whether it is paused, and a firewall lets that in",
   ],
 ];
 

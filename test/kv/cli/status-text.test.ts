@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeStatus } from '../../../kv/cli/status-text.ts';
 import { Bucket, Cluster, type ClusterStatus, type MemberStatus, type Quorate } from '../../../kv/index.ts';
+import { adviceFor } from '../../../kv/observe/advice.ts';
+import { storeStatus } from '../../../kv/observe/figures.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { eventually, withInside } from '../kit/cluster-inside.ts';
 
@@ -68,6 +70,8 @@ test('a bucket without a quorum that this node does not run is named, and takes 
     const saidBy = (name: string): string => describeStatus(cluster.node(name).quorate.status as ClusterStatus).join();
     assert.match(saidBy('n1'), /quorum:no.*waits: .*bucket jobs/);
     assert.match(saidBy('n2'), /quorum:yes.*bucket jobs has no quorum: a node that runs it says why$/);
+    const onPage = adviceFor(storeStatus(cluster.node('n2').quorate.status as ClusterStatus), [], 0);
+    assert.match(onPage[0]?.title ?? '', /jobs has no quorum/);
   }));
 
 test('clients that alone run a bucket are told who has to', () =>
