@@ -41,6 +41,7 @@ import { noteStarts, tryDisk } from './heirs.ts';
 import { knowPeer, peersToTry } from './peers.ts';
 import { remembered } from './remembered.ts';
 import { finishResize, openRequest, settleRequests, withdrawRequest } from './requests.ts';
+import { seatFor } from './passing.ts';
 import { advanceRounds, answerVote, dropRound, takeVote } from './rounds.ts';
 import type { ClusterEffect, ClusterInput, ClusterState, Peer, StepContext } from './state.ts';
 import type { SystemMessage } from './messages/system-messages.ts';
@@ -334,20 +335,19 @@ function refuseStrangers(state: ClusterState, effects: ClusterEffect[]): void {
 
 /** Everybody connected hears of a change: a decided configuration, a boot, the right to vote. */
 function tellChanges(state: ClusterState, effects: ClusterEffect[]): void {
-  const summary = summaryOf(state);
   // by peer: what was said before the peer was connected may have waited, and things have changed since
   for (const peer of state.peers.values())
-    if (peer.hello !== null && peer.told !== summary) sayHello(state, peer, peer.owesAnswer, effects);
+    if (peer.hello !== null && peer.told !== newsFor(state, peer)) sayHello(state, peer, peer.owesAnswer, effects);
 }
 
 function sayHello(state: ClusterState, peer: Peer, ask: boolean, effects: ClusterEffect[]): void {
-  peer.told = summaryOf(state);
-  effects.push({
-    kind: 'send',
-    to: peer.name,
-    message: { kind: 'hello', hello: helloFor(ownHello(state), peer.hello), ask },
-  });
+  peer.told = newsFor(state, peer);
+  const [hello, yourSeat] = [helloFor(ownHello(state), peer.hello), seatFor(state, peer)];
+  const message = { kind: 'hello', hello: yourSeat === undefined ? hello : { ...hello, yourSeat }, ask } as const;
+  effects.push({ kind: 'send', to: peer.name, message });
 }
+
+const newsFor = (state: ClusterState, peer: Peer): string => summaryOf(state) + (seatFor(state, peer) ?? '');
 
 const summaryOf: (state: ClusterState) => string = remembered((state) => {
   const { record } = state;

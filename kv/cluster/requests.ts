@@ -24,6 +24,7 @@ import { seatToGiveUp } from './bucket-plan.ts';
 import { askHeirs, explainUnfinished, isSourceOfJoiner, isSourceOfMerge, newlySeated, noteProgress } from './heirs.ts';
 import { explainMerging, mergingMembers, type Merging } from './merging.ts';
 import { cannotWrite } from './messages/hello.ts';
+import { isSeatPassing } from './passing.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {
   ClusterEffect,
@@ -159,7 +160,9 @@ function outcomeOf(state: ClusterState, open: OpenRequest, nowMs: number): Reque
   if (request.kind === 'leave') {
     // a node that stops has waited for all its buckets together; one that was started again waits no more
     const hasWaited = request.bucket !== null && (state.isStopping || !state.leaving.has(request.bucket));
-    return !hasWaited && (awaitsHeir(state, own) || mustStay(state, own, request.bucket, nowMs)) ? null : DONE;
+    if (hasWaited) return DONE;
+    const isAwaited = awaitsHeir(state, own) || isSeatPassing(state, own, nowMs - open.sinceMs);
+    return isAwaited || mustStay(state, own, request.bucket, nowMs) ? null : DONE;
   }
   if (own === null) return null;
   switch (request.kind) {

@@ -40,6 +40,8 @@ export interface Hello {
   readonly stopping: boolean;
   /** It cannot save its record, and gives no votes on configurations. */
   readonly unsaved?: true;
+  /** To a node without a seat that stops: the sender knows that, and whether it has voted to give it one. */
+  readonly yourSeat?: 'none' | 'coming';
   /** How many seats it was asked to make of them; null: nothing, or it is done. */
   readonly resizing: number | null;
   /** Of the newest decided configuration; null and 0: none is known. */

@@ -76,6 +76,7 @@ const isHello: Shape = object({
   active: isFlag,
   stopping: isFlag,
   unsaved: isSet,
+  yourSeat: optional((word) => word === 'none' || word === 'coming'),
   resizing: orNull(isSeats),
   cluster: orNull(isId),
   epoch: isCount,
