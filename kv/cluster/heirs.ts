@@ -107,12 +107,17 @@ export function newlySeated({ members, prev }: Config): readonly Incarnation[] {
 
 /** It was stopped here before the node, as with a tree of the application; who runs it now cannot get its values. */
 function isLeftBehind(state: ClusterState, own: Config, bucket: string): boolean {
-  const newest = newestOf(chainOf(state.record, bucket));
-  if (newest === null || state.running.has(bucket)) return false;
+  const { configs } = chainOf(state.record, bucket);
+  const isHolder = (config: Config | null): boolean => config !== null && hasRecord(config, state.record);
   const isWanted = own.members.some((member) => bucketThere(state, bucket, member)?.running === true);
-  const holding = newest.fresh === true ? (newest.prev ?? newest) : newest;
+  // the last that listed this node, or the one after that
+  const last = configs.findLast((config) => isHolder(config) || isHolder(config.prev));
+  if (last === undefined || state.running.has(bucket) || !isWanted) return false;
+  if (last.fresh === true && isHolder(last.prev)) return true;
   return (
-    isWanted && hasRecord(holding, state.record) && presentMembers(state, bucket, holding).length < holding.mergeSize
+    last === configs.at(-1) &&
+    hasRecord(last, state.record) &&
+    presentMembers(state, bucket, last).length < last.mergeSize
   );
 }
 

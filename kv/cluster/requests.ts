@@ -23,7 +23,7 @@ import {
 import { seatToGiveUp } from './bucket-plan.ts';
 import { askHeirs, explainUnfinished, isSourceOfJoiner, isSourceOfMerge, newlySeated, noteProgress } from './heirs.ts';
 import { explainMerging, mergingMembers, type Merging } from './merging.ts';
-import { cannotWrite } from './messages/hello.ts';
+import { cannotWrite, isGuest } from './messages/hello.ts';
 import { isSeatPassing } from './passing.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {
@@ -62,7 +62,8 @@ export function openRequest(
     if (request.bucket !== null) state.leaving.add(request.bucket);
     else if (!state.isStopping) {
       state.isStopping = true;
-      if (own !== null && hasRecord(own, state.record)) askHeirs(state, own);
+      // also without a seat: one may be on its way
+      if (own !== null && !isGuest(state.settings)) askHeirs(state, own);
     }
   }
   state.requests.push({

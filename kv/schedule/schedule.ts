@@ -197,7 +197,7 @@ async function tellIfUntaken(at: Scheduler, name: string, signal: AbortSignal): 
     // without a quorum that is what the run waits for, and the log says it
     looks = (await isUntaken(at, name).catch(() => false)) ? looks + 1 : 0;
   }
-  tellTrouble(at, `Schedule.run waits: ${explainUntaken(name)}`);
+  if (!signal.aborted) tellTrouble(at, `Schedule.run waits: ${explainUntaken(name)}`);
 }
 
 async function isUntaken(at: Scheduler, name: string): Promise<boolean> {

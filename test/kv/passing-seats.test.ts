@@ -1,4 +1,4 @@
-/** Members and clients stop a few round trips apart, as when a deploy ends all old instances: seats are on their way. */
+/** Members and clients stop a few round trips apart, as when a deploy ends all old instances. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxosKV } from '../../kv/index.ts';
@@ -26,6 +26,16 @@ for (const { seats, old, latencyMs, gapMs, seeds } of CASES)
         assert.deepEqual(await heir.run(() => PaxosKV.get('key')), { ok: true, value: 1 });
       });
   });
+
+test('a seat that is handed on does not go to a node that does not answer', () =>
+  simulate({ seed: 1, nodes: 4, clusterSize: 1, latencyMs: [25, 25], locks: false }, async (cluster) => {
+    await cluster.node('n4').run(() => PaxosKV.put('key', 1));
+    cluster.cut('n3');
+    const first = cluster.stop('n1');
+    await cluster.advance(40);
+    await Promise.all([first, cluster.stop('n2')]);
+    assert.deepEqual(await cluster.node('n4').run(() => PaxosKV.get('key')), { ok: true, value: 1 });
+  }));
 
 test('a client that stops waits for a round trip, and not long for a member that is silent', () =>
   simulate({ seed: 1, nodes: 5, clusterSize: 3, locks: false }, async (cluster) => {
