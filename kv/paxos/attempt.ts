@@ -263,10 +263,10 @@ export function onFewer(proposer: Proposer, operation: Operation, nowMs: number,
   const voted = phase === 'accepting' ? operation.accepted : operation.answered;
   const reachable = countBits(voted | (proposer.connected & ~operation.refused)) - operation.elsewhereCount;
   if (reachable < quorumSize((operation.config as Config).seats)) {
-    // when the others refuse a fast cell too, it can be forgotten (`keepOffer`)
-    const { fastCell, refused, answered } = operation;
+    // when the others refuse a fast cell too, it can be forgotten (`keepOffer`); they may take some times as long
+    const { fastCell, refused, answered, sentAtMs, wakeAtMs } = operation;
     const mayBeDead = fastCell !== null && refused !== 0 && answered === 0 && reachable > 0;
-    if (mayBeDead) operation.wakeAtMs = Math.min(operation.wakeAtMs, nowMs + proposer.limits.slowMsMax);
+    if (mayBeDead) operation.wakeAtMs = Math.min(wakeAtMs, nowMs + proposer.limits.slowMsMax + 4 * (nowMs - sentAtMs));
     else backOff(proposer, operation, nowMs, out);
   } else if (phase === 'preparing') decideWhenDue(proposer, operation, nowMs, out);
   else if (phase === 'reading') onState(proposer, operation, nowMs, out);

@@ -11,6 +11,8 @@ const GIVEN_UP_MAX = 1024;
 /** With each write that was quicker. */
 const DECAY = 0.9;
 const FORGET_MS = 60_000;
+const USUAL_ATTEMPTS = 3;
+const ROUND_TRIPS_MAX = 32;
 
 /**
  * Limits that follow slow disks and long links. Only replies make them longer, never silence: after a partition a
@@ -55,6 +57,14 @@ export class Patience {
   #allow(wantedMs: number): void {
     this.limits.attemptMs = Math.max(PROPOSER_LIMITS.attemptMs, Math.floor(Math.min(wantedMs, ATTEMPT_MS_MAX)));
   }
+}
+
+/**
+ * The longest back-off of one that is refused again and again. Over long links that of the core is shorter than an
+ * attempt: twenty who contend for a key, as after the loss of a node with tickets, refuse each other for long.
+ */
+export function contendedMs({ roundTripMs, idle }: Proposer, { refused, attempts }: Operation): number {
+  return (refused & ~idle) === 0 ? 0 : roundTripMs * Math.min(ROUND_TRIPS_MAX, 2 * (attempts - USUAL_ATTEMPTS));
 }
 
 /**
