@@ -335,19 +335,19 @@ function refuseStrangers(state: ClusterState, effects: ClusterEffect[]): void {
 
 /** Everybody connected hears of a change: a decided configuration, a boot, the right to vote. */
 function tellChanges(state: ClusterState, effects: ClusterEffect[]): void {
+  const summary = summaryOf(state);
   // by peer: what was said before the peer was connected may have waited, and things have changed since
   for (const peer of state.peers.values())
-    if (peer.hello !== null && peer.told !== newsFor(state, peer)) sayHello(state, peer, peer.owesAnswer, effects);
+    if (peer.hello !== null && peer.told !== summary + (seatFor(state, peer) ?? ''))
+      sayHello(state, peer, peer.owesAnswer, effects);
 }
 
 function sayHello(state: ClusterState, peer: Peer, ask: boolean, effects: ClusterEffect[]): void {
-  peer.told = newsFor(state, peer);
   const [hello, yourSeat] = [helloFor(ownHello(state), peer.hello), seatFor(state, peer)];
+  peer.told = summaryOf(state) + (yourSeat ?? '');
   const message = { kind: 'hello', hello: yourSeat === undefined ? hello : { ...hello, yourSeat }, ask } as const;
   effects.push({ kind: 'send', to: peer.name, message });
 }
-
-const newsFor = (state: ClusterState, peer: Peer): string => summaryOf(state) + (seatFor(state, peer) ?? '');
 
 const summaryOf: (state: ClusterState) => string = remembered((state) => {
   const { record } = state;

@@ -10,7 +10,7 @@ import { simulate } from '../../kv/testing/index.ts';
 test('who is refused again and again backs off for round trips, but not from members that do not vote', () => {
   const backOffMs = (roundTripMs: number, attempts: number, idle = 0): number =>
     contendedMs({ roundTripMs, idle } as Proposer, { refused: 0b011, attempts } as Operation);
-  assert.ok(backOffMs(130, 10) > 10 * 130);
+  assert.ok(backOffMs(130, 10) > 10 * 130 && backOffMs(10_000, 100) < 5000);
   for (const usualMs of [backOffMs(130, 3), backOffMs(2, 100), backOffMs(130, 10, 0b011)])
     assert.ok(usualMs <= PROPOSER_LIMITS.backOffMsMax);
 });

@@ -13,6 +13,8 @@ const DECAY = 0.9;
 const FORGET_MS = 60_000;
 const USUAL_ATTEMPTS = 3;
 const ROUND_TRIPS_MAX = 32;
+/** What was measured as longer had a standstill in it. */
+const ROUND_TRIP_MS_MAX = 150;
 
 /**
  * Limits that follow slow disks and long links. Only replies make them longer, never silence: after a partition a
@@ -64,7 +66,8 @@ export class Patience {
  * attempt: twenty who contend for a key, as after the loss of a node with tickets, refuse each other for long.
  */
 export function contendedMs({ roundTripMs, idle }: Proposer, { refused, attempts }: Operation): number {
-  return (refused & ~idle) === 0 ? 0 : roundTripMs * Math.min(ROUND_TRIPS_MAX, 2 * (attempts - USUAL_ATTEMPTS));
+  if ((refused & ~idle) === 0) return 0;
+  return Math.min(roundTripMs, ROUND_TRIP_MS_MAX) * Math.min(ROUND_TRIPS_MAX, 2 * (attempts - USUAL_ATTEMPTS));
 }
 
 /**
