@@ -48,5 +48,6 @@ test('a node without a cluster says that its lookup fails, or gives no names of 
     for (const [i, [join, words]] of lookups.entries()) {
       const quorate = await cluster.start(i + 1, { bootstrap: 'join', join });
       await until(() => words.test(quorate.health().waits.join()));
+      await quorate.stop(); // or the next one would find it
     }
   }));

@@ -1,19 +1,8 @@
 /** Round trips near the limit of 150 ms, where times that suit a machine room are too short. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { contendedMs } from '../../kv/bucket/proposer/patience.ts';
 import { PaxosKV, Register } from '../../kv/index.ts';
-import type { Operation } from '../../kv/paxos/operation.ts';
-import { PROPOSER_LIMITS, type Proposer } from '../../kv/paxos/proposer-state.ts';
 import { simulate } from '../../kv/testing/index.ts';
-
-test('who is refused again and again backs off for round trips, but not from members that do not vote', () => {
-  const backOffMs = (roundTripMs: number, attempts: number, idle = 0): number =>
-    contendedMs({ roundTripMs, idle } as Proposer, { refused: 0b011, attempts } as Operation);
-  assert.ok(backOffMs(130, 10) > 10 * 130 && backOffMs(10_000, 100) < 5000);
-  for (const usualMs of [backOffMs(130, 3), backOffMs(2, 100), backOffMs(130, 10, 0b011)])
-    assert.ok(usualMs <= PROPOSER_LIMITS.backOffMsMax);
-});
 
 test("the first put of a client that was idle is sure of its outcome, however the members' answers are spread", () =>
   simulate({ seeds: 25, nodes: 4, clusterSize: 3, latencyMs: [1, 70], locks: false }, async (cluster) => {

@@ -11,10 +11,6 @@ const GIVEN_UP_MAX = 1024;
 /** With each write that was quicker. */
 const DECAY = 0.9;
 const FORGET_MS = 60_000;
-const USUAL_ATTEMPTS = 3;
-const ROUND_TRIPS_MAX = 32;
-/** What was measured as longer had a standstill in it. */
-const ROUND_TRIP_MS_MAX = 150;
 
 /**
  * Limits that follow slow disks and long links. Only replies make them longer, never silence: after a partition a
@@ -59,15 +55,6 @@ export class Patience {
   #allow(wantedMs: number): void {
     this.limits.attemptMs = Math.max(PROPOSER_LIMITS.attemptMs, Math.floor(Math.min(wantedMs, ATTEMPT_MS_MAX)));
   }
-}
-
-/**
- * The longest back-off of one that is refused again and again. Over long links that of the core is shorter than an
- * attempt: twenty who contend for a key, as after the loss of a node with tickets, refuse each other for long.
- */
-export function contendedMs({ roundTripMs, idle }: Proposer, { refused, attempts }: Operation): number {
-  if ((refused & ~idle) === 0) return 0;
-  return Math.min(roundTripMs, ROUND_TRIP_MS_MAX) * Math.min(ROUND_TRIPS_MAX, 2 * (attempts - USUAL_ATTEMPTS));
 }
 
 /**

@@ -32,7 +32,7 @@ import { ChangeQueue } from './change-queue.ts';
 import { Forgetting } from './forgetting.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
-import { contendedMs, Patience } from './patience.ts';
+import { Patience } from './patience.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
 import type { LocalProposer, Needs } from '../partition.ts';
@@ -256,8 +256,7 @@ export class ProposerEngine implements LocalProposer {
         if (effect.operation.kind === 'change') this.#startNextChange(effect.operation.key);
         return this.#startWaiting();
       case 'backOff': {
-        const { leastMs, operation } = effect;
-        const mostMs = Math.max(effect.mostMs, contendedMs(this.core, operation));
+        const { leastMs, mostMs, operation } = effect;
         operation.wakeAtMs = this.#nowMs + leastMs + this.#shared.env.random() * (mostMs - leastMs);
         this.#patience.onBackOff(operation, this.#nowMs);
         this.#overtaken.add(operation);
