@@ -52,8 +52,8 @@ export class Admission {
   }
 
   /** True: it may begin. False: `next` gives it when it may. */
-  enter(operation: Operation, nowMs: number): boolean {
-    const isAdmitted = this.#waiting.size === 0 && this.#hasRoom(operation, nowMs);
+  enter(operation: Operation, nowMs: number, isUrgent = false): boolean {
+    const isAdmitted = isUrgent || (this.#waiting.size === 0 && this.#hasRoom(operation, nowMs));
     if (isAdmitted) this.#admit(operation);
     else this.#waiting.add(operation);
     return isAdmitted;

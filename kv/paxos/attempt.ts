@@ -20,6 +20,8 @@ const JUMP_MAX = 10;
 const DOUBLINGS_MAX = 6;
 /** Of a back-off that follows no attempt, and so does not grow. */
 const IDLE_BASE_MS = 10;
+/** What a read finds unsettled is mostly a write under way, which a classic attempt would throw back. */
+const PLAIN_READS = 3;
 
 /** Are enough members connected for an attempt, without these? */
 export function hasQuorum({ config, connected }: Proposer, without = 0): boolean {
@@ -48,11 +50,10 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
   operation.nackCount = config.members.length - countBits(proposer.connected);
   proposer.running.set(b.round, operation);
   if (prepared !== null) return changeAtOnce(proposer, operation, prepared.cell, nowMs, out);
-  if (isFirst && operation.kind === 'read' && !operation.startsClassic) {
+  if (operation.attempts <= PLAIN_READS && operation.kind === 'read' && !operation.startsClassic) {
     operation.phase = 'reading';
     const message: RegisterRequest = { kind: 'read', epoch: config.epoch, key: operation.key, ballot: b };
-    out.push({ kind: 'send', to: proposer.connected, message });
-    return;
+    return void out.push({ kind: 'send', to: proposer.connected, message });
   }
   const all = (1 << config.members.length) - 1;
   if (isFirst && operation.kind === 'put' && (proposer.connected & all) === all) offerFast(operation);
@@ -138,7 +139,7 @@ function decideWhenDue(proposer: Proposer, operation: Operation, nowMs: number, 
   if (!worthWaiting(proposer, operation)) carryOut(proposer, operation, nowMs, out);
 }
 
-/** After each reply to a plain read: answer if they agree; when no more are to come, a classic attempt. */
+/** After each reply to a plain read: answer if they agree; when no more are to come, the next attempt. */
 export function onState(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const config = operation.config as Config;
   const decision = decideRead(operation.states, config);

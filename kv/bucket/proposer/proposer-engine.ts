@@ -29,6 +29,7 @@ import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Admission, AT_ONCE } from '../admission.ts';
 import { Batches } from './batches.ts';
 import { ChangeQueue } from './change-queue.ts';
+import { Contenders } from './contenders.ts';
 import { Forgetting } from './forgetting.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
@@ -62,6 +63,7 @@ export class ProposerEngine implements LocalProposer {
   /** How many of the effects are carried out; emptying the list each time would allocate it anew each time. */
   #carried = 0;
   readonly #changes: ChangeQueue = new ChangeQueue();
+  readonly #contenders: Contenders = new Contenders();
   readonly #admission: Admission = new Admission(
     () => this.hasQuorum(),
     () => (this.#ownPlace < 0 ? null : this.#shared.table.core),
@@ -105,7 +107,7 @@ export class ProposerEngine implements LocalProposer {
 
   cancel(operation: Operation): void {
     if (this.#changes.remove(operation)) return this.#settle(operation, NOT_DONE);
-    if (this.#admission.remove(operation)) {
+    if (this.#contenders.waiting.has(operation) || this.#admission.remove(operation)) {
       this.#settle(operation, NOT_DONE);
       if (operation.kind === 'change') this.#startNextChange(operation.key);
       return this.#pump();
@@ -179,13 +181,19 @@ export class ProposerEngine implements LocalProposer {
   }
 
   get runningCount(): number {
-    return this.core.running.size + this.#changes.waiting.size + this.#admission.waiting.size;
+    const waiting = this.#changes.waiting.size + this.#contenders.waiting.size + this.#admission.waiting.size;
+    return this.core.running.size + waiting;
+  }
+
+  /** Those that have not begun. */
+  #waiting(): Operation[] {
+    return [...this.#changes.waiting, ...this.#contenders.waiting, ...this.#admission.waiting];
   }
 
   close(): void {
     this.#isClosed = true;
     this.#tick?.cancel();
-    for (const operation of [...this.#changes.waiting, ...this.#admission.waiting]) this.#settle(operation, ENDED);
+    for (const operation of this.#waiting()) this.#settle(operation, ENDED);
     this.#forgetting.close();
     for (const operation of this.core.running.values()) {
       // one that collects has had its answer
@@ -194,7 +202,14 @@ export class ProposerEngine implements LocalProposer {
   }
 
   #start(operation: Operation): void {
-    if (this.#admission.enter(operation, this.#nowMs)) this.#begin(operation);
+    if (this.#contenders.enter(operation) && this.#admission.enter(operation, this.#nowMs)) this.#begin(operation);
+  }
+
+  /** For one whose turn it is among those on its key. */
+  #resume(operation: Operation): void {
+    if (operation.phase === 'waiting') return wake(this.core, operation, this.#nowMs, this.#effects);
+    // those who wait for it may have taken all room
+    if (this.#admission.enter(operation, this.#nowMs, this.#contenders.leads(operation))) this.#begin(operation);
   }
 
   #startWaiting(): void {
@@ -255,20 +270,26 @@ export class ProposerEngine implements LocalProposer {
         this.#settle(effect.operation, effect.outcome);
         if (effect.operation.kind === 'change') this.#startNextChange(effect.operation.key);
         return this.#startWaiting();
-      case 'backOff': {
-        const { leastMs, mostMs, operation } = effect;
-        operation.wakeAtMs = this.#nowMs + leastMs + this.#shared.env.random() * (mostMs - leastMs);
-        this.#patience.onBackOff(operation, this.#nowMs);
-        this.#overtaken.add(operation);
-        // it may be decided already
-        if (this.#overtaken.take(operation.key) !== null) wake(this.core, operation, this.#nowMs, this.#effects);
-        return;
-      }
+      case 'backOff':
+        return this.#backOff(effect.operation, effect.leastMs, effect.mostMs);
       case 'litter':
         return this.#shared.acceptor?.upkeep.collectLater(effect.key);
       case 'adopt':
         return castTo(this.#self, CLUSTER, { kind: 'learned', bucket: this.#shared.bucket, config: effect.config });
     }
+  }
+
+  #backOff(operation: Operation, leastMs: number, mostMs: number): void {
+    const { core } = this;
+    const isOutbid = (operation.refused & ~core.idle) !== 0 && hasQuorum(core, core.idle);
+    const lostMs = isOutbid ? this.#contenders.onLost(operation, this.#nowMs) : 0;
+    if (lostMs === null) return void (operation.wakeAtMs = Infinity);
+    if (!isOutbid) for (const next of this.#contenders.dissolve(operation)) this.#resume(next);
+    operation.wakeAtMs = this.#nowMs + leastMs + this.#shared.env.random() * (Math.max(mostMs, lostMs) - leastMs);
+    this.#patience.onBackOff(operation, this.#nowMs);
+    this.#overtaken.add(operation);
+    // it may be decided already
+    if (this.#overtaken.take(operation.key) !== null) wake(core, operation, this.#nowMs, this.#effects);
   }
 
   #send(places: number, message: RegisterRequest): void {
@@ -316,6 +337,7 @@ export class ProposerEngine implements LocalProposer {
 
   #settle(operation: Operation, settled: Settled): void {
     this.counts.add(operation, settled.kind, this.#nowMs - operation.sinceMs);
+    if (!this.#isClosed) for (const next of this.#contenders.leave(operation)) this.#resume(next);
     (operation.tag as Settle | undefined)?.(settled);
   }
 
@@ -354,7 +376,7 @@ export class ProposerEngine implements LocalProposer {
 
   /** Of those that wait for their turn. */
   #cancelLate(): void {
-    const waiting = [...this.#changes.waiting, ...this.#admission.waiting];
+    const waiting = this.#waiting();
     const late = waiting.filter(({ deadlineMs }) => this.#nowMs >= deadlineMs);
     for (const operation of late.slice(0, LATE_AT_ONCE)) this.cancel(operation);
     if (late.length <= LATE_AT_ONCE) this.#lookAtMs = this.#nowMs + waiting.length * LOOK_MS_EACH;

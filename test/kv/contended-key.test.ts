@@ -1,0 +1,120 @@
+/** All nodes want one key, over links that take their time, and their callers do not wait for each other. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { PaxosKV, Paxtor, Register, type StoreError } from '../../kv/index.ts';
+import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../kv/testing/index.ts';
+import { GenServer, Next } from '../../supervisors/index.ts';
+
+const FAR = { nodes: 7, clusterSize: 5, latencyMs: [58, 72], locks: false } as const;
+const NEAR = { nodes: 3, latencyMs: [13, 17], locks: false } as const;
+const SEEDS = 3;
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+const codeOf = ({ code }: StoreError): string => code;
+
+/** Each node asks so often, whether the ones before are answered or not. The codes of those that failed. */
+async function stream(
+  nodes: readonly TestNode[],
+  { everyMs, forMs }: { everyMs: number; forMs: number },
+  ask: () => Promise<unknown>,
+): Promise<string[]> {
+  const failed: string[] = [];
+  const askOften = async (): Promise<void> => {
+    const asked: Promise<unknown>[] = [];
+    for (let ms = 0; ms < forMs; ms += everyMs) {
+      asked.push(ask().catch((error: StoreError) => failed.push(codeOf(error))));
+      await sleep(everyMs);
+    }
+    await Promise.all(asked);
+  };
+  await Promise.all(nodes.map((node) => node.run(askOften)));
+  return failed;
+}
+
+/** Each node writes, one after the other, for so long. How many were answered. */
+async function writes(nodes: readonly TestNode[], forMs: number): Promise<number> {
+  let count = 0;
+  const write = async (): Promise<void> => {
+    for (const end = Date.now() + forMs; Date.now() < end; await sleep(100))
+      await Register.set('key', count).then(() => (count += 1), codeOf);
+  };
+  await Promise.all(nodes.map((node) => node.run(write)));
+  return count;
+}
+
+const withSeeds = (options: TestClusterOptions, run: (cluster: TestCluster) => Promise<void>): Promise<void> =>
+  simulate({ ...options, seeds: SEEDS }, run);
+
+for (const [options, everyMs, least] of [
+  [NEAR, 10, 55],
+  [FAR, 50, 30],
+] as const)
+  test(`a stream of reads holds up neither a writer nor itself, with ${options.nodes} nodes`, () =>
+    withSeeds(options, async ({ nodes }) => {
+      const reads = stream(nodes, { everyMs, forMs: 10_000 }, () => Register.get('key'));
+      const [failed, count] = await Promise.all([reads, writes(nodes.slice(0, 1), 10_000)]);
+      assert.deepEqual(failed, []);
+      assert.ok(count >= least, `${count} writes`);
+    }));
+
+test('a stream of puts of one key is answered, and all with one value', () =>
+  withSeeds({ ...FAR, latencyMs: [22, 28] }, async (cluster) => {
+    const answers = new Set<unknown>();
+    await stream(cluster.nodes, { everyMs: 50, forMs: 3000 }, async () => {
+      const answer = await PaxosKV.put('key', cluster.random());
+      answers.add(answer.ok ? answer.value : answer.error);
+    });
+    assert.deepEqual(
+      [...answers].map((answer) => typeof answer),
+      ['number'],
+    );
+  }));
+
+test('twenty nodes that write one key back off for as long as their round trips need', () =>
+  simulate({ ...FAR, nodes: 20, clusterSize: 3 }, async ({ nodes }) => {
+    const count = await writes(nodes, 15_000);
+    assert.ok(count >= 55, `${count} writes`);
+  }));
+
+test('who waits for another one on its key hears soon that there is no quorum', () =>
+  withSeeds(FAR, async (cluster) => {
+    const [first] = cluster.nodes;
+    const busy = writes(cluster.nodes.slice(0, 2), 3000);
+    const reads = stream(cluster.nodes.slice(0, 2), { everyMs: 20, forMs: 2000 }, () => Register.get('key'));
+    await cluster.advance(1500);
+    for (const node of cluster.nodes.slice(2)) cluster.crash(node);
+    await cluster.until(() => first.quorate.status?.hasQuorum === false);
+    const beganMs = cluster.now.getTime();
+    await assert.rejects(
+      first.run(() => Register.get('key')),
+      { code: 'no_quorum' },
+    );
+    assert.ok(cluster.now.getTime() - beganMs < 3000);
+    await Promise.all([busy, reads]);
+  }));
+
+class Counter extends GenServer<number> {
+  override init(): ReturnType<typeof Next.ok<number>> {
+    return Next.ok(0);
+  }
+  override handleCall(_request: unknown, _from: unknown, count: number): ReturnType<typeof Next.reply<number, number>> {
+    return Next.reply(count, count + 1);
+  }
+}
+
+test('an eager singleton is back within seconds of a crash, while all nodes call it', () => {
+  const named = (): ReturnType<typeof Paxtor.name> => Paxtor.name('counter', Counter, { eager: true });
+  return withSeeds({ nodes: 7, clusterSize: 5, latencyMs: FAR.latencyMs, program: named }, async (cluster) => {
+    const { node } = await cluster.nodes[0].run(() => Paxtor.whereis(named()));
+    const host = cluster.node(node.split('@')[0] as string);
+    const [other, ...rest] = cluster.nodes.filter((one) => one !== host);
+    await cluster.advance(5000);
+    for (const one of [host, other]) cluster.crash(one as TestNode);
+    const crashedMs = cluster.now.getTime();
+    let backMs = Infinity;
+    await stream(rest, { everyMs: 200, forMs: 6000 }, async () => {
+      await GenServer.call(named(), 'add');
+      backMs = Math.min(backMs, cluster.now.getTime() - crashedMs);
+    });
+    assert.ok(backMs < 5000, `${backMs} ms`);
+  });
+});
