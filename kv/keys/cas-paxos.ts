@@ -144,8 +144,7 @@ async function changeBySwaps(
       continue;
     }
     if (!turn.take()) {
-      if (!(await turn.wait(leftMs(), options.signal)))
-        throw options.signal?.aborted === true ? aborted('not-applied') : crowded(bucket);
+      if (!(await turn.wait(leftMs(), options.signal))) throw missedTurn(bucket, options);
       if (!isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
       [cell, isPresent] = [cells.get(at, bucket, key) ?? cell, false];
       continue;
@@ -192,6 +191,10 @@ function timeLeft(at: Scheduler, bucket: string, deadline: number): number {
   const leftMs = deadline - at.env.now();
   if (leftMs > 0) return leftMs;
   throw crowded(bucket);
+}
+
+export function missedTurn(bucket: string, { signal }: RegisterOptions): StoreError {
+  return signal?.aborted === true ? aborted('not-applied') : crowded(bucket);
 }
 
 function crowded(bucket: string): StoreError {

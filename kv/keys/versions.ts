@@ -12,7 +12,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isTagged, tuple } from '../../runtime/term/tuple.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import { CASPaxos } from './cas-paxos.ts';
+import { CASPaxos, missedTurn } from './cas-paxos.ts';
 import { StoreError } from '../errors.ts';
 import { decodeValue, encodeKey, encodeValue } from '../key.ts';
 import { accepted, registerOptions, TIMEOUT_MS_DEFAULT, type RegisterOptions } from '../operations/kv-options.ts';
@@ -22,6 +22,7 @@ import { plain } from '../operations/results.ts';
 import { presentScheduler, runRequest } from '../operations/run-request.ts';
 import { isCount, listOf, object, optional, type Shape } from '../server/shape.ts';
 import { ThreadCache } from './thread-cache.ts';
+import { Turn } from './turns.ts';
 
 export interface Version<T = unknown> {
   readonly ver: number;
@@ -195,11 +196,17 @@ class VersionsOf {
 
   /**
    * Says that a version is about to be written, null: the next one, which is then the highest of all; and which one is
-   * known to be.
+   * known to be. A bucket on this thread may answer at once: a burst would all be announced before any is written, and
+   * each would copy the list of the others. So the next one begins after this one, or in the thread's next turn.
    */
-  announce(ver: number | null): Promise<Head> {
-    const first = { ...NOTHING, life: Math.floor(presentEnv().random() * 2 ** 48) };
-    return this.#changeHead((head) => announced(withDone(head ?? first, this.known), ver));
+  async announce(ver: number | null): Promise<Head> {
+    const at = presentScheduler();
+    const turn = new Turn(at, this.#bucket, this.#keyOf(NONE));
+    if (!turn.take() && !(await turn.wait(this.#leftMs, this.#options.signal)))
+      throw missedTurn(this.#bucket, this.#options);
+    at.env.yieldTurn(() => turn.pass());
+    const first = { ...NOTHING, life: Math.floor(at.env.random() * 2 ** 48) };
+    return this.#changeHead((head) => announced(withDone(head ?? first, this.known), ver)).finally(() => turn.pass());
   }
 
   /**

@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test, type TestContext } from 'node:test';
 import { Register, startQuorate, Versions, type Quorate, type StoreError } from '../../kv/index.ts';
+import { atom, tuple } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
-import { eventually } from './kit/cluster-inside.ts';
+import { eventually, withInside } from './kit/cluster-inside.ts';
 
 const add = (count: number | null): number => (count ?? 0) + 1;
 const times = <T>(length: number, one: () => Promise<T>): Promise<T[]> => Promise.all(Array.from({ length }, one));
@@ -68,3 +69,18 @@ test('one that waits for a quorum keeps no other from hearing that there is none
   aborting.abort();
   await assert.rejects(patient, { code: 'aborted' });
 });
+
+test('a burst of appends on the thread of the bucket is not announced all at once', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, { clusterSize: 1 });
+    await quorate.ready();
+    const burst = times(500, () => Versions.append('log', 'line', PATIENCE));
+    let most = 0;
+    for (let top = 0; top < 500;) {
+      const head = await Register.get<{ done: number; open: number[] }>(tuple(atom('$versions'), 'log'));
+      most = Math.max(most, head?.open.length ?? 0);
+      top = head?.open.at(-1) ?? head?.done ?? 0;
+    }
+    assert.equal(new Set((await burst).map(({ ver }) => ver)).size, 500);
+    assert.ok(most < 20, `${most} at once`);
+  }));
