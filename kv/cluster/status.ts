@@ -13,6 +13,7 @@ import {
   explainUnsaved,
   type ClusterCounts,
 } from './words/explain.ts';
+import { explainStorages } from './words/storages.ts';
 import { memberNamed } from './config.ts';
 import { isGuest, sizeDifference } from './messages/hello.ts';
 import { mergingMembers, type Merging } from './merging.ts';
@@ -74,12 +75,17 @@ export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): bo
 /** Of buckets without a quorum about which `waits` is silent, as they do not run on this node. */
 export function explainStuck({ buckets, waits }: ClusterStatus): string[] {
   const untold = buckets.filter((one) => isStuck(one) && (one.notRunHere === true || waits.length === 0));
-  return untold.map(({ bucket }) => `bucket ${bucket} has no quorum: a node that runs it says why`);
+  return untold.map(({ bucket, members, merging }) => {
+    const runner = members.find(runs) ?? merging[0];
+    return `bucket ${bucket} has no quorum: ask ${runner?.name}, which runs it, why`;
+  });
 }
+
+const runs = ({ state }: MemberStatus): boolean => state === 'active' || state === 'merging';
 
 /** Somebody runs it, and too few vote. */
 function isStuck({ members, merging, quorum }: BucketStatus): boolean {
-  const isRun = merging.length > 0 || members.some(({ state }) => state === 'active' || state === 'merging');
+  const isRun = merging.length > 0 || members.some(runs);
   return isRun && members.filter(({ state }) => state === 'active').length < quorum;
 }
 
@@ -95,6 +101,7 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
     explainCluster(state),
     ...explainUnreachable(state),
     ...buckets,
+    ...explainStorages(state),
   ];
   const others = connectedHellos(state).filter((hello) => !isGuest(hello));
   const here = [record.name, ...others.map((h) => h.name)].sort();

@@ -2,7 +2,7 @@
 import type { Incarnation } from '../paxos/messages.ts';
 import { hasMember, hasRecord } from './config.ts';
 import { connectedHellos, hasBucketMerged, isGone, isLeaving, isRemoved, ownBoot } from './evidence.ts';
-import { explainBucket, explainUnreachable } from './words/explain.ts';
+import { countCluster, explainBucket, explainCluster, explainUnreachable } from './words/explain.ts';
 import { saidOf } from './messages/hello.ts';
 import { ownSeat } from './plan.ts';
 import { chainOf, newestOf } from './record/record.ts';
@@ -21,6 +21,7 @@ export function viewOf(state: ClusterState, bucket: string): BucketView {
   const { configs } = chainOf(state.record, bucket);
   const renew = renewal(state, bucket, me);
   const waits = explainBucket(state, bucket);
+  const cause = countCluster(state).hasQuorum ? [] : (explainCluster(state) ?? []);
   return {
     bucket,
     me,
@@ -28,7 +29,7 @@ export function viewOf(state: ClusterState, bucket: string): BucketView {
     present,
     renew,
     isSettled: isSettled(state, bucket),
-    waits: waits === null ? null : [waits, ...explainUnreachable(state)].join('; '),
+    waits: waits === null ? null : [...new Set([waits, cause, explainUnreachable(state)].flat())].join('; '),
   };
 }
 

@@ -56,6 +56,10 @@ export function finderOf(nodeName: string, given: Discovery, resolvers: Resolver
   return async () => (await hostsOf()).map((host) => `${base}@${host}`);
 }
 
+function isList(found: unknown): found is Iterable<string> {
+  return typeof found === 'object' && found !== null && Symbol.iterator in found;
+}
+
 /** Tells the cluster's process of this node whom to look for. `onFailed` hears of the first of several failures. */
 export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: (why: string) => void): Promise<void> {
   guard(self, 'who looks for nodes');
@@ -64,12 +68,19 @@ export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: 
   while (!self.signal.aborted && self.whereis(CLUSTER) === undefined) await pause(env, RETRY_MS, self.signal);
   while (!self.signal.aborted) {
     try {
-      const found = await within(find(), env, ANSWER_MS, self.signal);
-      if (found === null) throw new Error(`no list of names within ${ANSWER_MS} ms`);
-      const all = [...found];
-      names = all.filter(isDialable).sort();
-      if (names.length < all.length)
-        throw new Error(`join gave ${describeValue(found, 200)}, not only names like 'n1@10.0.0.1', without ports`);
+      const given = await within(
+        find().then((found: unknown) => ({ found })),
+        env,
+        ANSWER_MS,
+        self.signal,
+      );
+      if (given === null) throw new Error(`no list of names within ${ANSWER_MS} ms`);
+      const all = isList(given.found) ? [...given.found] : null;
+      if (all !== null) names = all.filter(isDialable).sort();
+      if (names.length !== all?.length)
+        throw new Error(
+          `join gave ${describeValue(given.found, 200)}, not only names like 'n1@10.0.0.1', without ports`,
+        );
       failure = null;
     } catch (error) {
       if (self.signal.aborted) return;

@@ -36,5 +36,9 @@ export function survivalLine(
   });
   // without a folder for its state a node has no disk to keep them on
   const canKeep = parts[0] === places.memory && options.stateDir !== null;
-  return `values are kept ${parts.join('; ')}${canKeep ? `; storage: 'disk' keeps them ${also}` : ''}`;
+  // the members keep them, and a client knows only its own options yet
+  const lead = members.includes(status.node)
+    ? 'values are kept'
+    : "if the members have this node's storage, values are kept";
+  return `${lead} ${parts.join('; ')}${canKeep ? `; storage: 'disk' keeps them ${also}` : ''}`;
 }

@@ -277,7 +277,10 @@ test('the boot record of another node is refused, and the refused node leaves no
     const storage = createMemoryStorage();
     const first = await cluster.start(1, { recordStorage: storage });
     await first.stop();
-    await assert.rejects(cluster.start(2, { recordStorage: storage }), (e) => hasCode(e, 'state_foreign'));
+    await assert.rejects(cluster.start(2, { recordStorage: storage }), {
+      code: 'state_foreign',
+      message: /start it as n1@127.0.0.1 again/,
+    });
     await cluster.start(1, { recordStorage: storage });
   });
 });

@@ -161,6 +161,7 @@ test('a member that runs with a new state folder is not asked to be started', ()
     await cluster.start(3, { recordStorage: createMemoryStorage() });
     await eventually(() => /n2@\S+ and n3@\S+ came back .* give them the folders that they had last/.test(waits()));
     assert.doesNotMatch(waits(), /start n/);
+    await assert.rejects(a.ready({ timeoutMs: 100 }), { code: 'timeout', message: /give them the folders/ });
   }));
 
 test('founders that run a bucket with different partitions say so, and that there is no quorum', () =>

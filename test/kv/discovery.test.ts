@@ -43,6 +43,8 @@ test('a node without a cluster says that its lookup fails, or gives no names of 
     const lookups = [
       [() => Promise.reject(new Error('ENOTFOUND peers')), /cannot be looked for: .*ENOTFOUND peers/],
       [() => ['10.0.0.7:4369'], /cannot be looked for: .*join gave .*10.0.0.7:4369.* without ports/],
+      [() => null as never, /cannot be looked for: .*join gave null/],
+      [() => undefined as never, /cannot be looked for: .*join gave undefined/],
       [() => [], /node of the cluster; the lookup of join finds no other node$/],
     ] as const;
     for (const [i, [join, words]] of lookups.entries()) {

@@ -137,6 +137,25 @@ test('a member that was started without its disk is named on both sides', async 
   await until(() => nodes.every(({ stderr }) => line.test(stderr)), 'the difference to be named', PATIENCE_MS);
 });
 
+test('a client that was started without a disk is named on both sides, and is not handed the seat', async (t) => {
+  const cluster = await clusterOf(t, { clusterSize: 1, founders: ['n1@127.0.0.1'] });
+  const member = await cluster.start(1);
+  await member.ask('wholeReady', PATIENCE_MS);
+  assert.ok(await isOk(member, 'put', 'k', 1));
+  const client = await cluster.start(2, { storage: 'memory' });
+  const line = /bucket PaxosKV is on disk at n1@\S+ and in memory at n2@\S+, so no seat is handed on to n2/;
+  await until(
+    () => [member, client].every(({ stderr }) => line.test(stderr)),
+    'the difference to be named',
+    PATIENCE_MS,
+  );
+  await member.stop();
+  await client.kill();
+  const back = await cluster.start(1);
+  await back.ask('wholeReady', PATIENCE_MS);
+  assert.deepEqual(await back.ask('get', 'k'), { ok: true, value: 1 });
+});
+
 test('a member that was away gets what was written meanwhile, and the rest from its disk', async (t) => {
   const cluster = await clusterOf(t);
   const nodes = await startAll(cluster);

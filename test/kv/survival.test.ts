@@ -67,6 +67,9 @@ test('each node says it once, when it knows its cluster', async () => {
   });
 });
 
-test('a client names the only member', () => {
-  assert.match(lineOf({}, 1, 'n2'), /in memory until n1 ends; .* while n1 is stopped$/);
+test('a client names the only member, and says that it goes by its own options', () => {
+  assert.match(
+    lineOf({}, 1, 'n2'),
+    /^if the members have this node's storage, .* in memory until n1 ends; .* while n1 is stopped$/,
+  );
 });

@@ -44,7 +44,9 @@ export function createMemoryStorage(): RecordStorage {
 /** Throws `state_foreign`: two nodes with one record would vote twice. */
 export function assertOwner({ place }: RecordStorage, record: BootRecord, name: string): void {
   if (record.name === name) return;
-  const remedy = 'give every node a state folder of its own';
+  const remedy =
+    `if that is this node, start it as ${record.name} again: its seat and its values on disk go by that name; ` +
+    'else give every node a state folder of its own';
   throw new StateError('state_foreign', `the state in ${place} is of node ${record.name}, this is ${name}: ${remedy}`);
 }
 

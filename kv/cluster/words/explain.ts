@@ -367,21 +367,3 @@ function explainSeatless(state: ClusterState, own: Config, bucket: string, newes
   }
   return vacantSeats(newest) > 0 ? `bucket ${bucket} is about to take a seat for ${me.name}` : null;
 }
-
-/** Members that keep a bucket in another way than this one: who has a disk would count on more than is kept. */
-export function explainStorages(state: ClusterState): string[] {
-  const { name: me } = state.record;
-  return [...state.running].flatMap(([bucket, { isKept }]) => {
-    const members = newestOf(chainOf(state.record, bucket))?.members ?? [];
-    if (!members.some(({ name }) => name === me)) return [];
-    return members.flatMap((member) => {
-      const said = bucketThere(state, bucket, member);
-      if (member.name === me || said?.running !== true || (said.onDisk === true) === isKept) return [];
-      const [onDisk, inMemory] = isKept ? [me, member.name] : [member.name, me];
-      return (
-        `bucket ${bucket} is on disk at ${onDisk} and in memory at ${inMemory}, so a stop of all nodes may lose values: ` +
-        `start ${inMemory} with storage: 'disk' (--disk) too`
-      );
-    });
-  });
-}

@@ -62,6 +62,6 @@ function overText(state: ClusterState, bucket: string): string | null {
   const newest = newestOf(chainOf(state.record, bucket));
   if (newest === null) return null;
   const voting = votingMembers(state, bucket, newest).map((m) => m.name);
-  if (voting.length === 0) return null;
+  if (voting.length < quorumSize(newest.seats)) return null;
   return `bucket ${bucket}: nothing is waited for any more; ${list(voting)} ${voting.length > 1 ? 'vote' : 'votes'}`;
 }

@@ -69,7 +69,7 @@ test('a bucket without a quorum that this node does not run is named, and takes 
     await cluster.advance(30_000);
     const saidBy = (name: string): string => describeStatus(cluster.node(name).quorate.status as ClusterStatus).join();
     assert.match(saidBy('n1'), /quorum:no.*waits: .*bucket jobs/);
-    assert.match(saidBy('n2'), /quorum:yes.*bucket jobs has no quorum: a node that runs it says why$/);
+    assert.match(saidBy('n2'), /quorum:yes.*bucket jobs has no quorum: ask n1@\S+, which runs it, why$/);
     const onPage = adviceFor(storeStatus(cluster.node('n2').quorate.status as ClusterStatus), [], 0);
     assert.match(onPage[0]?.title ?? '', /jobs has no quorum/);
   }));
