@@ -25,25 +25,16 @@ import {
 import type { BootRecord } from './record/record.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { isSalvaged } from './config.ts';
-import {
-  helloFor,
-  helloRefusal,
-  mergedOf,
-  sizeDifference,
-  type Hello,
-  type RunningBucket,
-  type Settings,
-} from './messages/hello.ts';
+import { helloRefusal, sizeDifference, type Hello, type RunningBucket, type Settings } from './messages/hello.ts';
 import { answerSnapshot, joinStep, takeSnapshot } from './join.ts';
-import { connectedHellos, hangsOnJoiner, hasMergedQuorum, hasVotingQuorum, ownHello, resizingTo } from './evidence.ts';
+import { connectedHellos, hangsOnJoiner, hasMergedQuorum, hasVotingQuorum } from './evidence.ts';
 import { noteLate } from './late.ts';
 import { noteStarts, tryDisk } from './heirs.ts';
 import { knowPeer, peersToTry } from './peers.ts';
-import { remembered } from './remembered.ts';
 import { finishResize, openRequest, settleRequests, withdrawRequest } from './requests.ts';
-import { seatFor } from './passing.ts';
 import { advanceRounds, answerVote, dropRound, takeVote } from './rounds.ts';
-import type { ClusterEffect, ClusterInput, ClusterState, Peer, StepContext } from './state.ts';
+import { sayHello, tellChanges } from './say-hello.ts';
+import type { ClusterEffect, ClusterInput, ClusterState, StepContext } from './state.ts';
 import type { SystemMessage } from './messages/system-messages.ts';
 
 export interface CoreOptions {
@@ -162,7 +153,7 @@ function onMessage(state: ClusterState, from: NodeName, message: SystemMessage, 
   if (peer.refusal !== null) return;
   switch (message.kind) {
     case 'vote':
-      return answerVote(state, from, message, effects, learn);
+      return answerVote(state, peer, message, effects, learn);
     case 'voted':
       return takeVote(state, from, message);
     case 'snapshotAsk':
@@ -332,28 +323,3 @@ function refuseStrangers(state: ClusterState, effects: ClusterEffect[]): void {
     peer.refusal = refusal;
   }
 }
-
-/** Everybody connected hears of a change: a decided configuration, a boot, the right to vote. */
-function tellChanges(state: ClusterState, effects: ClusterEffect[]): void {
-  const summary = summaryOf(state);
-  // by peer: what was said before the peer was connected may have waited, and things have changed since
-  for (const peer of state.peers.values())
-    if (peer.hello !== null && peer.told !== summary + (seatFor(state, peer) ?? ''))
-      sayHello(state, peer, peer.owesAnswer, effects);
-}
-
-function sayHello(state: ClusterState, peer: Peer, ask: boolean, effects: ClusterEffect[]): void {
-  const [hello, yourSeat] = [helloFor(ownHello(state), peer.hello), seatFor(state, peer)];
-  peer.told = summaryOf(state) + (yourSeat ?? '');
-  const message = { kind: 'hello', hello: yourSeat === undefined ? hello : { ...hello, yourSeat }, ask } as const;
-  effects.push({ kind: 'send', to: peer.name, message });
-}
-
-const summaryOf: (state: ClusterState) => string = remembered((state) => {
-  const { record } = state;
-  let text = `${record.id} ${epochOf(record.system)} ${record.active} ${state.isStopping} ${resizingTo(state)} ${state.unsaved === null}`;
-  for (const [bucket, chain] of Object.entries(record.buckets))
-    text += `, ${bucket} ${epochOf(chain)} ${completeSince(chain)}`;
-  for (const [bucket, here] of state.running) text += `; ${bucket} ${here.boot} ${here.activeIn} ${mergedOf(here)}`;
-  return `${text}: ${[...state.leaving].join()}`;
-});

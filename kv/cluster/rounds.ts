@@ -7,11 +7,11 @@ import { equalTerms } from '../../runtime/term/equal.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { compareBallots, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { hasRecord } from './config.ts';
-import { ownHello } from './evidence.ts';
 import { electorate, plansFor, proposal } from './plan.ts';
 import { CLUSTER_CHAIN, chainOf, epochOf, memberIdOf, newestOf, voteOn } from './record/record.ts';
 import type { VoteReply, VoteRequest } from './record/record.ts';
-import type { ClusterEffect, ClusterState, Learn, Pending, Plan, Round, StepContext } from './state.ts';
+import { sayHello } from './say-hello.ts';
+import type { ClusterEffect, ClusterState, Learn, Peer, Pending, Plan, Round, StepContext } from './state.ts';
 import type { VotedMessage, VoteMessage } from './messages/system-messages.ts';
 
 const TURN_MS = 150;
@@ -211,7 +211,7 @@ function vote(state: ClusterState, message: VoteMessage): VoteReply {
 
 export function answerVote(
   state: ClusterState,
-  from: NodeName,
+  peer: Peer,
   message: VoteMessage,
   effects: ClusterEffect[],
   learn: Learn,
@@ -224,17 +224,11 @@ export function answerVote(
     state.record = record;
     return;
   }
-  if (reply.kind === 'decided' || reply.kind === 'behind') {
-    effects.push({
-      kind: 'send',
-      to: from,
-      message: { kind: 'hello', hello: ownHello(state), ask: reply.kind === 'behind' },
-    });
-  }
+  if (reply.kind === 'decided' || reply.kind === 'behind') sayHello(state, peer, reply.kind === 'behind', effects);
   const { chain, epoch, ballot } = message;
   effects.push({
     kind: 'send',
-    to: from,
+    to: peer.name,
     message: { kind: 'voted', chain, epoch, ballot, id: state.record.id, reply },
   });
 }

@@ -1,8 +1,13 @@
 /** Nodes that run and cannot be connected: cookies, names or TLS differ, or an Erlang node has a name of ours. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { startQuorate, type Quorate } from '../../kv/index.ts';
+import { askRegister } from '../../runtime/dist/epmd-client.ts';
+import { realEnv } from '../../runtime/env.ts';
 import { LocalNode } from '../../runtime/index.ts';
+import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { ERL_MISSING, startErl } from '../dist/erl-node.ts';
 import { makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
 import { freePort } from '../kit/ports.ts';
@@ -81,6 +86,28 @@ test('a node that answers under another name is not said to be down', async (t) 
   t.after(() => other.stop());
   await until(
     () => waitsOf(node).includes(`${N2} has another name`),
+    () => waitsOf(node),
+    PATIENCE_MS,
+  );
+  assert.doesNotMatch(waitsOf(node), /; start n/);
+});
+
+test('what answers for a node in another protocol is said not to fit, and not to be down', async (t) => {
+  const port = await freePort();
+  const node = await start(t, N1, 'one', port, 0);
+  const server = createServer((socket) =>
+    socket
+      .on('error', () => undefined)
+      .resume()
+      .end('\0\x02no'),
+  );
+  t.after(() => server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const ask = { transport: tcpTransport, env: realEnv, address: { host: '127.0.0.1', port } };
+  const registered = await askRegister(ask, 'n2', (server.address() as AddressInfo).port, false);
+  t.after(() => registered.kind === 'registered' && registered.close());
+  await until(
+    () => waitsOf(node).includes(`what answers for ${N2} does not fit (bad_handshake)`),
     () => waitsOf(node),
     PATIENCE_MS,
   );

@@ -48,5 +48,5 @@ test('a client that stops waits for a round trip, and not long for a member that
     assert.ok(quickMs < 500, `${quickMs} ms`);
     cluster.cut('n1', 'n5');
     const slowMs = await stopMs('n5');
-    assert.ok(slowMs < 6000, `${slowMs} ms`);
+    assert.ok(slowMs >= 2000 && slowMs < 6000, `${slowMs} ms`);
   }));

@@ -1,0 +1,32 @@
+/** The one way in which a Hello leaves: each replaces the one before, so each has to say everything. */
+import { ownHello, resizingTo } from './evidence.ts';
+import { helloFor, mergedOf } from './messages/hello.ts';
+import { seatFor } from './passing.ts';
+import { completeSince, epochOf } from './record/record.ts';
+import { remembered } from './remembered.ts';
+import type { ClusterEffect, ClusterState, Peer } from './state.ts';
+
+/** Everybody connected hears of a change: a decided configuration, a boot, the right to vote. */
+export function tellChanges(state: ClusterState, effects: ClusterEffect[]): void {
+  // by peer: what was said before the peer was connected may have waited, and things have changed since
+  for (const peer of state.peers.values())
+    if (peer.hello !== null && peer.told !== summaryFor(state, peer)) sayHello(state, peer, peer.owesAnswer, effects);
+}
+
+export function sayHello(state: ClusterState, peer: Peer, ask: boolean, effects: ClusterEffect[]): void {
+  const [hello, yourSeat] = [helloFor(ownHello(state), peer.hello), seatFor(state, peer)];
+  peer.told = summaryFor(state, peer);
+  const message = { kind: 'hello', hello: yourSeat === undefined ? hello : { ...hello, yourSeat }, ask } as const;
+  effects.push({ kind: 'send', to: peer.name, message });
+}
+
+const summaryFor = (state: ClusterState, peer: Peer): string => summaryOf(state) + (seatFor(state, peer) ?? '');
+
+const summaryOf: (state: ClusterState) => string = remembered((state) => {
+  const { record } = state;
+  let text = `${record.id} ${epochOf(record.system)} ${record.active} ${state.isStopping} ${resizingTo(state)} ${state.unsaved === null}`;
+  for (const [bucket, chain] of Object.entries(record.buckets))
+    text += `, ${bucket} ${epochOf(chain)} ${completeSince(chain)}`;
+  for (const [bucket, here] of state.running) text += `; ${bucket} ${here.boot} ${here.activeIn} ${mergedOf(here)}`;
+  return `${text}: ${[...state.leaving].join()}`;
+});
