@@ -22,12 +22,12 @@ export function describeStatus(status: ClusterStatus): string[] {
     lines.push(`reset by force to ${members.join(', ')} (epoch ${epoch}): values may be missing or back since then`);
   }
   for (const text of status.waits) lines.push(`waits: ${text}`);
-  const { sizeDiffers } = status;
+  const differences = [status.sizeDiffers ?? [], status.storageDiffers ?? []].flat();
   const stuck = explainStuck(status);
   lines.push(...stuck);
   if (status.waits.length + stuck.length === 0)
-    lines.push(missing(status) ?? (sizeDiffers ? 'all is served' : 'all is well'));
-  if (sizeDiffers !== undefined) lines.push(sizeDiffers);
+    lines.push(missing(status) ?? (differences.length > 0 ? 'all is served' : 'all is well'));
+  lines.push(...differences);
   return lines;
 }
 

@@ -34,7 +34,6 @@ import { createCluster, stepCluster } from './core.ts';
 import { lackingWithoutThis } from './evidence.ts';
 import { Subscribers } from './subscribers.ts';
 import { explainOutOfHandles } from './words/explain.ts';
-import { explainStorages } from './words/storages.ts';
 import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
 import { knowPeer, lastingNames } from './peers.ts';
@@ -360,7 +359,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const status = statusOf(this.#state);
     if (status === this.#status) return this.#logSight();
     this.#status = status;
-    for (const text of [...explainStorages(this.#state), ...explainOutOfHandles(this.#state)]) this.#logSparingly(text);
+    for (const text of [...(status.storageDiffers ?? []), ...explainOutOfHandles(this.#state)])
+      this.#logSparingly(text);
     this.#subscribers.tellViews(this.#state);
     const isNew = !equalTerms(status, this.#sight?.status);
     this.#sight = sightOf(this.#state);

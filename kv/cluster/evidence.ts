@@ -51,26 +51,20 @@ export function reachableFounders(state: ClusterState): readonly NodeName[] {
 }
 
 /**
- * Nodes that are here or connected, stay, can keep values and have no seat, as the members that they would be. One that
- * lost its seat is none until it has taken another id: the old one is about to be given up, and nobody would answer.
+ * Nodes that are here or connected, stay, can write and have no seat, as the members that they would be. One that lost
+ * its seat is none until it has taken another id: the old one is about to be given up, and nobody would answer.
  */
 export function newcomers(state: ClusterState, config: Config): readonly Incarnation[] {
   const { configs } = state.record.system;
   const here = [
     systemMember(state.record),
     ...connectedHellos(state)
-      .filter((h) => !isGuest(h) && !h.stopping && !cannotWrite(h) && !lacksDisk(state, h))
+      .filter((h) => !isGuest(h) && !h.stopping && !cannotWrite(h))
       .map((h) => ({ name: h.name, id: h.id, boot: 0 })),
   ];
   const isNew = (m: Incarnation): boolean =>
     memberNamed(config, m.name) === undefined && !configs.some((c) => hasMember(c, m));
   return here.filter(isNew).sort(byName);
-}
-
-/** It would keep in memory what is on a disk here: with its seat the files here would be given up. */
-function lacksDisk({ running }: ClusterState, hello: Hello): boolean {
-  const isInMemory = (said?: BucketHello): boolean => said?.running === true && said.onDisk !== true;
-  return [...running].some(([bucket, { isKept }]) => isKept && isInMemory(saidOf(hello, bucket)));
 }
 
 /**

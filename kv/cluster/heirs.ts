@@ -21,11 +21,16 @@ import type { ClusterState, OpenRequest, Peer, StepContext } from './state.ts';
 const HAND_OVER_MS = 15_000;
 const HAND_OVER_MS_MAX = 60_000;
 
-/** Nodes without a seat; first those that run most of the buckets that run here, as only they can take values over. */
+/**
+ * Nodes without a seat; first those that run most of the buckets that run here, as only they can take values over, and
+ * have a disk for what is on one here.
+ */
 export function heirs(state: ClusterState, own: Config): readonly Incarnation[] {
-  const buckets = [...state.running.keys()];
   const lacks = (one: Incarnation): number =>
-    buckets.filter((bucket) => bucketThere(state, bucket, one)?.running !== true).length;
+    [...state.running].reduce((sum, [bucket, { isKept }]) => {
+      const there = bucketThere(state, bucket, one);
+      return sum + (there?.running !== true ? 2 : Number(isKept && there.onDisk !== true));
+    }, 0);
   return newcomers(state, own).toSorted((a, b) => lacks(a) - lacks(b));
 }
 

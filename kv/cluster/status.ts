@@ -63,6 +63,8 @@ export interface ClusterStatus extends ClusterCounts {
   readonly unfounded?: readonly string[];
   /** In words, with the ways out, if this node was started with another `clusterSize` than the cluster has. */
   readonly sizeDiffers?: string;
+  /** In words, if this node and a member, or this member and a client, differ in keeping a bucket on disk. */
+  readonly storageDiffers?: readonly string[];
   /** Every reset by force, for ever: since then values may be missing, or be back. */
   readonly resets: readonly { readonly epoch: number; readonly members: readonly NodeName[] }[];
 }
@@ -101,7 +103,6 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
     explainCluster(state),
     ...explainUnreachable(state),
     ...buckets,
-    ...explainStorages(state),
   ];
   const others = connectedHellos(state).filter((hello) => !isGuest(hello));
   const here = [record.name, ...others.map((h) => h.name)].sort();
@@ -109,10 +110,12 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
     (bucket) => state.settings.ownBuckets?.includes(bucket) && newestOf(chainOf(record, bucket)) === null,
   );
   const sizeDiffers = sizeDifference(record, state.settings);
+  const storageDiffers = explainStorages(state);
   return {
     ...countCluster(state),
     ...(unfounded.length > 0 ? { unfounded } : {}),
     ...(sizeDiffers === null ? {} : { sizeDiffers }),
+    ...(storageDiffers.length === 0 ? {} : { storageDiffers }),
     node: record.name,
     cluster: own?.cluster ?? null,
     members: own?.members.map((m) => m.name) ?? [],

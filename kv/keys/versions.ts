@@ -123,7 +123,9 @@ async function append<T>(key: unknown, value: T, options: RegisterOptions = {}):
 }
 
 /**
- * The highest version that is set, with its value; null when there is none. Rejects as `Register.get` does.
+ * The highest version that is set, with its value; null when there is none. It is no lower than any that was set, or
+ * given by `latest`, before the call; of those that are set during the call it may be any. Rejects as `Register.get`
+ * does.
  *
  * ```ts
  * const newest = await Versions.latest('log'); // { ver: 7, value: ... }
@@ -131,20 +133,8 @@ async function append<T>(key: unknown, value: T, options: RegisterOptions = {}):
  */
 async function latest<T = unknown>(key: unknown, options: RegisterOptions = {}): Promise<Version<T> | null> {
   const versions = versionsOf('Versions.latest', key, 0, options);
-  let [topBefore, verBefore] = [NONE, NONE];
-  for (;;) {
-    const before = versions.known;
-    const head = await versions.head();
-    const found = head === null ? null : await versions.highest<T>(head);
-    if (head === null || found === null) return null;
-    const { ver } = found;
-    const top = topOf(head);
-    // Version 6 may have been written while 5, announced before it and still missing, was asked for, and 5 after that:
-    // then 5 was never the latest. What was written when the head was read was; so was what is still the highest at the
-    // second look.
-    if (ver <= withDone(head, before).done || (topBefore === top && verBefore === ver)) return found;
-    [topBefore, verBefore] = [top, ver];
-  }
+  const head = await versions.head();
+  return head === null ? null : versions.highest<T>(head);
 }
 
 /** Is it a key under which versions are kept? */

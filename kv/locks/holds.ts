@@ -20,6 +20,7 @@ import {
   type Acquired,
 } from '../paxos/tickets.ts';
 import { Turns } from '../server/turns.ts';
+import { Arrivals } from './arrivals.ts';
 import { Losers } from './deaf.ts';
 import { Departures, type TakeOut } from './departures.ts';
 import { Drain, untilOut } from './drain.ts';
@@ -69,6 +70,7 @@ export class Holds implements LockDesk, Beaters {
   readonly #room: WaitingRoom;
   readonly #queues: Queues;
   readonly #retries: Retries<Entry>;
+  readonly #arrivals: Arrivals = new Arrivals((entry, done) => this.#ask(entry, done));
   readonly #departures: Departures<Entry>;
   readonly #turns: Turns;
   #look: TimerHandle | null = null;
@@ -101,7 +103,7 @@ export class Holds implements LockDesk, Beaters {
     this.#entries.add(entry);
     this.heartbeat.start();
     this.#look ??= this.#shared.env.setTimer(LOOK_MS, this.#onLook, true);
-    this.#go(entry);
+    this.#arrivals.add(entry);
   };
 
   /** The node stops: see drain.ts. */
@@ -224,7 +226,10 @@ export class Holds implements LockDesk, Beaters {
     if (entry.phase === 'ending') return;
     const isHeld = entry.phase === 'held';
     entry.phase = 'ending';
-    if (isHeld && isOneOfMany) this.#retries.soon(entry);
+    if (this.#arrivals.remove(entry)) {
+      this.#drop(entry);
+      this.#tell(entry.wish, RELEASED);
+    } else if (isHeld && isOneOfMany) this.#retries.soon(entry);
     else this.#go(entry, isHeld);
     this.#drain?.look();
   }
@@ -296,13 +301,13 @@ export class Holds implements LockDesk, Beaters {
     this.#run(gone, key, releaseChange(wishes, this.#shared.env.systemTime()), onDecided, done);
   };
 
-  #ask(entry: Entry): void {
+  #ask(entry: Entry, done?: () => void): void {
     const { key, manner } = entry.wish;
     const startedMs = this.heartbeat.now();
     const wasStale = entry.isStale;
     entry.isStale = false;
     const wish = ticketWish(entry, this.#self.pid, this.#times);
-    this.#run([entry], key, acquireChange(wish, manner, wasStale), ({ kind, result }) => {
+    const onDecided: OnDecided = ({ kind, result }) => {
       const { ticket, robbed } = result as Acquired;
       this.#notify('robbed', key, robbed);
       if (entry.phase !== 'asking') return this.#go(entry);
@@ -318,7 +323,8 @@ export class Holds implements LockDesk, Beaters {
       if (isOld) this.#go(entry);
       else if (ticket.token !== null) this.#grant(entry, ticket);
       else entry.phase = 'waiting';
-    });
+    };
+    this.#run([entry], key, acquireChange(wish, manner, wasStale), onDecided, done);
   }
 
   /** Members have given its ticket up: with another life it counts for them again. */
@@ -369,11 +375,8 @@ export class Holds implements LockDesk, Beaters {
     this.#queues.read(key, (settled) => {
       if (settled.kind === 'ok' && settled.cell !== null) {
         this.onLearned(key, settled.cell);
-        this.#notify(
-          'granted',
-          key,
-          ticketsOf(settled.cell).filter(({ token }) => token !== null),
-        );
+        const held = ticketsOf(settled.cell).filter(({ token }) => token !== null);
+        this.#notify('granted', key, held);
       } else if (settled.kind === 'ok')
         for (const entry of this.#entries.ofKey(key)) if (entry.phase === 'waiting') this.#askAnew(entry);
       done();

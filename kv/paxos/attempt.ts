@@ -21,7 +21,7 @@ const DOUBLINGS_MAX = 6;
 /** Of a back-off that follows no attempt, and so does not grow. */
 const IDLE_BASE_MS = 10;
 /** What a read finds unsettled is mostly a write under way, which a classic attempt would throw back. */
-const PLAIN_READS = 3;
+export const PLAIN_READS = 3;
 
 /** Are enough members connected for an attempt, without these? */
 export function hasQuorum({ config, connected }: Proposer, without = 0): boolean {
@@ -135,20 +135,18 @@ export function onPromise(proposer: Proposer, operation: Operation, nowMs: numbe
 }
 
 function decideWhenDue(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
-  if (operation.answeredCount < quorumSize((operation.config as Config).seats)) return;
-  if (!worthWaiting(proposer, operation)) carryOut(proposer, operation, nowMs, out);
+  const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).seats);
+  if (isPromised && !worthWaiting(proposer, operation)) carryOut(proposer, operation, nowMs, out);
 }
 
-/** After each reply to a plain read: answer if they agree; when no more are to come, the next attempt. */
+/** After each reply to a plain read: answer if they agree; when no more are to come, it goes on. */
 export function onState(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const config = operation.config as Config;
   const decision = decideRead(operation.states, config);
-  if (decision.kind === 'done') {
-    const result = operation.change(decision.cell, operation.ballot).result;
-    return answer(proposer, operation, { kind: 'ok', result, cell: decision.cell }, out);
-  }
+  if (decision.kind === 'done')
+    return answer(proposer, operation, { kind: 'ok', result: undefined, cell: decision.cell }, out);
   if (operation.answeredCount < quorumSize(config.seats)) return;
-  if (expectedCount(proposer, operation) === 0) return attempt(proposer, operation, nowMs, out);
+  if (expectedCount(proposer, operation) === 0) return wake(proposer, operation, nowMs, out);
   if (operation.answeredCount === quorumSize(config.seats)) waitForSlowest(proposer, operation, nowMs);
 }
 
@@ -274,9 +272,10 @@ export function onFewer(proposer: Proposer, operation: Operation, nowMs: number,
 }
 
 export function wake(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
-  const { phase } = operation;
+  const { phase, attempts } = operation;
   if (phase === 'collecting') return leave(proposer, operation);
-  if (phase === 'waiting' || phase === 'reading') return attempt(proposer, operation, nowMs, out);
+  const goesOn = phase === 'waiting' || (phase === 'reading' && attempts < PLAIN_READS);
+  if (goesOn) return attempt(proposer, operation, nowMs, out);
   const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).seats);
   if (phase === 'preparing' && isPromised) return carryOut(proposer, operation, nowMs, out);
   backOff(proposer, operation, nowMs, out);

@@ -1,7 +1,7 @@
 /** All nodes want one key, over links that take their time, and their callers do not wait for each other. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PaxosKV, Paxtor, Register, type StoreError } from '../../kv/index.ts';
+import { PaxosKV, Paxtor, Register, Versions, type StoreError } from '../../kv/index.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../kv/testing/index.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 
@@ -90,6 +90,66 @@ test('who waits for another one on its key hears soon that there is no quorum', 
     );
     assert.ok(cluster.now.getTime() - beganMs < 3000);
     await Promise.all([busy, reads]);
+  }));
+
+test('a put whose time ran out together with that of the one it waited for stays undone', () =>
+  withSeeds({ nodes: 5, latencyMs: [0.3, 0.9], locks: false }, async (cluster) => {
+    await cluster.stop('n5'); // so that no put is a fast one, which may always have taken effect
+    await cluster.advance(3000);
+    const nodes = cluster.nodes.slice(0, 4);
+    const undone = new Set<unknown>();
+    for (let key = 0; key < 80; key++) {
+      const put = async (): Promise<void> => {
+        const value = cluster.random();
+        const answer = await PaxosKV.put(key, value, { timeoutMs: 2 });
+        if (!answer.ok && answer.error !== 'unknown') undone.add(value);
+      };
+      await Promise.all(nodes.map((node) => node.run(() => Promise.all([put(), put(), put()]))));
+      await cluster.advance(100);
+      const found = await cluster.nodes[0].run(() => PaxosKV.get(key));
+      assert.ok(!found.ok || !undone.has(found.value), `key ${key}`);
+    }
+    assert.ok(undone.size > 100);
+  }));
+
+test('more changes of a key than it can take leave it as many as it can take', () =>
+  simulate({ ...NEAR, latencyMs: [30, 70] }, async (cluster) => {
+    const doneAtMs: number[] = [];
+    const endMs = cluster.now.getTime() + 15_000;
+    await stream(cluster.nodes.slice(0, 1), { everyMs: 20, forMs: 15_000 }, async () => {
+      await Register.set('key', 1, { timeoutMs: 3000 });
+      doneAtMs.push(Date.now());
+    });
+    const { length } = doneAtMs.filter((ms) => ms > endMs - 5000 && ms < endMs);
+    assert.ok(length >= 30, `${length} in the last five seconds`);
+  }));
+
+test('the latest version is found while another node appends without a pause', () =>
+  simulate({ ...NEAR, latencyMs: [60, 70] }, async ({ nodes: [writer, reader] }) => {
+    let highest = 0;
+    const appends = stream([writer], { everyMs: 200, forMs: 8000 }, async () => {
+      const { ver } = await Versions.append('log', 'line');
+      highest = Math.max(highest, ver);
+    });
+    const reads = stream([reader], { everyMs: 500, forMs: 5000 }, async () => {
+      const before = highest;
+      assert.ok(((await Versions.latest('log', { timeoutMs: 1000 }))?.ver ?? 0) >= before);
+    });
+    assert.deepEqual(await Promise.all([appends, reads]), [[], []]);
+  }));
+
+test('a lock is handed on while crowds are still being queued, and those who left before never are', () =>
+  simulate({ latencyMs: [30, 70] }, async (cluster) => {
+    let grants = 0;
+    const leaving = new AbortController();
+    const want = (): Promise<unknown> =>
+      Paxtor.withLock('lock', { signal: leaving.signal }, () => void (grants += 1)).catch(codeOf);
+    const crowds = cluster.nodes.map((node) => node.run(() => Promise.all(Array.from({ length: 150 }, want))));
+    await cluster.advance(20_000);
+    assert.ok(grants >= 10, `${grants} grants`);
+    leaving.abort();
+    await Promise.all(crowds);
+    await cluster.nodes[0].run(() => Paxtor.withLock('lock', { timeoutMs: 4000 }, () => undefined));
   }));
 
 class Counter extends GenServer<number> {

@@ -137,21 +137,23 @@ test('a member that was started without its disk is named on both sides', async 
   await until(() => nodes.every(({ stderr }) => line.test(stderr)), 'the difference to be named', PATIENCE_MS);
 });
 
-test('a client that was started without a disk is named on both sides, and is not handed the seat', async (t) => {
+test('a client that was started without a disk is named on both sides, and one with a disk gets the seat', async (t) => {
   const cluster = await clusterOf(t, { clusterSize: 1, founders: ['n1@127.0.0.1'] });
   const member = await cluster.start(1);
   await member.ask('wholeReady', PATIENCE_MS);
   assert.ok(await isOk(member, 'put', 'k', 1));
   const client = await cluster.start(2, { storage: 'memory' });
-  const line = /bucket PaxosKV is on disk at n1@\S+ and in memory at n2@\S+, so no seat is handed on to n2/;
+  const line = /bucket PaxosKV is on disk at n1@\S+ and in memory at n2@.* once a seat has gone there/;
   await until(
     () => [member, client].every(({ stderr }) => line.test(stderr)),
     'the difference to be named',
     PATIENCE_MS,
   );
+  const heir = await cluster.start(3);
+  await heir.ask('wholeReady', PATIENCE_MS);
   await member.stop();
-  await client.kill();
-  const back = await cluster.start(1);
+  await Promise.all([client.kill(), heir.kill()]);
+  const back = await cluster.start(3);
   await back.ask('wholeReady', PATIENCE_MS);
   assert.deepEqual(await back.ask('get', 'k'), { ok: true, value: 1 });
 });

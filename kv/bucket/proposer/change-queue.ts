@@ -8,6 +8,9 @@ import { KeyMap } from '../../key-map.ts';
 import type { Key } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
 
+/** At most so much of its time is given up. */
+const SPARE_SHARE = 0.1;
+
 export class ChangeQueue {
   /** Of every key that is being changed: those that wait. */
   readonly #lines: Map<Key, Line<Operation> | null> = new KeyMap();
@@ -25,6 +28,24 @@ export class ChangeQueue {
     line.add(operation);
     this.waiting.add(operation);
     return false;
+  }
+
+  /**
+   * Takes out those after `before` that have less time left than it suggests, except the last. Under overload each
+   * would else begin just before its end, and none be done.
+   */
+  takeTooLate({ key, attempts, sentAtMs }: Operation, nowMs: number): readonly Operation[] {
+    const line = this.#lines.get(key);
+    const late: Operation[] = [];
+    const neededMs = attempts === 0 ? 0 : 4 * (nowMs - sentAtMs);
+    while (line != null && line.size > 1) {
+      const first = line.first as Operation;
+      const { deadlineMs, sinceMs } = first;
+      if (deadlineMs - nowMs >= Math.min(neededMs, SPARE_SHARE * (deadlineMs - sinceMs))) break;
+      this.remove(first);
+      late.push(first);
+    }
+    return late;
   }
 
   /** One change of the key has its answer: which may begin now? */

@@ -5,11 +5,11 @@
  */
 import { Line } from '../../../runtime/fifo.ts';
 import { KeyMap } from '../../key-map.ts';
+import { attempt, hasQuorum, PLAIN_READS } from '../../paxos/attempt.ts';
 import type { Key } from '../../paxos/messages.ts';
-import type { Operation } from '../../paxos/operation.ts';
+import { renewOperation, type Operation } from '../../paxos/operation.ts';
+import type { Proposer, ProposerEffects } from '../../paxos/proposer-state.ts';
 
-/** An attempt that has waited through an outage says nothing of the round trip. */
-const LOST_MS_EACH = 500;
 const LOST_MS_MAX = 2000;
 
 interface Contest {
@@ -24,15 +24,26 @@ const NONE: readonly Operation[] = [];
 /** What finds a chosen value writes nothing, and needs nobody's turn. */
 const goesTogether = ({ kind }: Operation): boolean => kind === 'read' || kind === 'put';
 
+/** Does it back off since others are at its key: it was refused for a higher ballot, or has found no settled value? */
+export function isContending(core: Proposer, { kind, attempts, refused }: Operation): boolean {
+  return hasQuorum(core, core.idle) && ((refused & ~core.idle) !== 0 || (kind === 'read' && attempts >= PLAIN_READS));
+}
+
+/** For one that has waited between two attempts. A read begins anew: a plain one may do by now. */
+export function resume(core: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
+  if (operation.kind === 'read') renewOperation(operation);
+  attempt(core, operation, nowMs, out);
+}
+
 export class Contenders {
   readonly #contests: Map<Key, Contest> = new KeyMap();
   /** Those in a line that have not begun; the others wait in the core, between two attempts. */
   readonly waiting: Set<Operation> = new Set();
 
-  /** True: it may begin. False: `leave` or `dissolve` gives it when it may. */
+  /** True: it may begin. False: `leave` or `dissolve` gives it when it may. Plain reads disturb nobody. */
   enter(operation: Operation): boolean {
     const contest = this.#contestOf(operation);
-    if (contest === undefined) return true;
+    if (contest === undefined || operation.kind === 'read') return true;
     contest.line.add(operation);
     this.waiting.add(operation);
     return false;
@@ -43,10 +54,10 @@ export class Contenders {
   }
 
   /**
-   * It was refused for a higher ballot. How long it should back off at most: what it has lost before, which grows with
-   * the round trip and with the number of proposers that contend. Null: until it is given its turn.
+   * Of one that contends: how long it should back off at most. That is what it has lost before, which grows with the
+   * round trip and with the number of proposers at the key. Null: until it is given its turn.
    */
-  onLost(operation: Operation, nowMs: number): number | null {
+  onLost(operation: Operation, nowMs: number, attemptMs: number): number | null {
     let contest = this.#contestOf(operation);
     if (contest === undefined)
       this.#contests.set(operation.key, (contest = { leader: operation, lostMs: 0, line: new Line() }));
@@ -55,7 +66,9 @@ export class Contenders {
       return null;
     }
     const { lostMs } = contest;
-    contest.lostMs = Math.min(LOST_MS_MAX, lostMs + Math.min(LOST_MS_EACH, nowMs - operation.sentAtMs));
+    const tookMs = nowMs - operation.sentAtMs;
+    // one that has waited for a silent member says nothing of the round trip
+    if (tookMs < attemptMs) contest.lostMs = Math.min(LOST_MS_MAX, lostMs + tookMs);
     return lostMs;
   }
 

@@ -29,7 +29,7 @@ import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Admission, AT_ONCE } from '../admission.ts';
 import { Batches } from './batches.ts';
 import { ChangeQueue } from './change-queue.ts';
-import { Contenders } from './contenders.ts';
+import { Contenders, isContending, resume } from './contenders.ts';
 import { Forgetting } from './forgetting.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
@@ -109,7 +109,7 @@ export class ProposerEngine implements LocalProposer {
     if (this.#changes.remove(operation)) return this.#settle(operation, NOT_DONE);
     if (this.#contenders.waiting.has(operation) || this.#admission.remove(operation)) {
       this.#settle(operation, NOT_DONE);
-      if (operation.kind === 'change') this.#startNextChange(operation.key);
+      if (operation.kind === 'change') this.#startNextChange(operation);
       return this.#pump();
     }
     cancelOperation(this.core, operation, this.#effects);
@@ -207,7 +207,9 @@ export class ProposerEngine implements LocalProposer {
 
   /** For one whose turn it is among those on its key. */
   #resume(operation: Operation): void {
-    if (operation.phase === 'waiting') return wake(this.core, operation, this.#nowMs, this.#effects);
+    if (operation.phase === 'waiting') return resume(this.core, operation, this.#nowMs, this.#effects);
+    // it may have gone on by itself, or have its answer among the effects
+    if (operation.phase !== 'new') return;
     // those who wait for it may have taken all room
     if (this.#admission.enter(operation, this.#nowMs, this.#contenders.leads(operation))) this.#begin(operation);
   }
@@ -268,7 +270,7 @@ export class ProposerEngine implements LocalProposer {
         if (effect.outcome.kind === 'ok') this.#patience.onDone(effect.operation, this.#nowMs);
         this.#overtaken.delete(effect.operation.key);
         this.#settle(effect.operation, effect.outcome);
-        if (effect.operation.kind === 'change') this.#startNextChange(effect.operation.key);
+        if (effect.operation.kind === 'change') this.#startNextChange(effect.operation);
         return this.#startWaiting();
       case 'backOff':
         return this.#backOff(effect.operation, effect.leastMs, effect.mostMs);
@@ -281,10 +283,11 @@ export class ProposerEngine implements LocalProposer {
 
   #backOff(operation: Operation, leastMs: number, mostMs: number): void {
     const { core } = this;
-    const isOutbid = (operation.refused & ~core.idle) !== 0 && hasQuorum(core, core.idle);
-    const lostMs = isOutbid ? this.#contenders.onLost(operation, this.#nowMs) : 0;
+    if (operation.phase !== 'waiting') return;
+    const contends = isContending(core, operation);
+    const lostMs = contends ? this.#contenders.onLost(operation, this.#nowMs, core.limits.attemptMs) : 0;
     if (lostMs === null) return void (operation.wakeAtMs = Infinity);
-    if (!isOutbid) for (const next of this.#contenders.dissolve(operation)) this.#resume(next);
+    if (!contends) for (const next of this.#contenders.dissolve(operation)) this.#resume(next);
     operation.wakeAtMs = this.#nowMs + leastMs + this.#shared.env.random() * (Math.max(mostMs, lostMs) - leastMs);
     this.#patience.onBackOff(operation, this.#nowMs);
     this.#overtaken.add(operation);
@@ -330,8 +333,9 @@ export class ProposerEngine implements LocalProposer {
     this.#flush();
   }
 
-  #startNextChange(key: Key): void {
-    const next = this.#changes.next(key);
+  #startNextChange(before: Operation): void {
+    for (const late of this.#changes.takeTooLate(before, this.#nowMs)) this.#settle(late, NOT_DONE);
+    const next = this.#changes.next(before.key);
     if (next !== null) this.#start(next);
   }
 

@@ -18,11 +18,9 @@ export function explainStorages(state: ClusterState): string[] {
     const names = others.flatMap((hello) => (differs(saidOf(hello, bucket)) ? hello.name : [])).sort();
     if (names.length === 0) return [];
     const [onDisk, inMemory] = isKept ? [[me], names] : [names, [me]];
-    const harm = inMemory.some(isMember)
-      ? 'a stop of all nodes may lose values'
-      : `no seat is handed on to ${list(inMemory)}`;
+    const when = inMemory.some(isMember) ? '' : ' once a seat has gone there';
     return (
-      `bucket ${bucket} is on disk at ${list(onDisk)} and in memory at ${list(inMemory)}, so ${harm}: ` +
+      `bucket ${bucket} is on disk at ${list(onDisk)} and in memory at ${list(inMemory)}, so a stop of all nodes may lose values${when}: ` +
       `start ${list(inMemory)} with storage: 'disk' (--disk) too`
     );
   });

@@ -81,3 +81,11 @@ test('clients that alone run a bucket are told who has to', () =>
     const client = await cluster.start(2, { ...known, buckets: ['jobs'] });
     await eventually(() => /jobs is not founded: 1 node with a seat \(n1@\S+\) has/.test(String(client.status?.waits)));
   }));
+
+test('a storage that differs is told, and then not all is well', () =>
+  simulate({}, async (cluster) => {
+    await cluster.advance(1000);
+    const { quorate } = cluster.node('n1');
+    const lines = describeStatus({ ...(quorate.status as ClusterStatus), storageDiffers: ['n4 has no disk'] });
+    assert.deepEqual(lines.slice(-2), ['all is served', 'n4 has no disk']);
+  }));

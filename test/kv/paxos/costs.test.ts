@@ -130,7 +130,7 @@ for (const N of [3, 5]) {
       assert.equal(cluster.messages, 2 * others);
     });
 
-    it('a read that finds no agreement is three round trips: it writes back; started classic it is two', () => {
+    it('a read that finds no agreement is five round trips: it reads thrice and writes back; started classic it is two', () => {
       for (const startsClassic of [false, true]) {
         const cluster = new SmallCluster(N);
         cluster.start(0, createChange('k', add));
@@ -139,7 +139,7 @@ for (const N of [3, 5]) {
         cluster.drop(() => true);
         reset(cluster);
         assert.equal(valueOf(cluster.finish(1, createRead('k', { startsClassic }))), 1);
-        assert.equal(cluster.messages, (startsClassic ? 4 : 6) * others);
+        assert.equal(cluster.messages, (startsClassic ? 4 : 10) * others);
       }
     });
 

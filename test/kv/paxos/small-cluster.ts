@@ -73,10 +73,14 @@ export class SmallCluster {
     return operation;
   }
 
-  /** Runs an operation to its end while everything is delivered in order. */
+  /** Runs an operation to its end while everything is delivered in order, and a read has its back-off. */
   finish(proposer: number, operation: Operation): Outcome {
     this.start(proposer, operation);
     this.deliverAll();
+    if (operation.kind === 'read' && operation.phase === 'waiting') {
+      this.pass(proposer, operation.wakeAtMs - this.nowMs);
+      this.deliverAll();
+    }
     return this.outcomeOf(operation);
   }
 
