@@ -8,9 +8,6 @@ import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Entry } from './entry.ts';
 
-/** Who does not want to wait for the lock waits behind so many at most. */
-const AHEAD_MAX = 16;
-
 /** Calls `done` when the change has been tried, whatever came of it. */
 type Ask = (entry: Entry, done?: () => void) => void;
 
@@ -26,12 +23,15 @@ export class Arrivals {
   add(entry: Entry): void {
     const { key, manner } = entry.wish;
     const line = this.#lines.get(key);
-    if (line === undefined) {
+    if (manner !== 'wait') {
+      // it is answered within the time of one change, and overtakes nobody
+      const before = [...(line ?? [])];
+      line?.clear();
+      for (const one of [...before, entry]) this.#ask(one);
+    } else if (line === undefined) {
       this.#lines.set(key, null);
       this.#begin(entry);
-    } else if (line === null) this.#lines.set(key, new Line<Entry>().add(entry));
-    else if (manner === 'wait' || line.size < AHEAD_MAX) line.add(entry);
-    else this.#ask(entry);
+    } else this.#lines.set(key, (line ?? new Line<Entry>()).add(entry));
   }
 
   /** True: it waited here, and no member has heard of it. */

@@ -1,7 +1,8 @@
 /** All nodes want one key, over links that take their time, and their callers do not wait for each other. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
-import { PaxosKV, Paxtor, Register, Versions, type StoreError } from '../../kv/index.ts';
+import { locks, PaxosKV, Paxtor, Register, Versions, type StoreError } from '../../kv/index.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../kv/testing/index.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 
@@ -151,6 +152,33 @@ test('a lock is handed on while crowds are still being queued, and those who lef
     await Promise.all(crowds);
     await cluster.nodes[0].run(() => Paxtor.withLock('lock', { timeoutMs: 4000 }, () => undefined));
   }));
+
+test('writes that only just have the time, and would be tried again, keep their order', () =>
+  simulate({ ...NEAR, latencyMs: [15, 25], seeds: 10 }, async ({ nodes: [node] }) => {
+    const done: number[] = [];
+    const set = (i: number): Promise<unknown> =>
+      Register.set('key', i, { noQuorum: 'retry', timeoutMs: 2000 }).then(() => done.push(i), codeOf);
+    await node.run(() => Promise.all(Array.from({ length: 50 }, (_, i) => set(i))));
+    assert.ok(done.length > 40);
+    assert.deepEqual(
+      done,
+      done.toSorted((a, b) => a - b),
+    );
+  }));
+
+test('who asks for a lock only if it is available does not overtake a crowd that is still being queued', () =>
+  simulate({ latencyMs: [5, 10] }, ({ nodes: [node] }) =>
+    node.run(async () => {
+      const leaving = new AbortController();
+      const { signal } = leaving;
+      const left = once(signal, 'abort');
+      const modes = [...new Array<'shared'>(30).fill('shared'), 'exclusive'] as const;
+      const crowd = modes.map((mode) => locks.request('lock', { mode, signal }, () => left).catch(() => undefined));
+      assert.equal(await locks.request('lock', { mode: 'shared', ifAvailable: true }, (lock) => lock), null);
+      leaving.abort();
+      await Promise.all(crowd);
+    }),
+  ));
 
 class Counter extends GenServer<number> {
   override init(): ReturnType<typeof Next.ok<number>> {

@@ -13,11 +13,14 @@ import { assertLinearFar } from '../supervisors/linear.ts';
 test('changes of one key leave its line in linear time, and the others keep their order', () =>
   assertLinearFar(10_000, async (count) => {
     const queue = new ChangeQueue();
-    const all = Array.from({ length: count }, () => ({ key: 'hot' }) as Operation);
+    const all = Array.from(
+      { length: count },
+      () => ({ key: 'hot', attempts: 0, sinceMs: 0, deadlineMs: 1 }) as Operation,
+    );
     assert.equal(all.filter((one) => queue.enter(one)).length, 1);
     for (let i = 1; i < count; i += 2) assert.ok(queue.remove(all[i] as Operation));
-    for (let i = 2; i < count; i += 2) assert.equal(queue.next('hot'), all[i]);
-    assert.equal(queue.next('hot'), null);
+    for (let i = 2; i < count; i += 2) assert.equal(queue.next(all[0] as Operation, 0), all[i]);
+    assert.equal(queue.next(all[0] as Operation, 0), null);
   }));
 
 test('so do swaps of one key get their turns', () =>

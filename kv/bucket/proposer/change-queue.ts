@@ -31,29 +31,21 @@ export class ChangeQueue {
   }
 
   /**
-   * Takes out those after `before` that have less time left than it suggests, except the last. Under overload each
-   * would else begin just before its end, and none be done.
+   * A change has its answer: which may begin now? Not those with too little time left, if another one waits behind
+   * them: under overload each would begin just before its end, and none be done. They wait until their time is up.
    */
-  takeTooLate({ key, attempts, sentAtMs }: Operation, nowMs: number): readonly Operation[] {
+  next({ key, attempts, sentAtMs }: Operation, nowMs: number): Operation | null {
     const line = this.#lines.get(key);
-    const late: Operation[] = [];
-    const neededMs = attempts === 0 ? 0 : 4 * (nowMs - sentAtMs);
-    while (line != null && line.size > 1) {
-      const first = line.first as Operation;
-      const { deadlineMs, sinceMs } = first;
-      if (deadlineMs - nowMs >= Math.min(neededMs, SPARE_SHARE * (deadlineMs - sinceMs))) break;
-      this.remove(first);
-      late.push(first);
+    const neededMs = attempts === 0 ? 0 : 3 * (nowMs - sentAtMs);
+    for (let next = line?.first; line != null && next !== undefined; next = line.first) {
+      line.delete(next);
+      const { deadlineMs, sinceMs } = next;
+      if (line.size > 0 && deadlineMs - nowMs < Math.min(neededMs, SPARE_SHARE * (deadlineMs - sinceMs))) continue;
+      this.waiting.delete(next);
+      return next;
     }
-    return late;
-  }
-
-  /** One change of the key has its answer: which may begin now? */
-  next(key: Key): Operation | null {
-    const next = this.#lines.get(key)?.first ?? null;
-    if (next === null) this.#lines.delete(key);
-    else this.remove(next);
-    return next;
+    this.#lines.delete(key);
+    return null;
   }
 
   /** Takes out one that waits; false when it does not. */

@@ -334,8 +334,7 @@ export class ProposerEngine implements LocalProposer {
   }
 
   #startNextChange(before: Operation): void {
-    for (const late of this.#changes.takeTooLate(before, this.#nowMs)) this.#settle(late, NOT_DONE);
-    const next = this.#changes.next(before.key);
+    const next = this.#changes.next(before, this.#nowMs);
     if (next !== null) this.#start(next);
   }
 
