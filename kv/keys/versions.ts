@@ -108,7 +108,8 @@ async function get<T = unknown>(key: unknown, ver: number, options: RegisterOpti
  * const { ver } = await Versions.append('log', 'started'); // 1
  * ```
  *
- * Rejects as `set` does; after `unknown` the version may be there.
+ * Rejects as `set` does; after `unknown` the version may be there. One that fails may have used its number up: `get`
+ * gives null for that, and later ones have higher numbers.
  */
 async function append<T>(key: unknown, value: T, options: RegisterOptions = {}): Promise<Version<T>> {
   const versions = versionsOf('Versions.append', key, 0, options);
