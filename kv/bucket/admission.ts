@@ -51,7 +51,7 @@ export class Admission {
     return this.#waiting;
   }
 
-  /** True: it may begin. False: `next` gives it when it may. */
+  /** True: it may begin. False: `next` gives it when it may. An urgent one always may. */
   enter(operation: Operation, nowMs: number, isUrgent = false): boolean {
     const isAdmitted = isUrgent || (this.#waiting.size === 0 && this.#hasRoom(operation, nowMs));
     if (isAdmitted) this.#admit(operation);
