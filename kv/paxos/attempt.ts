@@ -20,8 +20,6 @@ const JUMP_MAX = 10;
 const DOUBLINGS_MAX = 6;
 /** Of a back-off that follows no attempt, and so does not grow. */
 const IDLE_BASE_MS = 10;
-/** What a read finds unsettled is mostly a write under way, which a classic attempt would throw back. */
-export const PLAIN_READS = 3;
 
 /** Are enough members connected for an attempt, without these? */
 export function hasQuorum({ config, connected }: Proposer, without = 0): boolean {
@@ -50,7 +48,7 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
   operation.nackCount = config.members.length - countBits(proposer.connected);
   proposer.running.set(b.round, operation);
   if (prepared !== null) return changeAtOnce(proposer, operation, prepared.cell, nowMs, out);
-  if (operation.attempts <= PLAIN_READS && operation.kind === 'read' && !operation.startsClassic) {
+  if (operation.kind === 'read' && operation.attempts <= 1 + proposer.limits.rereads && !operation.startsClassic) {
     operation.phase = 'reading';
     const message: RegisterRequest = { kind: 'read', epoch: config.epoch, key: operation.key, ballot: b };
     return void out.push({ kind: 'send', to: proposer.connected, message });
@@ -143,8 +141,10 @@ function decideWhenDue(proposer: Proposer, operation: Operation, nowMs: number, 
 export function onState(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const config = operation.config as Config;
   const decision = decideRead(operation.states, config);
-  if (decision.kind === 'done')
-    return answer(proposer, operation, { kind: 'ok', result: undefined, cell: decision.cell }, out);
+  if (decision.kind === 'done') {
+    const result = operation.change(decision.cell, operation.ballot).result;
+    return answer(proposer, operation, { kind: 'ok', result, cell: decision.cell }, out);
+  }
   if (operation.answeredCount < quorumSize(config.seats)) return;
   if (expectedCount(proposer, operation) === 0) return wake(proposer, operation, nowMs, out);
   if (operation.answeredCount === quorumSize(config.seats)) waitForSlowest(proposer, operation, nowMs);
@@ -162,8 +162,7 @@ function worthWaiting(proposer: Proposer, operation: Operation): boolean {
 }
 
 function carryOut(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
-  const config = operation.config as Config;
-  const decision = decide(operation, promisesOf(operation), config);
+  const decision = decide(operation, promisesOf(operation), operation.config as Config);
   if (decision.kind === 'done') answer(proposer, operation, decision.outcome, out);
   else write(proposer, operation, decision.cell, decision.own, decision.outcome, nowMs, out);
 }
@@ -274,7 +273,8 @@ export function onFewer(proposer: Proposer, operation: Operation, nowMs: number,
 export function wake(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const { phase, attempts } = operation;
   if (phase === 'collecting') return leave(proposer, operation);
-  const goesOn = phase === 'waiting' || (phase === 'reading' && attempts < PLAIN_READS);
+  // who has read again in vain backs off before he prepares
+  const goesOn = phase === 'waiting' || (phase === 'reading' && attempts <= Math.max(1, proposer.limits.rereads));
   if (goesOn) return attempt(proposer, operation, nowMs, out);
   const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).seats);
   if (phase === 'preparing' && isPromised) return carryOut(proposer, operation, nowMs, out);

@@ -15,6 +15,8 @@ export interface ProposerLimits {
   readonly slowMsMax: number;
   /** How long a member that did not vote is taken for one that does not. */
   readonly idleMs: number;
+  /** How often a read that finds nothing settled is repeated: a classic attempt would throw a write under way back. */
+  readonly rereads: number;
   readonly cachedKeysMax: number;
   /** Forget a key everywhere when all members accepted its tombstone. */
   readonly forgets: boolean;
@@ -31,6 +33,7 @@ export const PROPOSER_LIMITS: ProposerLimits = {
   slowMsMin: 1,
   slowMsMax: 20,
   idleMs: 100,
+  rereads: 2,
   cachedKeysMax: 10_000,
   forgets: true,
   deliversOnce: true,

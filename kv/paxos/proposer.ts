@@ -113,9 +113,8 @@ export function stepReply(proposer: Proposer, reply: RegisterReply, nowMs: numbe
 }
 
 function onOtherEpoch(proposer: Proposer, reply: OldEpoch | Behind, nowMs: number, out: ProposerEffects): void {
-  const e = proposer.config === null ? 0 : proposer.config.epoch;
   if (reply.kind === 'oldEpoch') {
-    if (reply.config.epoch > e) out.push({ kind: 'adopt', config: reply.config });
+    if (reply.config.epoch > (proposer.config?.epoch ?? 0)) out.push({ kind: 'adopt', config: reply.config });
     return;
   }
   const operation = proposer.running.get(reply.ballot.round);

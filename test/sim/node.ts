@@ -27,6 +27,7 @@ const LIMITS: ProposerLimits = {
   cachedKeysMax: 100,
   forgets: false,
   deliversOnce: true,
+  rereads: 0, // they change nothing; the scenarios of whole nodes have them
 };
 const SWEEP_MS = 150;
 const GOSSIP_MS = 60;

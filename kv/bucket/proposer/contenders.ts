@@ -5,7 +5,7 @@
  */
 import { Line } from '../../../runtime/fifo.ts';
 import { KeyMap } from '../../key-map.ts';
-import { attempt, hasQuorum, PLAIN_READS } from '../../paxos/attempt.ts';
+import { attempt, hasQuorum } from '../../paxos/attempt.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { renewOperation, type Operation } from '../../paxos/operation.ts';
 import type { Proposer, ProposerEffects } from '../../paxos/proposer-state.ts';
@@ -26,7 +26,8 @@ const goesTogether = ({ kind }: Operation): boolean => kind === 'read' || kind =
 
 /** Does it back off since others are at its key: it was refused for a higher ballot, or has found no settled value? */
 export function isContending(core: Proposer, { kind, attempts, refused }: Operation): boolean {
-  return hasQuorum(core, core.idle) && ((refused & ~core.idle) !== 0 || (kind === 'read' && attempts >= PLAIN_READS));
+  const hasReadInVain = kind === 'read' && attempts > core.limits.rereads;
+  return hasQuorum(core, core.idle) && ((refused & ~core.idle) !== 0 || hasReadInVain);
 }
 
 /** For one that has waited between two attempts. A read begins anew: a plain one may do by now. */

@@ -204,8 +204,8 @@ export const ROUND_CONTROLS: readonly Control[] = [
     replacements: [
       {
         module: 'attempt',
-        from: "if (isFirst && operation.kind === 'read' && !operation.startsClassic) {",
-        to: "if (operation.kind === 'put' ? operation.attempts === 2 : isFirst && operation.kind === 'read' && !operation.startsClassic) {",
+        from: "if (operation.kind === 'read' && operation.attempts <=",
+        to: "if (operation.kind === 'put' ? operation.attempts === 2 : operation.kind === 'read' && operation.attempts <=",
       },
       {
         module: 'attempt',

@@ -80,6 +80,7 @@ export class Stage {
       attemptMs: ATTEMPT_MS,
       slowMsMin: 0,
       slowMsMax: 0,
+      rereads: 0, // they change nothing
       forgets: true,
       deliversOnce: false,
     };

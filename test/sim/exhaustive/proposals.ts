@@ -310,6 +310,7 @@ export class Proposals {
       ...PROPOSER_LIMITS,
       forgets: this.#variant.forgets === true,
       deliversOnce: this.#variant.once === true,
+      rereads: 0, // they change nothing, and would use up the attempts
     };
     const proposer = this.#cores.createProposer(this.#plan(slot).p, limits);
     proposer.config = config;
