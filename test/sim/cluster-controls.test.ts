@@ -20,7 +20,7 @@ describe('the simulation of whole nodes', () => {
       { skip: !isQuick && unlessThorough },
       async () => {
         const scenario = SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
-        assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name), null);
+        assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name, control.seedFrom), null);
       },
     );
   }

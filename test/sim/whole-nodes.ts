@@ -5,8 +5,13 @@ import type { Scenario } from './scenario.ts';
 
 export const SCENARIOS: readonly Scenario[] = [...CLUSTER_SCENARIOS, ...REDIS_SCENARIOS];
 
-export async function firstViolation(scenario: Scenario, seeds: number, off?: string): Promise<string | null> {
-  for (let seed = 1; seed <= seeds; seed++) {
+export async function firstViolation(
+  scenario: Scenario,
+  seeds: number,
+  off?: string,
+  from = 1,
+): Promise<string | null> {
+  for (let seed = from; seed < from + seeds; seed++) {
     const { violation, parameters } = await scenario.run(seed, { print: null, ...(off === undefined ? {} : { off }) });
     if (violation !== null) return `seed ${seed}: ${violation}\n${parameters}`;
   }

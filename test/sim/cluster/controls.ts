@@ -12,6 +12,8 @@ export interface ClusterControl {
   /** Whose seeds find it. */
   readonly scenario: string;
   readonly seedsMax: number;
+  /** Where the seeds begin, for what few of them catch; default 1. */
+  readonly seedFrom?: number;
   readonly replacements: readonly ModuleReplacement[];
 }
 

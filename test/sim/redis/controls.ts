@@ -38,11 +38,14 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'find(isOut).length > 0',
     'false',
   ]),
-  control('sweeps-one', 'the sweep goes through all Redis servers', 'losses', 60, [
-    'redis/upkeep',
-    'of swept.sources)',
-    'of swept.sources.slice(0, 1))',
-  ]),
+  {
+    seedFrom: 220,
+    ...control('sweeps-one', 'the sweep goes through all Redis servers', 'losses', 60, [
+      'redis/upkeep',
+      'of swept.sources)',
+      'of swept.sources.slice(0, 1))',
+    ]),
+  },
   control('own-successor', 'all Redis servers are told of the configuration that was chosen', 'losses', 60, [
     'redis/members',
     '(server) => adopt(server, next)',
