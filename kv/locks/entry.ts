@@ -4,7 +4,7 @@ import type { Settled } from '../bucket/requests.ts';
 import { describeBallot, isLower, sameBallot, tokenOf, ZERO } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
 import type { Ballot, Cell, Ticket } from '../paxos/messages.ts';
-import type { Wish } from '../paxos/tickets.ts';
+import { isTicketOf, type Wish } from '../paxos/tickets.ts';
 import type { AcquireCast, HoldEvent } from './messages.ts';
 import type { Beating } from './pulse.ts';
 import { fencedTakeoverMs, isLittleLeft, leastLeftMs, type LockTimes } from './times.ts';
@@ -17,8 +17,12 @@ export interface Entry extends Beating {
   readonly queuedMs: number;
   phase: Phase;
   ticket: Ticket | null;
-  /** An operation for it is under way. */
-  isBusy: boolean;
+  /** Members may have heard of it. */
+  isSent: boolean;
+  /** How long its last change took. */
+  tookMs: number;
+  /** It has left its place to those behind it, as its time was nearly up. */
+  hasMadeWay: boolean;
   /** It is lost, and its holder may still be at work: nothing takes it out of the queue yet. */
   isStopping: boolean;
   /**
@@ -41,7 +45,9 @@ export function createEntry(wish: AcquireCast, nowMs: number, queuedMs: number):
     queuedMs,
     phase: 'asking',
     ticket: null,
-    isBusy: false,
+    isSent: false,
+    tookMs: 0,
+    hasMadeWay: false,
     isStopping: false,
     changed: ZERO,
     isStale: false,
@@ -50,6 +56,14 @@ export function createEntry(wish: AcquireCast, nowMs: number, queuedMs: number):
     sinceMs: nowMs,
     doubters: null,
   };
+}
+
+export function ticketIn(tickets: readonly Ticket[], { wish }: Entry): Ticket | undefined {
+  return tickets.find((ticket) => isTicketOf(ticket, wish.pid, wish.id));
+}
+
+export function isOfAny(ticket: Ticket, entries: readonly Entry[]): boolean {
+  return entries.some(({ wish }) => isTicketOf(ticket, wish.pid, wish.id));
 }
 
 /** What its ticket is to say in the queue. */

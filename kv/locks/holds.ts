@@ -8,21 +8,12 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import type { Settled } from '../bucket/requests.ts';
 import type { LockDesk, Needs } from '../bucket/partition.ts';
 import { describeBallot, isLower, maxBallot, ZERO } from '../paxos/ballot.ts';
-import { newestChange, type Change } from '../paxos/change.ts';
+import { newestChange } from '../paxos/change.ts';
 import type { Ballot, Cell, Key, Ticket } from '../paxos/messages.ts';
-import {
-  acquireChange,
-  grantedAt,
-  isTicketOf,
-  releaseChange,
-  renewChange,
-  ticketsOf,
-  type Acquired,
-} from '../paxos/tickets.ts';
+import { acquireStep, grantedAt, holdersOf, isTicketOf, releaseStep, renewStep, ticketsOf } from '../paxos/tickets.ts';
 import { Turns } from '../server/turns.ts';
-import { Arrivals } from './arrivals.ts';
+import { Changes, type Part, type Parts } from './changes.ts';
 import { Losers } from './deaf.ts';
-import { Departures, type TakeOut } from './departures.ts';
 import { Drain, untilOut } from './drain.ts';
 import { Entries } from './entries.ts';
 import {
@@ -30,10 +21,12 @@ import {
   heldEvent,
   isMeant,
   isNewsOf,
+  isOfAny,
   isSameTurn,
   newsOfLeft,
   refusalOf,
   takeTicket,
+  ticketIn,
   ticketWish,
   type Entry,
 } from './entry.ts';
@@ -58,9 +51,8 @@ const LOOK_MS = 5000;
 const RELEASED: HoldEvent = { kind: 'released' };
 
 type Shared = Needs<'bucket' | 'partition' | 'env' | 'acceptor' | 'proposer'>;
-type OnDecided = (settled: Settled & { readonly kind: 'ok' | 'applied' }) => void;
 
-export class Holds implements LockDesk, Beaters {
+export class Holds implements LockDesk, Beaters, Parts {
   readonly heartbeat: Heartbeat;
   readonly #shared: Shared;
   readonly #self: Self;
@@ -70,8 +62,7 @@ export class Holds implements LockDesk, Beaters {
   readonly #room: WaitingRoom;
   readonly #queues: Queues;
   readonly #retries: Retries<Entry>;
-  readonly #arrivals: Arrivals = new Arrivals((entry, done) => this.#ask(entry, done));
-  readonly #departures: Departures<Entry>;
+  readonly #changes: Changes;
   readonly #turns: Turns;
   #look: TimerHandle | null = null;
   /** Null: the node does not stop. */
@@ -83,10 +74,10 @@ export class Holds implements LockDesk, Beaters {
     this.#times = times;
     this.heartbeat = new Heartbeat(shared, self, times, this);
     this.#queues = new Queues(shared, self);
-    this.#retries = new Retries(shared.env, this.#queues, (entry) => this.#go(entry));
+    this.#retries = new Retries(shared.env, this.#queues, (entry) => this.#changes.want(entry));
     this.#turns = new Turns(shared.env, self.signal);
     this.#room = new WaitingRoom(this.#entries, this.#turns.next);
-    this.#departures = new Departures(this.#takeOut, this.#turns.next);
+    this.#changes = new Changes(shared.env, this.#entries, this.#queues, this);
   }
 
   get size(): number {
@@ -103,7 +94,7 @@ export class Holds implements LockDesk, Beaters {
     this.#entries.add(entry);
     this.heartbeat.start();
     this.#look ??= this.#shared.env.setTimer(LOOK_MS, this.#onLook, true);
-    this.#arrivals.add(entry);
+    this.#changes.want(entry);
   };
 
   /** The node stops: see drain.ts. */
@@ -176,7 +167,7 @@ export class Holds implements LockDesk, Beaters {
   }
 
   onErased(key: Key, cell: Cell): void {
-    this.#notify('granted', key, grantedAt(cell, newestChange(cell)));
+    this.#notify('granted', key, grantedAt(ticketsOf(cell), newestChange(cell)));
   }
 
   onDoubted(lives: readonly Ballot[], doubt: (one: Beating) => void): void {
@@ -226,11 +217,11 @@ export class Holds implements LockDesk, Beaters {
     if (entry.phase === 'ending') return;
     const isHeld = entry.phase === 'held';
     entry.phase = 'ending';
-    if (this.#arrivals.remove(entry)) {
+    if (!entry.isSent) {
       this.#drop(entry);
       this.#tell(entry.wish, RELEASED);
     } else if (isHeld && isOneOfMany) this.#retries.soon(entry);
-    else this.#go(entry, isHeld);
+    else this.#changes.want(entry, isHeld);
     this.#drain?.look();
   }
 
@@ -277,81 +268,66 @@ export class Holds implements LockDesk, Beaters {
     this.#tryAgain(entry);
   }
 
-  /** Does what the entry needs next, unless that is under way. */
-  #go(entry: Entry, isUrgent = true): void {
-    if (entry.isBusy || entry.isStopping) return;
-    const { key } = entry.wish;
-    if (entry.phase === 'asking') this.#ask(entry);
-    else if (entry.phase === 'held' && entry.doubters !== null) this.#renew(entry);
-    else if (entry.phase === 'ending') this.#departures.add(key, entry, isUrgent);
+  takeOut(key: Key, gone: readonly Entry[], late: readonly Entry[]): Part {
+    const isGone = (ticket: Ticket): boolean => isOfAny(ticket, gone);
+    const isLate = (ticket: Ticket): boolean => ticket.token === null && isOfAny(ticket, late);
+    for (const entry of late) entry.hasMadeWay = true;
+    const onDecided: Part['onDecided'] = ({ before, after, ballot }, isOvertaken) => {
+      const wereThere = before.filter(isGone).length === gone.length;
+      for (const entry of gone) this.#drop(entry);
+      for (const entry of late) if (entry.phase === 'waiting' && !ticketIn(after, entry)) this.#askAnew(entry);
+      this.#notify('granted', key, grantedAt(after, ballot));
+      // only then: a program may end when it has released its lock
+      const tell = (): void => gone.forEach(({ wish }) => this.#tell(wish, RELEASED));
+      // when others took one out they may not have told the next one
+      if (isOvertaken || !wereThere) this.#readAndTell(key, tell);
+      else tell();
+    };
+    return { step: releaseStep((one) => isGone(one) || isLate(one), this.#shared.env.systemTime()), onDecided };
   }
 
-  readonly #takeOut: TakeOut<Entry> = (key, gone, done) => {
-    const wishes = gone.map(({ wish }) => wish);
-    const onDecided: OnDecided = (settled) => {
-      for (const entry of gone) this.#drop(entry);
-      // only then: a program may end when it has released its lock
-      const tell = (): void => wishes.forEach((wish) => this.#tell(wish, RELEASED));
-      // when others took one out they may not have told the next one
-      if (settled.kind !== 'ok' || settled.cell === null || settled.result !== true)
-        return this.#readAndTell(key, tell);
-      this.onErased(key, settled.cell);
-      tell();
-    };
-    this.#run(gone, key, releaseChange(wishes, this.#shared.env.systemTime()), onDecided, done);
-  };
-
-  #ask(entry: Entry, done?: () => void): void {
+  ask(entry: Entry): Part {
     const { key, manner } = entry.wish;
     const startedMs = this.heartbeat.now();
     const wasStale = entry.isStale;
     entry.isStale = false;
-    const wish = ticketWish(entry, this.#self.pid, this.#times);
-    const onDecided: OnDecided = ({ kind, result }) => {
-      const { ticket, robbed } = result as Acquired;
-      this.#notify('robbed', key, robbed);
-      if (entry.phase !== 'asking') return this.#go(entry);
-      if (ticket === null) {
+    entry.isSent = true;
+    const onDecided: Part['onDecided'] = ({ before, after }, isOvertaken) => {
+      const ticket = ticketIn(after, entry);
+      if (manner === 'steal' && !ticketIn(before, entry)) this.#notify('robbed', key, holdersOf(before));
+      if (entry.phase !== 'asking') return this.#changes.want(entry);
+      if (ticket === undefined) {
         this.#tell(entry.wish, { kind: 'unavailable', why: 'taken' });
         // an earlier try may still queue it
         return wasStale ? this.#end(entry) : this.#drop(entry);
       }
       if (takeTicket(entry, ticket, startedMs)) this.heartbeat.forget(entry);
       // the answer is old: it may be its turn already, or taken away again
-      const isOld = kind === 'applied' || !isLower(entry.changed, ticket.life) || entry.isStale;
+      const isOld = isOvertaken || !isLower(entry.changed, ticket.life) || entry.isStale;
       entry.changed = ZERO;
-      if (isOld) this.#go(entry);
+      if (isOld) this.#changes.want(entry);
       else if (ticket.token !== null) this.#grant(entry, ticket);
       else entry.phase = 'waiting';
     };
-    this.#run([entry], key, acquireChange(wish, manner, wasStale), onDecided, done);
+    return { step: acquireStep(ticketWish(entry, this.#self.pid, this.#times), manner, wasStale), onDecided };
   }
 
   /** Members have given its ticket up: with another life it counts for them again. */
-  #renew(entry: Entry): void {
-    const { key, pid, id } = entry.wish;
+  renew(entry: Entry): Part {
+    const { pid, id } = entry.wish;
     const startedMs = this.heartbeat.now();
     entry.isStale = false;
-    this.#run([entry], key, renewChange(pid, id), ({ result }) => {
-      if (entry.phase !== 'held' || entry.isStale) return this.#go(entry);
-      if (result === null) return this.#lose(entry, 'silence');
-      if (takeTicket(entry, result as Ticket, startedMs)) this.heartbeat.forget(entry);
+    const onDecided: Part['onDecided'] = ({ after }) => {
+      if (entry.phase !== 'held' || entry.isStale) return this.#changes.want(entry);
+      const ticket = ticketIn(after, entry);
+      if (ticket === undefined) return this.#lose(entry, 'silence');
+      if (takeTicket(entry, ticket, startedMs)) this.heartbeat.forget(entry);
       this.onDoubtful(entry);
-    });
+    };
+    return { step: renewStep(pid, id), onDecided };
   }
 
-  /** `onDecided` gets what was decided; anything else is tried again. `done` comes after both. */
-  #run(entries: readonly Entry[], key: Key, change: Change, onDecided: OnDecided, done?: () => void): void {
-    for (const entry of entries) entry.isBusy = true;
-    this.#queues.change(key, change, (settled) => {
-      for (const entry of entries) entry.isBusy = false;
-      if (settled.kind === 'ok' || settled.kind === 'applied') onDecided(settled);
-      else for (const entry of entries) this.#onUndecided(entry, settled.kind);
-      done?.();
-    });
-  }
-
-  #onUndecided(entry: Entry, kind: Settled['kind']): void {
+  onUndecided(entry: Entry, kind: Settled['kind']): void {
     const refusal = refusalOf(entry, kind);
     if (refusal === null) return this.#tryAgain(entry);
     this.#tell(entry.wish, refusal);
@@ -375,8 +351,7 @@ export class Holds implements LockDesk, Beaters {
     this.#queues.read(key, (settled) => {
       if (settled.kind === 'ok' && settled.cell !== null) {
         this.onLearned(key, settled.cell);
-        const held = ticketsOf(settled.cell).filter(({ token }) => token !== null);
-        this.#notify('granted', key, held);
+        this.#notify('granted', key, holdersOf(ticketsOf(settled.cell)));
       } else if (settled.kind === 'ok')
         for (const entry of this.#entries.ofKey(key)) if (entry.phase === 'waiting') this.#askAnew(entry);
       done();

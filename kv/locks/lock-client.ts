@@ -44,6 +44,8 @@ export interface Wanted extends HoldWish {
   /** Who asks, if not a piece of the program's work. */
   readonly role?: 'leader' | 'singleton' | 'schedule' | undefined;
   readonly isNested?: boolean;
+  /** Only to be known by the server: it is the caller who gives up. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** A lock that was asked for. */
@@ -168,7 +170,7 @@ class LockClient implements Tidings {
       known = { wanted, pid, settle, fail, hold: null, monitor, onReleased: null, again: null };
       this.#known.set(id, known);
     });
-    const { permits, manner, isFenced, role, isNested = false } = wanted;
+    const { permits, manner, isFenced, role, isNested = false, timeoutMs = Infinity } = wanted;
     const isRole = role !== undefined;
     this.#cast({
       kind: 'acquire',
@@ -178,6 +180,8 @@ class LockClient implements Tidings {
       key,
       permits,
       manner,
+      askedMs: this.env.systemTime(),
+      timeoutMs,
       isFenced,
       isRole,
       isNested,

@@ -33,6 +33,9 @@ export interface AcquireCast {
   readonly key: Key;
   readonly permits: number;
   readonly manner: Manner;
+  /** When it was asked for, in system time, and after how long its caller gives up; Infinity: that is not known. */
+  readonly askedMs: number;
+  readonly timeoutMs: number;
   /** Hand over as soon as the connection is lost: who writes elsewhere checks the token. */
   readonly isFenced: boolean;
   /** Of a leader, a singleton or a schedule: a node that stops leaves these to others at once. */
@@ -62,6 +65,7 @@ export interface WorksForCast {
 
 export type LockCast = AcquireCast | ReleaseCast | CheckCast | WorksForCast;
 
+const isNumber: Shape = (value) => typeof value === 'number';
 const isManner: Shape = (value) => value === 'wait' || value === 'ifAvailable' || value === 'steal';
 
 export const isLockCast: Shape = union({
@@ -72,6 +76,8 @@ export const isLockCast: Shape = union({
     key: isText,
     permits: isCount,
     manner: isManner,
+    askedMs: isNumber,
+    timeoutMs: isNumber,
     isFenced: isFlag,
     isRole: isFlag,
     isNested: isFlag,

@@ -19,7 +19,7 @@ export function obtain(
   at: Scheduler,
   wait: WaitForLock,
   wanted: Wanted,
-  ask = (): Asked => askForLock(of, at, wanted),
+  ask = (): Asked => askForLock(of, at, { timeoutMs: wait.timeoutMs, ...wanted }),
 ): Promise<TicketHold | null> {
   const hold = asOperation(LOCK_BUCKET, 'lock', wanted.key, () => waitFor(of, at, wait, wanted, ask));
   return wanted.manner === 'ifAvailable' ? hold.catch((error: unknown) => refuseNextTurn(at.env, error)) : hold;

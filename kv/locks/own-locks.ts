@@ -26,7 +26,7 @@ const locksOf: WeakMap<Self, Map<Key, Own>> = new WeakMap();
 
 export async function lockOnce(of: string, self: Self, options: WaitForLock, given: Wanted): Promise<Hold> {
   const key = accepted(of, encodeKey(given.key));
-  const wanted = { ...given, key: copyTerm(given.key) };
+  const wanted = { ...given, key: copyTerm(given.key), timeoutMs: options.timeoutMs };
   const at = innerOf(self).scheduler;
   const locks = locksOf.get(self) ?? new KeyMap<Own>();
   locksOf.set(self, locks);

@@ -6,7 +6,7 @@ import { isLower, sameBallot } from './ballot.ts';
 import { EMPTY, hasLife, historyOf, isForgettable, makeCell, mayHaveDropped } from './change.ts';
 import { indexOfLife } from './lives.ts';
 import { choice, knownChosen, quorumSize } from './quorum.ts';
-import { ticketsOf, withoutTickets } from './tickets.ts';
+import { draftOf, releaseStep, ticketsOf } from './tickets.ts';
 import type { Change } from './change.ts';
 import type { Choice } from './quorum.ts';
 import type { Ballot, Cell, Config, Report } from './messages.ts';
@@ -83,7 +83,7 @@ export function decide(operation: Deciding, replies: readonly Report[], config: 
     if (!isOver(operation.life)) return withoutEvidence(operation.life as Ballot, cell as Cell, replies);
     // all tickets that have ended go at once: a node that is lost may have had hundreds of them
     if (ticketsOf(cell).length > 0)
-      draft = withoutTickets(cell, ({ life }) => isOver(life), b, operation.systemMs ?? 0);
+      draft = draftOf(releaseStep(({ life }) => isOver(life), operation.systemMs ?? 0)(ticketsOf(cell), b));
   }
   const next = makeCell(draft, cell, b, operation.systemMs);
   return { kind: 'write', cell: next, own: true, outcome: { kind: 'ok', result: changed.result, cell: next } };

@@ -14,11 +14,18 @@ export type Wish = Omit<Ticket, 'life' | 'token'>;
 /** `ifAvailable`: granted at once or not queued at all. `steal`: granted at once, whoever holds the lock loses it. */
 export type Manner = 'wait' | 'ifAvailable' | 'steal';
 
-/** The own ticket, null when it was not to be had at once, and those that a steal took the lock from. */
-export interface Acquired {
-  readonly ticket: Ticket | null;
-  readonly robbed: readonly Ticket[];
+/** What one ticket, or all that go, make of the queue at that ballot. The same list: nothing has to be written. */
+export type Step = (tickets: readonly Ticket[], b: Ballot) => readonly Ticket[];
+
+/** The result of a change has one for each of its steps. */
+export interface Stepped {
+  readonly before: readonly Ticket[];
+  readonly after: readonly Ticket[];
+  readonly ballot: Ballot;
 }
+
+/** Of one change. No proposer has a lower number. */
+export const STEPS_MAX = 128;
 
 const NONE: readonly Ticket[] = [];
 
@@ -31,70 +38,69 @@ export function isTicketOf(ticket: Ticket, pid: Pid, id: number): boolean {
 }
 
 /**
- * Queues a ticket, so that it can be tried again: one that is there already keeps its place. With
- * `isRenewing` its life begins anew.
+ * Many steps as one change. Each has a ballot of its own to name lives and tokens by: the last one that of the change,
+ * the others those just below it (10.1).
  */
-export function acquireChange(wish: Wish, manner: Manner, isRenewing = false): Change {
-  const renew = renewChange(wish.pid, wish.id, false);
-  return (cell, b) => {
-    const tickets = ticketsOf(cell);
-    const known = tickets.find((ticket) => isTicketOf(ticket, wish.pid, wish.id));
-    if (known !== undefined) {
-      const { draft, result } = isRenewing ? renew(cell, b) : { draft: null, result: known };
-      return { draft, result: { ticket: result as Ticket, robbed: NONE } satisfies Acquired };
-    }
-    const robbed = manner === 'steal' ? tickets.filter(({ token }) => token !== null) : NONE;
-    const { pid, server, id, permits, takeoverMs, isFenced, sinceMs } = wish;
-    const fresh: Ticket = { life: b, pid, server, id, permits, takeoverMs, isFenced, sinceMs, token: null };
-    const waiting =
-      manner === 'steal' ? [fresh, ...tickets.filter(({ token }) => token === null)] : [...tickets, fresh];
-    const next = grant(waiting, b, wish.sinceMs);
-    const ticket = next.find(({ life }) => life === b) as Ticket;
-    if (manner === 'ifAvailable' && ticket.token === null)
-      return { draft: null, result: { ticket: null, robbed } satisfies Acquired };
-    return { draft: draftOf(next), result: { ticket, robbed } satisfies Acquired };
+export function queueChange(steps: readonly Step[]): Change {
+  return (cell, { epoch, round, proposer }) => {
+    let tickets = ticketsOf(cell);
+    const result = steps.map((step, i): Stepped => {
+      const ballot = { epoch, round, proposer: proposer - (steps.length - 1 - i) };
+      const before = tickets;
+      tickets = step(before, ballot);
+      return { before, after: tickets, ballot };
+    });
+    return { draft: tickets === ticketsOf(cell) ? null : draftOf(tickets), result };
   };
 }
 
 /**
- * Takes tickets out, whether they hold the lock or wait. It writes also when none is there: a change that queues one
- * may be under way, and must not come after this one. The result says whether all of them were there.
+ * Queues a ticket, so that it can be tried again: one that is there already keeps its place. With
+ * `isRenewing` its life begins anew.
  */
-export function releaseChange(gone: readonly Pick<Ticket, 'pid' | 'id'>[], systemMs: number): Change {
-  return (cell, b) => {
-    const isOver = (ticket: Ticket): boolean => gone.some(({ pid, id }) => isTicketOf(ticket, pid, id));
-    const found = ticketsOf(cell).filter(isOver).length;
-    return { draft: withoutTickets(cell, isOver, b, systemMs), result: found === gone.length };
+export function acquireStep(wish: Wish, manner: Manner, isRenewing = false): Step {
+  const { pid, server, id, permits, takeoverMs, isFenced, sinceMs } = wish;
+  return (tickets, b) => {
+    if (tickets.some((ticket) => isTicketOf(ticket, pid, id)))
+      return isRenewing ? renewStep(pid, id, false)(tickets, b) : tickets;
+    const fresh: Ticket = { life: b, pid, server, id, permits, takeoverMs, isFenced, sinceMs, token: null };
+    if (manner === 'steal') return grant([fresh, ...tickets.filter(({ token }) => token === null)], b, sinceMs);
+    const next = grant([...tickets, fresh], b, sinceMs);
+    return manner === 'ifAvailable' && next.at(-1)?.token === null ? tickets : next;
+  };
+}
+
+/**
+ * Takes tickets out. It writes also when none is there: a change that queues one may be under way, and must not come
+ * after this one.
+ */
+export function releaseStep(isOver: (one: Ticket) => boolean, systemMs: number): Step {
+  return (tickets, b) => {
+    const left = tickets.filter((ticket) => !isOver(ticket));
+    return grant(left, b, systemMs);
   };
 }
 
 /**
  * Begins the life of a ticket anew, since members may have given the old one up. Its place stays, and so does its
  * token, unless nobody has had that and it is of another epoch: higher ones may have been given and lost since (10.11).
- * The result is the ticket; null: it is not there any more.
  */
-export function renewChange(pid: Pid, id: number, isHeld = true): Change {
-  return (cell, b) => {
-    const tickets = ticketsOf(cell);
+export function renewStep(pid: Pid, id: number, isHeld = true): Step {
+  return (tickets, b) => {
     const old = tickets.find((ticket) => isTicketOf(ticket, pid, id));
-    if (old === undefined) return { draft: null, result: null };
+    if (old === undefined) return tickets;
     const isStale = !isHeld && old.token !== null && old.token.epoch < b.epoch;
-    const ticket: Ticket = { ...old, life: b, token: isStale ? b : old.token };
-    return { draft: draftOf(tickets.map((one) => (one === old ? ticket : one))), result: ticket };
+    return tickets.map((one) => (one === old ? { ...old, life: b, token: isStale ? b : old.token } : one));
   };
 }
 
-export function withoutTickets(cell: Cell | null, isOver: (one: Ticket) => boolean, b: Ballot, nowMs: number): Draft {
-  const left = ticketsOf(cell).filter((ticket) => !isOver(ticket));
-  return draftOf(grant(left, b, nowMs));
+export const holdersOf = (tickets: readonly Ticket[]): readonly Ticket[] => tickets.filter((one) => one.token !== null);
+
+export function grantedAt(tickets: readonly Ticket[], b: Ballot): readonly Ticket[] {
+  return tickets.filter(({ token }) => token !== null && sameBallot(token, b));
 }
 
-/** The tickets that were granted by the newest change of the cell, at `b`. */
-export function grantedAt(cell: Cell, b: Ballot): readonly Ticket[] {
-  return ticketsOf(cell).filter(({ token }) => token !== null && sameBallot(token, b));
-}
-
-function draftOf(tickets: readonly Ticket[]): Draft {
+export function draftOf(tickets: readonly Ticket[]): Draft {
   if (tickets.length === 0) return TOMBSTONE;
   const bind: Lifetime = { pid: null, node: null, key: null, until: null, tickets };
   return { live: true, value: null, bind };
@@ -105,7 +111,7 @@ function draftOf(tickets: readonly Ticket[]): Draft {
  * Nobody passes one who waits.
  */
 function grant(tickets: readonly Ticket[], b: Ballot, sinceMs: number): readonly Ticket[] {
-  const holders = tickets.filter(({ token }) => token !== null);
+  const holders = holdersOf(tickets);
   let count = holders.length;
   let most = holders.reduce((least, { permits }) => Math.min(least, permits), Infinity);
   let isBlocked = false;

@@ -153,6 +153,49 @@ test('a lock is handed on while crowds are still being queued, and those who lef
     await cluster.nodes[0].run(() => Paxtor.withLock('lock', { timeoutMs: 4000 }, () => undefined));
   }));
 
+for (const options of [{ timeoutMs: 2000 }, { ifAvailable: true }])
+  test(`a lock goes on serving some of far too many callers with ${Object.keys(options).join()}`, () =>
+    withSeeds({ latencyMs: NEAR.latencyMs }, async (cluster) => {
+      const fromMs = cluster.now.getTime() + 5000;
+      let grants = 0;
+      const failed = await stream(cluster.nodes, { everyMs: 50, forMs: 15_000 }, () =>
+        Paxtor.withLock('lock', options, (lock) => void (grants += Number(lock !== null && Date.now() > fromMs))),
+      );
+      assert.ok(grants >= 15, `${grants} grants`);
+      assert.ok(failed.every((code) => code === 'timeout'));
+    }));
+
+test('waiters keep their order while others give up around them, and through an outage', () =>
+  withSeeds({ latencyMs: NEAR.latencyMs }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const served: number[] = [];
+    let count = 0;
+    cluster.cut(node);
+    const asked = stream([node], { everyMs: 200, forMs: 10_000 }, () => {
+      const i = count++;
+      Paxtor.withLock('lock', { timeoutMs: 500 }, () => undefined).catch(codeOf);
+      return Paxtor.withLock('lock', { timeoutMs: 60_000 }, () => void served.push(i));
+    });
+    await cluster.advance(7000);
+    cluster.heal();
+    assert.deepEqual(await asked, []);
+    assert.deepEqual(
+      served,
+      Array.from({ length: count }, (_, i) => i),
+    );
+  }));
+
+test('hundreds who share a lock are in after a few round trips, each with a token of its own', () =>
+  simulate({ latencyMs: NEAR.latencyMs }, async (cluster) => {
+    const tokens = new Set<string>();
+    const share = (): Promise<void> =>
+      Paxtor.withLock('lock', { mode: 'shared' }, ({ token }) => (tokens.add(token), sleep(1000)));
+    const crowd = cluster.nodes[0].run(() => Promise.all(Array.from({ length: 500 }, share)));
+    await cluster.advance(500);
+    assert.equal(tokens.size, 500);
+    await crowd;
+  }));
+
 test('writes that only just have the time, and would be tried again, keep their order', () =>
   simulate({ ...NEAR, latencyMs: [15, 25], seeds: 10 }, async ({ nodes: [node] }) => {
     const done: number[] = [];

@@ -12,6 +12,7 @@ import type { Self } from '../../../runtime/process/self.ts';
 import { hasQuorum, wake } from '../../paxos/attempt.ts';
 import { isLower } from '../../paxos/ballot.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
+import { STEPS_MAX } from '../../paxos/tickets.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import {
   cancelOperation,
@@ -87,7 +88,7 @@ export class ProposerEngine implements LocalProposer {
     this.#self = self;
     const { env } = shared;
     this.#forgetting = new Forgetting(env, (messages) => this.#forget(messages));
-    this.core = createProposer(Math.floor(env.random() * 2 ** 53), this.#patience.limits);
+    this.core = createProposer(Math.max(STEPS_MAX, Math.floor(env.random() * 2 ** 53)), this.#patience.limits);
     this.#overtaken = new Overtaken(shared, this.core);
   }
 

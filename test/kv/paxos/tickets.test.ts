@@ -3,7 +3,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { stepAcceptor, type AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import { createChange, createRead } from '../../../kv/paxos/operation.ts';
-import { acquireChange, releaseChange, renewChange, ticketsOf, type Acquired } from '../../../kv/paxos/tickets.ts';
+import {
+  acquireStep,
+  queueChange,
+  releaseStep,
+  renewStep,
+  ticketsOf,
+  type Manner,
+  type Step,
+} from '../../../kv/paxos/tickets.ts';
 import { makeCell, type Change } from '../../../kv/paxos/change.ts';
 import type { Ballot, Cell, Ticket } from '../../../kv/paxos/messages.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
@@ -11,12 +19,10 @@ import { Pid } from '../../../runtime/term/pid.ts';
 import { resultOf, SmallCluster } from './small-cluster.ts';
 
 const pid = new Pid(nameAtom('n0@127.0.0.1'), 7, 0, 9);
-const acquire = (id: number, isRenewing = false): Change =>
-  acquireChange(
-    { pid, server: pid, id, permits: 1, takeoverMs: 1000, isFenced: false, sinceMs: 0 },
-    'wait',
-    isRenewing,
-  );
+const asking = (id: number, manner: Manner = 'wait', isRenewing = false): Step =>
+  acquireStep({ pid, server: pid, id, permits: 1, takeoverMs: 1000, isFenced: false, sinceMs: 0 }, manner, isRenewing);
+const acquire = (id: number): Change => queueChange([asking(id)]);
+const firstGoes = releaseStep(({ id }) => id === 1, 0);
 const idsOf = (cell: Cell | null): readonly number[] => ticketsOf(cell).map(({ id }) => id);
 
 /** Applies changes one after the other. */
@@ -50,13 +56,13 @@ test('a ticket that was given back while it was being queued does not come after
     resultOf(outcome);
     return outcome.kind === 'ok' ? outcome.cell : null;
   };
-  finishWithout(0, 1, releaseChange([{ pid, id: 1 }], 0));
+  finishWithout(0, 1, queueChange([firstGoes]));
   assert.deepEqual(idsOf(finishWithout(1, 2, null)), []);
 });
 
 test('a member watches every ticket, also one that is queued right after another', () => {
   const { acceptors } = new SmallCluster(3);
-  const queue = [acquire(1), acquire(2), acquire(3), releaseChange([{ pid, id: 1 }], 0)];
+  const queue = [acquire(1), acquire(2), acquire(3), queueChange([firstGoes])];
   for (let length = 1; length <= queue.length; length++) {
     const effects: AcceptorEffect[] = [];
     const ballot: Ballot = { epoch: 1, round: length, proposer: 1 };
@@ -68,14 +74,23 @@ test('a member watches every ticket, also one that is queued right after another
 });
 
 test('a ticket gets another life and keeps its place and its token', () => {
-  const before = queueOf(acquire(1), acquire(2), acquire(3));
+  const before = ticketsOf(queueOf(acquire(1), acquire(2), acquire(3)));
   const b: Ballot = { epoch: 1, round: 9, proposer: 1 };
   for (const id of [1, 2]) {
-    const asked = acquire(id, true)(before, b);
-    const { ticket } = asked.result as Acquired;
-    assert.deepEqual(ticket, { ...(ticketsOf(before)[id - 1] as Ticket), life: b });
-    assert.deepEqual(renewChange(pid, id)(before, b), { draft: asked.draft, result: ticket });
-    assert.deepEqual(idsOf(makeCell(asked.draft as never, before, b)), [1, 2, 3]);
+    const renewed = before.with(id - 1, { ...(before[id - 1] as Ticket), life: b });
+    assert.deepEqual(asking(id, 'wait', true)(before, b), renewed);
+    assert.deepEqual(renewStep(pid, id)(before, b), renewed);
   }
-  assert.deepEqual(renewChange(pid, 4)(before, b), { draft: null, result: null });
+  assert.equal(renewStep(pid, 4)(before, b), before);
+});
+
+test('the steps of one change name lives and tokens in their order, up to its ballot', () => {
+  const b: Ballot = { epoch: 1, round: 9, proposer: 500 };
+  const after = (...steps: Step[]): unknown =>
+    queueChange(steps)(queueOf(acquire(1)), b).draft?.bind?.tickets?.map(
+      ({ id, life, token }) => `${id}: ${life.proposer} ${token?.proposer ?? 'waits'}`,
+    );
+  assert.deepEqual(after(firstGoes, asking(2), asking(3, 'ifAvailable'), asking(4)), ['2: 498 498', '4: 500 waits']);
+  assert.deepEqual(after(asking(2), asking(3, 'steal'), asking(4, 'steal')), ['4: 500 500', '2: 498 waits']);
+  assert.equal(after(asking(1), asking(2, 'ifAvailable')), undefined);
 });

@@ -1,4 +1,4 @@
-/** Negative controls of locks: the rules 10.4 to 10.10 of PROTOCOL.md, each switched off. */
+/** Negative controls of locks: the rules 10.1 to 10.12 of PROTOCOL.md, each switched off. */
 import type { ClusterControl } from './controls.ts';
 
 function control(name: string, rule: string, module: string, from: string, to: string): ClusterControl {
@@ -6,6 +6,16 @@ function control(name: string, rule: string, module: string, from: string, to: s
 }
 
 export const LOCK_CONTROLS: readonly ClusterControl[] = [
+  {
+    ...control(
+      'steps-alike',
+      '10.1: tickets that are queued by one change have lives of their own',
+      'kv/paxos/tickets',
+      'proposer - (steps.length - 1 - i)',
+      'proposer',
+    ),
+    scenario: 'cluster/lock-crowds',
+  },
   control(
     'lost-connection-counts',
     '10.4: a node that is not heard keeps its locks for the takeover time',
@@ -96,5 +106,15 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
       '? 0 : 0',
     ),
     scenario: 'cluster/lock-amnesia',
+  },
+  {
+    ...control(
+      'holders-make-way',
+      '10.12: a ticket that has got the lock meanwhile does not make way',
+      'kv/locks/holds',
+      'ticket.token === null && isOfAny(ticket, late)',
+      'isOfAny(ticket, late)',
+    ),
+    scenario: 'cluster/lock-crowds',
   },
 ];

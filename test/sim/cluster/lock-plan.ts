@@ -7,6 +7,8 @@ export interface LockSpec {
   readonly asks: readonly [least: number, most: number];
   /** One of these; default: TIMES. */
   readonly times?: readonly LockTimes[];
+  /** They come in bursts, do little, and most give up by a timeout. */
+  readonly isCrowd?: boolean;
 }
 
 /** The takeover time is the shortest that these allow. */
@@ -18,6 +20,7 @@ interface LockTimes {
 
 export interface LockParameters {
   readonly asks: number;
+  readonly isCrowd: boolean;
   readonly keys: number;
   readonly times: LockTimes;
   /** Place of the machine whose clock is the slowest: whoever has a lock there stops last. */
@@ -51,6 +54,7 @@ export interface GivingUp {
   readonly laterMs: number;
 }
 
+const BURST_MS = 100;
 const TIMES: readonly LockTimes[] = [
   { beatMs: 25, fenceMs: 120, stopMs: 20 },
   { beatMs: 50, fenceMs: 300, stopMs: 50 },
@@ -59,11 +63,12 @@ const TIMES: readonly LockTimes[] = [
 
 export function drawLockParameters(
   random: Random,
-  { asks: [least, most], times = TIMES }: LockSpec,
+  { asks: [least, most], times = TIMES, isCrowd = false }: LockSpec,
   machines: number,
 ): LockParameters {
   return {
     asks: least + random.below(most - least + 1),
+    isCrowd,
     keys: random.pick([1, 1, 2, 3]),
     times: random.pick(times),
     slowest: random.below(machines),
@@ -75,13 +80,13 @@ export function drawLockParameters(
 export function drawAsk(
   random: Random,
   { busyMs, machines }: Parameters,
-  { keys, times, steals, fenced }: LockParameters,
+  { keys, times, steals, fenced, isCrowd }: LockParameters,
   id: number,
 ): PlannedAsk {
   const { fenceMs } = times;
   const isProcess = random.chance(0.5);
   const manner = random.chance(steals) ? 'steal' : random.chance(0.1) ? 'ifAvailable' : 'wait';
-  return {
+  const ask: PlannedAsk = {
     id,
     atMs: random.between(0, busyMs * 0.95),
     place: random.below(machines),
@@ -94,6 +99,9 @@ export function drawAsk(
     timeoutMs: random.chance(0.1) ? random.between(1, 2 * fenceMs) : Infinity,
     givesUp: random.chance(0.35) ? drawGivingUp(random, isProcess, fenceMs) : null,
   };
+  if (!isCrowd) return ask;
+  const timeoutMs = random.chance(0.8) ? random.between(0.9, 1) * fenceMs : Infinity;
+  return { ...ask, atMs: ask.atMs - (ask.atMs % BURST_MS), holdMs: ask.holdMs / 4, timeoutMs };
 }
 
 function drawGivingUp(random: Random, isProcess: boolean, fenceMs: number): GivingUp {

@@ -230,6 +230,13 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     busyMs: [300, 2500],
     locks: { asks: [10, 60] },
   }),
+  createClusterScenario('lock-crowds', 'whole nodes with more callers than their locks can serve, and faults', {
+    isLong: true,
+    operations: [0, 0],
+    busyMs: [500, 1500],
+    locks: { asks: [80, 200], isCrowd: true },
+    faults: { crash: [0, 1], break: [0, 3], slow: [0, 3], partition: [0, 1], freeze: [0, 1] },
+  }),
   createClusterScenario(
     'lock-faults',
     'whole nodes whose processes ask for locks, while they are cut off, stand still, restart, and members change',

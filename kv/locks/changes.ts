@@ -1,0 +1,87 @@
+/**
+ * A node makes one change of a lock's queue at a time, which takes along all who have come or gone by then. With a
+ * change for each caller, a few more of them than the round trips allow would leave nobody the time to get the lock.
+ */
+import type { Env } from '../../runtime/env.ts';
+import type { Settled } from '../bucket/requests.ts';
+import { KeyMap } from '../key-map.ts';
+import type { Key } from '../paxos/messages.ts';
+import { queueChange, STEPS_MAX, type Step, type Stepped } from '../paxos/tickets.ts';
+import type { Entries } from './entries.ts';
+import type { Entry } from './entry.ts';
+import type { Queues } from './queues.ts';
+
+/** Of a change. `isOvertaken`: the queue was changed again since. */
+export interface Part {
+  readonly step: Step;
+  readonly onDecided: (stepped: Stepped, isOvertaken: boolean) => void;
+}
+
+export interface Parts {
+  /** The `late` go too, unless they have the lock by then, and are queued again. */
+  takeOut(key: Key, gone: readonly Entry[], late: readonly Entry[]): Part;
+  ask(entry: Entry): Part;
+  renew(entry: Entry): Part;
+  onUndecided(entry: Entry, kind: Settled['kind']): void;
+}
+
+/** A waiter keeps its place but for so much of its time, at most. */
+const LATE_SHARE = 0.25;
+
+export class Changes {
+  readonly #env: Env;
+  readonly #entries: Entries;
+  readonly #queues: Queues;
+  readonly #parts: Parts;
+  readonly #due: Map<Key, true> = new KeyMap();
+  readonly #underWay: Map<Key, true> = new KeyMap();
+
+  constructor(env: Env, entries: Entries, queues: Queues, parts: Parts) {
+    this.#env = env;
+    this.#entries = entries;
+    this.#queues = queues;
+    this.#parts = parts;
+  }
+
+  /** It needs a change. Unless that is urgent, all that need one in this turn go together. */
+  want({ wish: { key } }: Entry, isUrgent = true): void {
+    if (!isUrgent && !this.#due.has(key)) this.#env.yieldTurn(() => this.#begin(key));
+    this.#due.set(key, true);
+    if (isUrgent) this.#begin(key);
+  }
+
+  #begin(key: Key): void {
+    if (this.#underWay.has(key) || !this.#due.delete(key)) return;
+    // in the order in which they came, also after an outage
+    const all = [...this.#entries.ofKey(key)];
+    const gone = all.filter(({ phase, isStopping }) => phase === 'ending' && !isStopping);
+    const staying = all.filter(({ phase, doubters }) => phase === 'asking' || (phase === 'held' && doubters !== null));
+    const [next] = staying.splice(STEPS_MAX - 1);
+    const parts = staying.map((entry) => (entry.phase === 'held' ? this.#parts.renew(entry) : this.#parts.ask(entry)));
+    if (gone.length > 0) parts.unshift(this.#parts.takeOut(key, gone, lateOf(all, gone, this.#env.systemTime())));
+    if (parts.length === 0) return;
+    this.#underWay.set(key, true);
+    const beganMs = this.#env.now();
+    this.#queues.change(key, queueChange(parts.map(({ step }) => step)), (settled) => {
+      if (settled.kind === 'ok' || settled.kind === 'applied') {
+        for (const entry of staying) entry.tookMs = this.#env.now() - beganMs;
+        (settled.result as Stepped[]).forEach((one, i) => parts[i]?.onDecided(one, settled.kind === 'applied'));
+        if (next !== undefined) this.want(next);
+      } else for (const entry of [...gone, ...staying]) this.#parts.onUndecided(entry, settled.kind);
+      this.#underWay.delete(key);
+      this.#begin(key);
+    });
+  }
+}
+
+/**
+ * Where waiters run out of time, the first in the queue is always about to: the lock would go from one who has just
+ * left to the next. So those make way, once, whose time is up before this change and another are made.
+ */
+function lateOf(all: readonly Entry[], gone: readonly Entry[], systemMs: number): readonly Entry[] {
+  const neededMs = 2 * all.reduce((most, { tookMs }) => Math.max(most, tookMs), 0);
+  const isLate = ({ wish: { askedMs, timeoutMs } }: Entry): boolean =>
+    askedMs + timeoutMs - systemMs < Math.min(neededMs, LATE_SHARE * timeoutMs);
+  if (!gone.some((entry) => entry.ticket?.token === null && isLate(entry))) return [];
+  return all.filter((entry) => entry.phase === 'waiting' && !entry.hasMadeWay && isLate(entry));
+}
