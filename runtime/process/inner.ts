@@ -20,7 +20,8 @@ export interface InnerSelf extends Self {
   /** Those that were made since `noteLinks(true)`, and stand. */
   readonly notedLinks: readonly Pid[];
   noteLinks(isOn: boolean): void;
-  server: ServerFace | null;
+  readonly server: ServerFace | null;
+  becomeServer(server: ServerFace): void;
   gate: Gate | null;
   duty: Duty | null;
   /** Whom its messages are from, which decides their order: itself, or whom it stands in for. */

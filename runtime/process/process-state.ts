@@ -63,9 +63,11 @@ export type Gate = (message: unknown, from: Atom) => boolean;
  */
 export type Duty = 'servant' | Pid;
 
+const begun: ProcessFunction = () => undefined;
+
 export abstract class ProcessState extends Receiver {
   readonly count: number;
-  readonly start: ProcessFunction;
+  start: ProcessFunction;
   trapping = false;
   /** What it takes from other nodes; null: everything. */
   gate: Gate | null = null;
@@ -106,6 +108,12 @@ export abstract class ProcessState extends Receiver {
     super(scheduler, pid);
     this.count = count;
     this.start = start;
+  }
+
+  /** It is called after that from now on: its function, which keeps what it was started with, is not needed again. */
+  becomeServer(server: ServerFace): void {
+    this.server = server;
+    this.start = begun;
   }
 
   abstract info(): ProcessInfo;

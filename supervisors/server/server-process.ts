@@ -68,11 +68,13 @@ export async function runServer(
     assertAlive(self);
   }
   const running = new ServerProcess(self, server, parent);
-  innerOf(self).server = running;
+  innerOf(self).becomeServer(running);
   const outcome = await running.init(args, starter, name);
   if (outcome === null) return;
   acknowledge(self, starter, { kind: 'ok', pid: self.pid });
-  await running.run(outcome.after);
+  if (outcome.after !== undefined) running.follow(outcome.after);
+  // not awaited: a function that waits keeps its variables, here the arguments and the first state
+  return running.run();
 }
 
 class ServerProcess implements ServerFace, SystemTarget {
@@ -144,8 +146,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     throw await refuse(tuple2(BAD_RETURN_VALUE, outcomeTerm(outcome)));
   }
 
-  async run(first: After | undefined): Promise<never> {
-    if (first !== undefined) this.#follow(first);
+  async run(): Promise<never> {
     for (let inRow = 0; ;) {
       while (this.#continuation !== NONE) {
         const pending = givingWay<void | null>(this.self, () => {
@@ -266,11 +267,11 @@ class ServerProcess implements ServerFace, SystemTarget {
           replyTo(this.self, from, result.reply);
           this.state = result.state;
           if (this.isTraced) this.#trace('out', result.reply, from[0]);
-          return result.after === undefined ? null : this.#follow(result.after);
+          return result.after === undefined ? null : this.follow(result.after);
         case 'noreply':
           this.state = result.state;
           if (this.isTraced) this.#trace('noreply', undefined);
-          return result.after === undefined ? null : this.#follow(result.after);
+          return result.after === undefined ? null : this.follow(result.after);
         case 'stop':
           this.state = result.state;
           return this.#terminate(result.reason);
@@ -287,7 +288,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     return this.#terminate(tuple2(BAD_RETURN_VALUE, outcomeTerm(result)));
   }
 
-  #follow(after: After): null {
+  follow(after: After): null {
     if ('timeoutMs' in after) this.#timeoutMs = after.timeoutMs === Infinity ? undefined : after.timeoutMs;
     // alone, undefined is a term like any other
     if ('continue' in after && (after.continue !== undefined || !('timeoutMs' in after)))

@@ -6,7 +6,6 @@ import { type OptionNames, definedOf } from '../../runtime/process/assert-option
 import type { Placement, Self } from '../../runtime/process/self.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
-import { equalTerms } from '../../runtime/term/equal.ts';
 import { termKey } from '../../runtime/term/map-keys.ts';
 import { kindOf } from '../../runtime/term/kind.ts';
 import { canBeWrapped } from './can-be-wrapped.ts';
@@ -195,15 +194,20 @@ export function explainUnknown(fields: object, names: OptionNames): Unknown | nu
   return { name, text, reason: tagged('unknown_field', text) };
 }
 
+/** What cannot be sent, such as a function, is equal only to itself. */
+export function keyOfId(id: unknown): unknown {
+  if (typeof id === 'function' || typeof id === 'symbol') return id;
+  return typeof id === 'object' && id !== null && kindOf(id) === 'refused' ? id : termKey(id);
+}
+
 /** All specs of a supervisor: each good, no id twice. @throws ChildSpecError `bad_child_spec` */
 export function checkChildSpecs(given: readonly unknown[], autoShutdown: AutoShutdown | null): CheckedSpec[] {
   const checked: CheckedSpec[] = [];
-  const ids = new Set<string>();
+  const ids = new Set<unknown>();
   for (const one of given) {
     const spec = checkChildSpec(one, autoShutdown);
-    const key = termKey(spec.id);
-    // ids that cannot be sent share their key
-    if (ids.has(key) && checked.some((other) => equalTerms(other.id, spec.id))) {
+    const key = keyOfId(spec.id);
+    if (ids.has(key)) {
       throw specError('id', spec.id, 'unique in its supervisor', tagged('duplicate_child_name', spec.id), spec.id);
     }
     ids.add(key);

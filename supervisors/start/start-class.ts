@@ -154,7 +154,7 @@ export async function runPlaced(
   if (isForeign) markForeign(args);
   const found: unknown = await loadFunction(self, { module, exported }, 'start');
   if (!isRunnable(found)) throw new BadArgumentError(`${exported} of ${module} is not a server or supervisor class`);
-  await found.runIn(self, args, starter, await unpackName(self, name));
+  return found.runIn(self, args, starter, await unpackName(self, name));
 }
 
 export function isRunnable(value: unknown): value is RunnableClass {

@@ -10,13 +10,18 @@ import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { TOO_MANY_RESTARTS } from '../atoms.ts';
 import type { KeeperContext } from './child-keeper.ts';
-import { CHILD_TYPES, type CheckedSpec, type Restart } from '../start/child-spec.ts';
+import { CHILD_TYPES, type CheckedSpec, type Restart, type Start } from '../start/child-spec.ts';
 import { planExit, type PlannedChild } from './plan.ts';
 import { isEndReported, isShutdownError } from './report.ts';
 import { endChild, endChildren, startChildProcess } from './start-child.ts';
 import type { StartResult } from '../start/start.ts';
 
 const RESTARTING: Atom = nameAtom('restarting');
+
+function withoutArguments(start: Start): Start {
+  if (typeof start === 'function') return start;
+  return 'server' in start ? { ...start, args: undefined } : { ...start, args: [] };
+}
 
 class PidChild implements PlannedChild {
   /** While it is being restarted: the pid that it had. */
@@ -29,8 +34,10 @@ class PidChild implements PlannedChild {
 
   constructor(pid: Pid, spec: CheckedSpec, extra: readonly unknown[], restarting: boolean) {
     this.pid = pid;
-    this.spec = spec;
-    this.extra = extra;
+    // as in OTP: what is never started again does not keep what it was started with
+    const isOnce = spec.restart === 'temporary';
+    this.spec = isOnce ? { ...spec, start: withoutArguments(spec.start) } : spec;
+    this.extra = isOnce ? [] : extra;
     this.restarting = restarting;
   }
 

@@ -6,8 +6,6 @@
 import { SteadyMap } from '../../runtime/steady-map.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { kindOf } from '../../runtime/term/kind.ts';
-import { termKey } from '../../runtime/term/map-keys.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { CHILD, ERROR, FAILED_TO_START_CHILD, OK, TOO_MANY_RESTARTS } from '../atoms.ts';
@@ -17,6 +15,7 @@ import {
   RESTARTS,
   shutdownTerm,
   specTerm,
+  keyOfId,
   startTermOf,
   type CheckedSpec,
   type Restart,
@@ -43,7 +42,7 @@ class Child implements PlannedChild {
 
   constructor(spec: CheckedSpec) {
     this.spec = spec;
-    this.key = keyOf(spec.id);
+    this.key = keyOfId(spec.id);
   }
 
   get restart(): Restart {
@@ -187,7 +186,7 @@ export class StaticChildren implements ChildKeeper {
   }
 
   #find(id: unknown): Child | undefined {
-    return this.#byKey.get(keyOf(id));
+    return this.#byKey.get(keyOfId(id));
   }
 
   async startChild(given: unknown): Promise<unknown> {
@@ -257,12 +256,6 @@ export class StaticChildren implements ChildKeeper {
       workers: children.length - supervisors,
     };
   }
-}
-
-/** What cannot be sent, such as a function, is equal only to itself. */
-function keyOf(id: unknown): unknown {
-  if (typeof id === 'function' || typeof id === 'symbol') return id;
-  return typeof id === 'object' && id !== null && kindOf(id) === 'refused' ? id : termKey(id);
 }
 
 /** `{ok, Pid}`, `{ok, Pid, Info}`, `{ok, undefined}` for ignore, `{error, Reason}`. */

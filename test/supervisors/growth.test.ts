@@ -29,6 +29,7 @@ import {
   type RequestId,
   type InitResult,
 } from '../../supervisors/index.ts';
+import { checkChildSpecs } from '../../supervisors/start/child-spec.ts';
 import { heapKept } from '../kit/heap.ts';
 import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
@@ -390,3 +391,9 @@ test('children with long ids are started', () =>
       await Supervisor.stop(await Supervisor.startLink({ children }));
     }),
   ));
+
+test('children whose ids cannot be sent are checked in linear time', () =>
+  assertLinearFar(2000, async (count) => {
+    const specs = Array.from({ length: count }, () => ({ id: Symbol('child'), start: () => undefined }));
+    assert.throws(() => checkChildSpecs([...specs, specs[0]], null), /unique/);
+  }));
