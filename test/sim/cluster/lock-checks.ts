@@ -146,9 +146,11 @@ export class LockChecks {
       throw new Violation(
         `${describeHolder(holder)} got a token that does not exceed the one of ${describeHolder(other)}`,
       );
-    const wasCutOff = String(other.hold.signal.reason).includes('no quorum');
+    const why = String(other.hold.signal.reason);
+    const wasLost =
+      why.includes('no quorum') || (why.includes('taken away') && this.#world.parameters.locks?.steals === 0);
     const leftMs = other.promisedMs - this.#world.nowMs;
-    if (!wasCutOff || leftMs <= 0) return;
+    if (!wasLost || leftMs <= 0) return;
     throw new Violation(
       `${describeHolder(holder)} has a lock that ${describeHolder(other)} was promised ${leftMs} ms more`,
     );

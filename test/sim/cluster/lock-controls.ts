@@ -116,5 +116,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
       'isOfAny(ticket, late)',
     ),
     scenario: 'cluster/lock-crowds',
+    seedFrom: 45,
+    seedsMax: 60,
   },
 ];

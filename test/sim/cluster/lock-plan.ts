@@ -7,7 +7,7 @@ export interface LockSpec {
   readonly asks: readonly [least: number, most: number];
   /** One of these; default: TIMES. */
   readonly times?: readonly LockTimes[];
-  /** They come in bursts, do little, and most give up by a timeout. */
+  /** They want one lock, some in bursts, do little, and most give up by a timeout. */
   readonly isCrowd?: boolean;
 }
 
@@ -100,8 +100,8 @@ export function drawAsk(
     givesUp: random.chance(0.35) ? drawGivingUp(random, isProcess, fenceMs) : null,
   };
   if (!isCrowd) return ask;
-  const timeoutMs = random.chance(0.8) ? random.between(0.9, 1) * fenceMs : Infinity;
-  return { ...ask, atMs: ask.atMs - (ask.atMs % BURST_MS), holdMs: ask.holdMs / 4, timeoutMs };
+  const atMs = random.chance(0.2) ? ask.atMs - (ask.atMs % BURST_MS) : ask.atMs;
+  return { ...ask, atMs, key: 0, holdMs: ask.holdMs % 40, timeoutMs: random.chance(0.95) ? BURST_MS : Infinity };
 }
 
 function drawGivingUp(random: Random, isProcess: boolean, fenceMs: number): GivingUp {
