@@ -13,7 +13,7 @@ import { startGuest, TAKEOVER_MS } from './guest.ts';
 import { printJson, printLines } from './print.ts';
 
 interface Row extends LockStatus {
-  /** As it is typed: strings without quotes. */
+  /** As it is typed: strings without quotes, unless they look like a number, a list or a map. */
   readonly name: string;
 }
 
@@ -37,7 +37,12 @@ function rowOf(what: ListCommand['command'], status: LockStatus): Row[] {
   const singleton = singletonOf(status.key);
   if ((singleton === null) !== (what === 'locks')) return [];
   const key = singleton === null ? status.key : singleton.key;
-  return [{ ...status, name: typeof key === 'string' ? key : describeValue(key) }];
+  return [{ ...status, name: nameOf(key) }];
+}
+
+function nameOf(key: unknown): string {
+  if (typeof key !== 'string') return describeValue(key);
+  return /^[[{"]|^-?[\d.]+$/.test(key) ? JSON.stringify(key) : key;
 }
 
 /**
@@ -45,7 +50,8 @@ function rowOf(what: ListCommand['command'], status: LockStatus): Row[] {
  * is lost.
  */
 async function release({ release: name, isForced, json }: ListCommand, rows: readonly Row[]): Promise<void> {
-  const row = rows.find((one) => one.name === name && one.holders.length > 0);
+  const held = rows.filter(({ holders }) => holders.length > 0);
+  const row = held.find((one) => one.name === name) ?? held.find((one) => one.name === nameOf(name));
   if (row === undefined) throw new CommandError('refused', `nobody has ${name}`);
   const holders = row.holders.map(({ node }) => node).join(', ');
   if (!isForced)

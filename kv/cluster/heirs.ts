@@ -22,16 +22,17 @@ const HAND_OVER_MS = 15_000;
 const HAND_OVER_MS_MAX = 60_000;
 
 /**
- * Nodes without a seat; first those that run most of the buckets that run here, as only they can take values over, and
- * have a disk for what is on one here.
+ * Nodes without a seat; first those that run most of the buckets that run here, as only they can take values over; and
+ * among them those with a disk for what is on one here.
  */
 export function heirs(state: ClusterState, own: Config): readonly Incarnation[] {
-  const lacks = (one: Incarnation): number =>
-    [...state.running].reduce((sum, [bucket, { isKept }]) => {
-      const there = bucketThere(state, bucket, one);
-      return sum + (there?.running !== true ? 2 : Number(isKept && there.onDisk !== true));
-    }, 0);
-  return newcomers(state, own).toSorted((a, b) => lacks(a) - lacks(b));
+  const buckets = [...state.running.keys()];
+  const running = (one: Incarnation): string[] => buckets.filter((bucket) => bucketThere(state, bucket, one)?.running);
+  const onDisk = (one: Incarnation): string[] =>
+    running(one).filter((bucket) => isKept(state, bucket) && bucketThere(state, bucket, one)?.onDisk);
+  return newcomers(state, own).toSorted(
+    (a, b) => running(b).length - running(a).length || onDisk(b).length - onDisk(a).length,
+  );
 }
 
 /** A node that stops asks them first: one that stands still stays connected for some seconds. */

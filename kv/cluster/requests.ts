@@ -272,7 +272,9 @@ function isGivingUp(state: ClusterState, own: Config, bucket: string, newest: Co
 
 function tooLate(state: ClusterState, { request }: OpenRequest): RequestAnswer {
   if (request.kind === 'leave') return DONE;
-  return refusal('timeout', explainRequest(state, request));
+  const seats = newestOf(state.record.system)?.seats;
+  const left = request.kind === 'resize' && seats !== undefined ? `; the size is ${seats} now` : '';
+  return refusal('timeout', `${explainRequest(state, request)}. It was given up, so ask again then${left}`);
 }
 
 /** What an operator's request waits for, in words. */

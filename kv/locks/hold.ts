@@ -58,7 +58,7 @@ const LOSS: Readonly<Record<LossReason, string>> = {
 export interface HoldWish {
   readonly key: unknown;
   readonly permits: number;
-  readonly onLost: (error: StoreError) => void;
+  readonly onLost: (error: StoreError, reason: LossReason) => void;
 }
 
 /**
@@ -85,7 +85,7 @@ export class TicketHold implements Hold {
   readonly #stopMs: number;
   readonly #grantedUntilMs: number;
   readonly #giveBack: () => Promise<void>;
-  readonly #onLost: (error: StoreError) => void;
+  readonly #onLost: HoldWish['onLost'];
   /** Made when somebody looks at it: most locks are given back before. */
   #abort: AbortController | null = null;
   #why: (() => StoreError) | null = null;
@@ -193,7 +193,7 @@ export class TicketHold implements Hold {
       this.#state = 'lost';
       const error = this.#lossOf(event.reason);
       this.#end(() => error);
-      this.#onLost(error);
+      this.#onLost(error, event.reason);
     }
   }
 

@@ -62,6 +62,6 @@ function operationFigures(kind: OperationFigures['kind'], parts: readonly Partit
 
 export function storeStatus(status: ClusterStatus): StoreStatus {
   const { cluster, connected, clusterSize, configuration, clients, buckets } = status;
-  const waits = [...status.waits, ...explainStuck(status)];
+  const waits = [...status.waits, ...explainStuck(status), ...(status.storageDiffers ?? [])];
   return { cluster, hasQuorum: isAnswered(status), connected, clusterSize, waits, configuration, clients, buckets };
 }

@@ -8,6 +8,7 @@ import { onAbort } from '../../runtime/on-abort.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { samePid } from '../../runtime/term/pid.ts';
@@ -177,6 +178,7 @@ export class Instance {
 
   #onRecord(record: ScheduleRecord): void {
     if (record.version >= (this.#record?.version ?? 0)) this.#tendCopy(this.#record, record);
+    if (!equalTerms(record.plan, this.#record?.plan)) this.#tellIfOverruled(record);
     this.#record = record;
     this.#tellIfAhead(record);
     const others = record.running.filter(({ runner }) => !samePid(runner, this.#self.pid));
@@ -193,6 +195,19 @@ export class Instance {
       if (runOf(record, run)?.isReplaced === true)
         replace.abort(new StoreError('aborted', 'unknown', 'the next tick has come'));
     this.#arm(record);
+  }
+
+  /** A plan outlives who brought it, as a version that was tried and withdrawn. */
+  #tellIfOverruled({ plan }: ScheduleRecord): void {
+    const { name, plan: own } = this.#wanted;
+    const differences = (Object.keys({ ...own, keptIn: true }) as (keyof Plan)[])
+      .filter((field) => plan[field] !== own[field])
+      .map((field) => `${field} ${describeValue(plan[field])} instead of ${describeValue(own[field])}`);
+    if (differences.length === 0) return;
+    const text =
+      `schedule ${name} was started elsewhere with ${differences.join(', ')}: ` +
+      'that holds for all, also when that instance is gone, until one with other settings is started';
+    castTo(this.#self, CLUSTER, { kind: 'said', level: 'info', text });
   }
 
   /** Nobody knows which clock is right: to go back by this one could run ticks twice. */

@@ -133,7 +133,10 @@ function linesOf(news: readonly Past[], dropped: Tick | null): Line[] {
     if (outcome === 'skipped') return [{ level: 'info', text: `${id}: skipped, since the run before still goes on` }];
     if (outcome === 'died')
       return [
-        { level: 'error', text: `${id} had not ended on ${node ?? ''}: ${error ?? 'the node was lost or stopped'}` },
+        {
+          level: 'error',
+          text: `${id} had not ended on ${node ?? ''}: ${error ?? 'that node ended, or no quorum heard it for too long'}`,
+        },
       ];
     return [];
   });

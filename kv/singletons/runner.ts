@@ -9,13 +9,16 @@ import { isAnswerTo, GEN_CALL, isExit } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { givenBy, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { askToHandOver, readHandedOver, type HandedOver } from '../../supervisors/server/hand-over.ts';
+import type { StartResult } from '../../supervisors/start/start.ts';
 import { startChildProcess } from '../../supervisors/supervisor/start-child.ts';
 import type { Hold, TicketHold } from '../locks/hold.ts';
+import type { LossReason } from '../locks/messages.ts';
 import { obtain } from '../locks/obtain.ts';
 import type { Manner } from '../paxos/tickets.ts';
 import { castTerm, castTo, tellTrouble } from '../server/cast.ts';
@@ -46,7 +49,7 @@ const GRANTED_WITHIN_MS = 1000;
 const ASKED_WITHIN_MS = 5000;
 /** How long a runner that was asked for tries to get the lock while there is no quorum. */
 const LOCK_WITHIN_MS = 5000;
-/** How long one that was moved may take to start. */
+/** How long one that was moved may take to start, and any before the log tells of it. */
 const START_MS = 10_000;
 
 /** Of singletons of this thread, by the pid of their runner. */
@@ -107,7 +110,8 @@ export class Runner {
   takeLock(manner: Manner, timeoutMs: number): Promise<TicketHold | null> {
     const self = this.#self;
     const key = lockKeyOf(this.#job.key);
-    const wanted = { key, owner: self.pid, permits: 1, manner, isFenced: false, onLost: () => this.#endNow() };
+    const onLost = (_error: unknown, reason: LossReason): void => this.#endNow(reason);
+    const wanted = { key, owner: self.pid, permits: 1, manner, isFenced: false, onLost };
     const taking = obtain('Paxtor.name', innerOf(self).scheduler, { timeoutMs }, { ...wanted, role: 'singleton' });
     return manner === 'wait' ? turnAwayUntil(self, taking) : taking;
   }
@@ -140,7 +144,7 @@ export class Runner {
     const { key, start } = this.#job;
     const kept = await findKept(hold, this.#job);
     for (let left = kept; ;) {
-      const started = await startChildProcess(self, await startAfter(self, start, left?.handed));
+      const started = await this.#start(left?.handed);
       if (started.kind !== 'ok') {
         await this.#tree.end();
         const reason = started.kind === 'error' ? started.reason : IGNORE;
@@ -159,6 +163,23 @@ export class Runner {
       await this.#tree.end();
       if (end.isAsleep !== true || end.left === null || end.left.casts.length === 0) return end;
       left = end.left;
+    }
+  }
+
+  /** To all others one that hangs in its start looks as if it ran. */
+  async #start(handed: unknown): Promise<StartResult> {
+    const self = this.#self;
+    const { key, start } = this.#job;
+    const at = innerOf(self).scheduler;
+    const tell = (): void => {
+      const text = `the singleton ${describeValue(key)} has been starting for ${START_MS / 1000} s, and answers nobody: see its init`;
+      if (!self.signal.aborted) tellTrouble(at, text);
+    };
+    const slow = at.env.setTimer(START_MS, tell, true);
+    try {
+      return await startChildProcess(self, await startAfter(self, start, handed));
+    } finally {
+      slow.cancel();
     }
   }
 
@@ -213,11 +234,13 @@ export class Runner {
   }
 
   /** The lock is lost: what runs here has to be gone at once, whatever it does and whether it traps exits. */
-  #endNow(): void {
+  #endNow(reason: LossReason): void {
     this.#tree.kill();
     tellTrouble(
       innerOf(this.#self).scheduler,
-      'singletons of this node have lost their locks, and end without handing over',
+      reason === 'stolen'
+        ? `the singleton ${describeValue(this.#job.key)} was taken away, and ends without handing over`
+        : 'singletons of this node have lost their locks, and end without handing over',
     );
     innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
   }

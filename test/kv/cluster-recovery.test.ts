@@ -157,7 +157,9 @@ test('a member that runs with a new state folder is not asked to be started', ()
     await Promise.all([b, c].map((node) => cluster.crash(node)));
     const waits = (): string => a.status?.waits.join('\n') ?? '';
     await cluster.start(2, { recordStorage: createMemoryStorage() });
-    await eventually(() => /n2@\S+ came back with a new state folder.*; start n3@\S+;/.test(waits()));
+    await eventually(() =>
+      /1 of 3 nodes can vote.*n2@\S+ came back with a new state folder.*; start n3@\S+;/.test(waits()),
+    );
     await cluster.start(3, { recordStorage: createMemoryStorage() });
     await eventually(() => /n2@\S+ and n3@\S+ came back .* give them the folders that they had last/.test(waits()));
     assert.doesNotMatch(waits(), /start n/);

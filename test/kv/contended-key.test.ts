@@ -176,7 +176,7 @@ test('waiters keep their order while others give up around them, and through an 
       Paxtor.withLock('lock', { timeoutMs: 500 }, () => undefined).catch(codeOf);
       return Paxtor.withLock('lock', { timeoutMs: 60_000 }, () => void served.push(i));
     });
-    await cluster.advance(7000);
+    await cluster.advance(5500);
     cluster.heal();
     assert.deepEqual(await asked, []);
     assert.deepEqual(

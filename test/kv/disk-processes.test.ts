@@ -158,6 +158,16 @@ test('a client that was started without a disk is named on both sides, and one w
   assert.deepEqual(await back.ask('get', 'k'), { ok: true, value: 1 });
 });
 
+test('a client that runs all buckets gets the seat before one that has a disk and lacks one', async (t) => {
+  const cluster = await clusterOf(t, { clusterSize: 1, founders: ['n1@127.0.0.1'] });
+  const member = await cluster.start(1, { buckets: ['jobs'] });
+  const [lacking, heir] = [await cluster.start(2), await cluster.start(3, { buckets: ['jobs'], storage: 'memory' })];
+  for (const node of [member, lacking, heir]) await node.ask('wholeReady', PATIENCE_MS);
+  assert.ok(await isOk(member, 'put', 'k', 1, { bucket: 'jobs' }));
+  await member.stop();
+  assert.deepEqual(await heir.ask('get', 'k', { bucket: 'jobs' }), { ok: true, value: 1 });
+});
+
 test('a member that was away gets what was written meanwhile, and the rest from its disk', async (t) => {
   const cluster = await clusterOf(t);
   const nodes = await startAll(cluster);

@@ -120,3 +120,14 @@ test('who has asked for a run, and was cut off until it is forgotten, is told th
     cluster.heal();
     await asked;
   }));
+
+test('who is overruled by the times of another instance says so, once', () =>
+  simulate({}, async (cluster) => {
+    for (const [i, node] of cluster.nodes.entries()) {
+      await node.run(() => void Schedule.start('job', i < 2 ? 1000 : 2000, () => undefined));
+      await cluster.advance(5000);
+    }
+    const lines = cluster.story.filter((line) => line.includes('started elsewhere'));
+    assert.equal(lines.length, 2);
+    for (const line of lines) assert.match(line, /n[12].* with when 2000 instead of 1000: that holds for all/);
+  }));

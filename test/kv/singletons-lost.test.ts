@@ -63,3 +63,13 @@ test('all who use a name at once hear why it does not start', () =>
     };
     await Promise.all(nodes.map((node) => node.run(use)));
   }));
+
+test('one that hangs in its start is named in the log', () =>
+  simulate({}, async (cluster) => {
+    await cluster.nodes[0].run(async () => {
+      await Paxtor.whereis(Paxtor.name('quick', Where));
+      await assert.rejects(Paxtor.whereis(Paxtor.name('slow', () => new Promise<never>(() => undefined))));
+    });
+    await cluster.advance(20_000);
+    assert.deepEqual(cluster.story.join().match(/\S+ has been starting/g), ['"slow" has been starting']);
+  }));

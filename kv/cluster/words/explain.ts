@@ -71,7 +71,8 @@ export function explainUnsaved(state: ClusterState): string | null {
 function explainNoQuorum(state: ClusterState, own: Config, connected: readonly NodeName[]): string {
   const missing = own.members.flatMap(({ name }) => (connected.includes(name) ? [] : [name])).sort();
   const blank = missing.filter((name) => isBlank(state, name));
-  const counts = `no quorum: ${connected.length} of ${own.seats} nodes are connected, ${counted(quorumSize(own.seats), 'is', 'are')} needed`;
+  const are = blank.length === 0 ? 'are connected' : 'can vote';
+  const counts = `no quorum: ${connected.length} of ${own.seats} nodes ${are}, ${counted(quorumSize(own.seats), 'is', 'are')} needed`;
   const lost =
     blank.length === 0
       ? ''

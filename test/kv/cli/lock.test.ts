@@ -162,8 +162,20 @@ test('singletons are listed apart from locks, and released as these are', async 
     /^visits\n {2}held by n1@127\.0\.0\.1 since \S+, token [\da-f]{42}\n$/,
   );
   assert.equal((await machine.run(['singletons', '--release', 'visits', '--force'])).status, 0);
+  await node.until(/the singleton "visits" was taken away/);
   await node.type('String(await Paxtor.lookup(visits))', /undefined/);
   assert.equal((await machine.run(['singletons'])).stdout, '');
+});
+
+test('a string is not listed or released as the key that it looks like', async (context) => {
+  const machine = await Machine.create(context);
+  const node = machine.start(['node', '1', '--cluster-size', '1']);
+  const hold = 'new Promise((held) => Paxtor.withLock(key, () => new Promise(held)).catch(String))';
+  await node.type(`(await Promise.all([42, '42'].map((key) => ${hold}))).length`, /^2$/m);
+  const names = async (): Promise<unknown> => (await machine.run(['locks'])).stdout.match(/^\S+/gm)?.toSorted();
+  assert.deepEqual(await names(), ['"42"', '42']);
+  await machine.run(['locks', '--release', '"42"', '--force']);
+  assert.deepEqual(await names(), ['42']);
 });
 
 test('without a quorum the command is ended by the clock of its own machine', async (context) => {

@@ -86,6 +86,8 @@ test('a storage that differs is told, and then not all is well', () =>
   simulate({}, async (cluster) => {
     await cluster.advance(1000);
     const { quorate } = cluster.node('n1');
-    const lines = describeStatus({ ...(quorate.status as ClusterStatus), storageDiffers: ['n4 has no disk'] });
+    const status = { ...(quorate.status as ClusterStatus), storageDiffers: ['n4 has no disk'] };
+    const lines = describeStatus(status);
+    assert.match(adviceFor(storeStatus(status), [], 0)[0]?.title ?? '', /has no disk/);
     assert.deepEqual(lines.slice(-2), ['all is served', 'n4 has no disk']);
   }));
