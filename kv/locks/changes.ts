@@ -27,6 +27,12 @@ export interface Parts {
 
 /** A waiter keeps its place but for so much of its time, at most. */
 const LATE_SHARE = 0.25;
+/** What a change took says something of the next ones for so many times as long. */
+const RECENT = 10;
+
+const isGoing = ({ phase, isStopping }: Entry): boolean => phase === 'ending' && !isStopping;
+const needsStep = ({ phase, doubters }: Entry): boolean =>
+  phase === 'asking' || (phase === 'held' && doubters !== null);
 
 export class Changes {
   readonly #env: Env;
@@ -44,7 +50,10 @@ export class Changes {
   }
 
   /** It needs a change. Unless that is urgent, all that need one in this turn go together. */
-  want({ wish: { key } }: Entry, isUrgent = true): void {
+  want(entry: Entry, isUrgent = true): void {
+    const { key } = entry.wish;
+    const mayBeUnderWay = entry.isSent && this.#underWay.has(key);
+    if (this.#queues.running === null && !mayBeUnderWay) return this.#parts.onUndecided(entry, 'no_quorum');
     if (!isUrgent && !this.#due.has(key)) this.#env.yieldTurn(() => this.#begin(key));
     this.#due.set(key, true);
     if (isUrgent) this.#begin(key);
@@ -54,20 +63,25 @@ export class Changes {
     if (this.#underWay.has(key) || !this.#due.delete(key)) return;
     // in the order in which they came, also after an outage
     const all = [...this.#entries.ofKey(key)];
-    const gone = all.filter(({ phase, isStopping }) => phase === 'ending' && !isStopping);
-    const staying = all.filter(({ phase, doubters }) => phase === 'asking' || (phase === 'held' && doubters !== null));
-    const [next] = staying.splice(STEPS_MAX - 1);
+    const gone = all.filter(isGoing);
+    const staying = all.filter(needsStep);
+    const hasMore = staying.splice(STEPS_MAX - 1).length > 0;
     const parts = staying.map((entry) => (entry.phase === 'held' ? this.#parts.renew(entry) : this.#parts.ask(entry)));
-    if (gone.length > 0) parts.unshift(this.#parts.takeOut(key, gone, lateOf(all, gone, this.#env.systemTime())));
+    if (gone.length > 0) parts.unshift(this.#parts.takeOut(key, gone, lateOf(all, gone, this.#env)));
     if (parts.length === 0) return;
     this.#underWay.set(key, true);
     const beganMs = this.#env.now();
     this.#queues.change(key, queueChange(parts.map(({ step }) => step)), (settled) => {
       if (settled.kind === 'ok' || settled.kind === 'applied') {
-        for (const entry of staying) entry.tookMs = this.#env.now() - beganMs;
+        const lastChange = { beganMs, tookMs: this.#env.now() - beganMs };
+        for (const entry of staying) entry.lastChange = lastChange;
         (settled.result as Stepped[]).forEach((one, i) => parts[i]?.onDecided(one, settled.kind === 'applied'));
-        if (next !== undefined) this.want(next);
-      } else for (const entry of [...gone, ...staying]) this.#parts.onUndecided(entry, settled.kind);
+        if (hasMore) this.#due.set(key, true);
+      } else {
+        // those that had no room in it, or came since, would fare no better
+        const failed = settled.kind === 'no_quorum' ? [...this.#entries.ofKey(key)].filter(needsStep) : [];
+        for (const entry of new Set([...gone, ...staying, ...failed])) this.#parts.onUndecided(entry, settled.kind);
+      }
       this.#underWay.delete(key);
       this.#begin(key);
     });
@@ -78,10 +92,15 @@ export class Changes {
  * Where waiters run out of time, the first in the queue is always about to: the lock would go from one who has just
  * left to the next. So those make way, once, whose time is up before this change and another are made.
  */
-function lateOf(all: readonly Entry[], gone: readonly Entry[], systemMs: number): readonly Entry[] {
-  const neededMs = 2 * all.reduce((most, { tookMs }) => Math.max(most, tookMs), 0);
+function lateOf(all: readonly Entry[], gone: readonly Entry[], env: Env): readonly Entry[] {
+  const gaveUp = gone.filter(({ ticket }) => ticket?.token === null);
+  if (gaveUp.length === 0) return [];
+  const [nowMs, systemMs] = [env.now(), env.systemTime()];
+  let neededMs = 0;
+  for (const { lastChange: last } of all)
+    if (last !== null && nowMs - last.beganMs < RECENT * last.tookMs) neededMs = Math.max(neededMs, 2 * last.tookMs);
   const isLate = ({ wish: { askedMs, timeoutMs } }: Entry): boolean =>
     askedMs + timeoutMs - systemMs < Math.min(neededMs, LATE_SHARE * timeoutMs);
-  if (!gone.some((entry) => entry.ticket?.token === null && isLate(entry))) return [];
+  if (!gaveUp.some(isLate)) return [];
   return all.filter((entry) => entry.phase === 'waiting' && !entry.hasMadeWay && isLate(entry));
 }

@@ -19,8 +19,7 @@ export interface Entry extends Beating {
   ticket: Ticket | null;
   /** Members may have heard of it. */
   isSent: boolean;
-  /** How long its last change took. */
-  tookMs: number;
+  lastChange: { readonly beganMs: number; readonly tookMs: number } | null;
   /** It has left its place to those behind it, as its time was nearly up. */
   hasMadeWay: boolean;
   /** It is lost, and its holder may still be at work: nothing takes it out of the queue yet. */
@@ -46,7 +45,7 @@ export function createEntry(wish: AcquireCast, nowMs: number, queuedMs: number):
     phase: 'asking',
     ticket: null,
     isSent: false,
-    tookMs: 0,
+    lastChange: null,
     hasMadeWay: false,
     isStopping: false,
     changed: ZERO,

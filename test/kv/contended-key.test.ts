@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
+import { localOf } from '../../kv/bucket/local.ts';
 import { locks, PaxosKV, Paxtor, Register, Versions, type StoreError } from '../../kv/index.ts';
+import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../kv/testing/index.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 
 const FAR = { nodes: 7, clusterSize: 5, latencyMs: [58, 72], locks: false } as const;
@@ -183,6 +186,46 @@ test('waiters keep their order while others give up around them, and through an 
       served,
       Array.from({ length: count }, (_, i) => i),
     );
+  }));
+
+test('a change that was slow long ago costs no waiter its place', () =>
+  simulate({ latencyMs: [1, 2] }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const served: number[] = [];
+    cluster.cut(node);
+    const done = node.run(
+      async () => {
+        const { waits } = await Paxtor.withLock('lock', async () => {
+          await sleep(60_000);
+          const wait = (timeoutMs: number): Promise<unknown> =>
+            Paxtor.withLock('lock', { timeoutMs }, () => served.push(timeoutMs)).catch(codeOf);
+          const all = Promise.all([10_000, 10_600, Infinity].map(wait));
+          await sleep(10_300);
+          return { waits: all };
+        });
+        await waits;
+      },
+      { withinMs: 100_000 },
+    );
+    await cluster.advance(600);
+    cluster.heal();
+    await done;
+    assert.deepEqual(served, [10_600, Infinity]);
+  }));
+
+test('without a quorum who does not wait is refused behind a crowd too, and leaves nothing behind', () =>
+  simulate({}, async (cluster) => {
+    const [node] = cluster.nodes;
+    const refused = (): Promise<void> =>
+      assert.rejects(Paxtor.withLock('lock', { ifAvailable: true }, String), { code: 'no_quorum' });
+    cluster.cut(node);
+    await node.run(async (self) => {
+      for (let i = 0; i < 150; i++) Paxtor.withLock('lock', String).catch(codeOf);
+      await refused();
+      await sleep(30_000);
+      for (let i = 0; i < 20; i++) await refused();
+      assert.equal(localOf(innerOf(self).scheduler, LOCK_BUCKET, '')?.locks?.size, 150);
+    });
   }));
 
 test('hundreds who share a lock are in after a few round trips, each with a token of its own', () =>
