@@ -25,6 +25,8 @@ export interface Parts {
   onUndecided(entry: Entry, kind: Settled['kind']): void;
 }
 
+/** Steps times tickets of this node: each step goes through the queue, on the thread that has to beat. */
+const WORK_MAX = 2 ** 16;
 /** A waiter keeps its place but for so much of its time, at most. */
 const LATE_SHARE = 0.25;
 /** What a change took says something of the next ones for so many times as long. */
@@ -65,7 +67,8 @@ export class Changes {
     const all = [...this.#entries.ofKey(key)];
     const gone = all.filter(isGoing);
     const staying = all.filter(needsStep);
-    const hasMore = staying.splice(STEPS_MAX - 1).length > 0;
+    const room = Math.min(STEPS_MAX - 1, Math.ceil(WORK_MAX / all.filter(({ ticket }) => ticket !== null).length));
+    const hasMore = staying.splice(room).length > 0;
     const parts = staying.map((entry) => (entry.phase === 'held' ? this.#parts.renew(entry) : this.#parts.ask(entry)));
     if (gone.length > 0) parts.unshift(this.#parts.takeOut(key, gone, lateOf(all, gone, this.#env)));
     if (parts.length === 0) return;

@@ -340,7 +340,7 @@ export class Holds implements LockDesk, Beaters, Parts {
 
   readonly #onLook = (): void => {
     this.#look = null;
-    this.#turns.each(this.#entries.byKey, ([key, entries]) => {
+    this.#turns.sweep(this.#entries, this.#entries.byKey, ([key, entries]) => {
       if ([...entries].some(({ phase }) => phase === 'waiting')) this.#readAndTell(key);
     });
     if (this.#entries.size > 0) this.#look = this.#shared.env.setTimer(LOOK_MS, this.#onLook, true);

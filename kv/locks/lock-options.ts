@@ -7,7 +7,10 @@ import type { Manner } from '../paxos/tickets.ts';
 export interface WaitForLock {
   /** Gives up waiting; once the lock is there it changes nothing. */
   readonly signal?: AbortSignal;
-  /** How long to wait for the lock, asking for it included: to try once there is `ifAvailable`. Default: for ever. */
+  /**
+   * How long to wait for the lock, asking for it included: to try once there is `ifAvailable`. Default: for ever.
+   * While others run out of their time, who is about to may be passed by those behind him (docs/locks.md).
+   */
   readonly timeoutMs?: number;
   /**
    * When a holder's node is not heard: `exclusive` (default) lets the next one in when the holder must have stopped by

@@ -14,6 +14,7 @@ export class Turns {
   readonly #signal: AbortSignal;
   readonly #afterTurn: () => void;
   readonly #waiting: Set<Job> = new Set();
+  readonly #swept: Set<object> = new Set();
   #leftMs: number = TURN_MS;
   #isArmed = false;
 
@@ -32,6 +33,21 @@ export class Turns {
       if (next.done !== true) step(next.value);
       return next.done === true;
     });
+  }
+
+  /**
+   * The same for what comes again and again: not while the last sweep `of` that is under way, or has not even begun.
+   * On a busy thread they would pile up, and leave other work no turn.
+   */
+  sweep<T>(of: object, items: Iterable<T>, step: (item: T) => void): void {
+    if (this.#swept.has(of)) return;
+    this.#swept.add(of);
+    this.each(this.#untilSwept(of, items), step);
+  }
+
+  *#untilSwept<T>(of: object, items: Iterable<T>): Generator<T> {
+    yield* items;
+    this.#swept.delete(of);
   }
 
   #work(job: Job): void {

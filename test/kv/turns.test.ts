@@ -17,3 +17,16 @@ test('long work is cut into turns, others get theirs between, and nothing goes o
   due.shift()?.();
   assert.deepEqual([done, due], ['abcd|12|ef|', []]);
 });
+
+test('a sweep is left out while the one before waits for its turn, and not afterwards', () => {
+  const due: (() => void)[] = [];
+  let done = '';
+  const env = { ...realEnv, now: () => done.length, yieldTurn: (work: () => void) => void due.push(work) };
+  const turns = new Turns(env, new AbortController().signal);
+  turns.each('ab', (item) => (done += item));
+  for (const sweeps of ['123', '4']) {
+    for (const items of sweeps) turns.sweep(due, items, (item) => (done += item));
+    while (due.length > 0) due.shift()?.();
+  }
+  assert.equal(done, 'ab14');
+});

@@ -133,7 +133,7 @@ export class FarKeys {
       this.#self.whereis(nameAtom(acceptorName(bucket, i))),
     );
     const alive = new Set(acceptors.map((pid) => pid?.key));
-    turns.each(this.#askers, ([key, known]) => {
+    turns.sweep(this.#askers, this.#askers, ([key, known]) => {
       this.onKeyChanged(key);
       for (const [at, { pid }] of known) if (!alive.has(pid.key)) known.delete(at);
       if (known.size === 0) this.#askers.delete(key);

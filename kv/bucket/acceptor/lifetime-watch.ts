@@ -153,7 +153,7 @@ export class LifetimeWatch {
       const other = cell?.bind?.key?.key;
       if (other !== undefined && !spread.has(other) && spread.set(other, true)) this.#far.spread(other);
     });
-    turns.each(this.#others.keys(), (other) => this.#lookAtOther(other));
+    turns.sweep(this.#others, this.#others.keys(), (other) => this.#lookAtOther(other));
     this.#far.sweep(turns);
   }
 

@@ -59,8 +59,6 @@ interface Peer {
   readonly owners: Set<Owner>;
   /** Those of them whose monitor ended with the connection. */
   readonly unwatched: Set<Owner>;
-  /** Its tickets are being gone through. */
-  isJudged: boolean;
 }
 
 type Shared = Needs<'env' | 'table'>;
@@ -144,7 +142,7 @@ export class TicketWatch {
     if (peer !== undefined) {
       this.#tick();
       peer.heardMs = this.#clockMs;
-      this.#witness.turns.each(peer.unwatched, (owner) => this.#monitor(owner));
+      this.#witness.turns.sweep(peer.unwatched, peer.unwatched, (owner) => this.#monitor(owner));
     }
     return this.#shared.table.doubts.get(placeOf(from))?.lives ?? [];
   }
@@ -157,7 +155,7 @@ export class TicketWatch {
 
   /** Repeats erases that did not go through. */
   sweep(upkeep: { willErase(key: Key): boolean }): void {
-    this.#witness.turns.each(this.#byKey.values(), (watched) => {
+    this.#witness.turns.sweep(this.#byKey, this.#byKey.values(), (watched) => {
       for (const one of watched) if (!one.isOver && this.#isFormer(one.ticket)) this.#observe(one, true);
       const over = watched.find(({ isOver }) => isOver);
       if (over === undefined || upkeep.willErase(over.key)) return;
@@ -165,7 +163,11 @@ export class TicketWatch {
       if (hasLife(this.#witness.core.keys.get(key)?.cell ?? null, ticket.life))
         this.#witness.effects.push({ kind: 'eraseSoon', key, life: ticket.life });
     });
-    this.#witness.turns.each(this.#owners.values(), (owner) => owner.tickets.size === 0 && this.#forget(owner));
+    this.#witness.turns.sweep(
+      this.#owners,
+      this.#owners.values(),
+      (owner) => owner.tickets.size === 0 && this.#forget(owner),
+    );
     const { doubts } = this.#shared.table;
     const nowMs = this.#shared.env.now();
     const places = new Set([...this.#peers.values()].map(({ server }) => placeOf(server)));
@@ -241,7 +243,6 @@ export class TicketWatch {
         leastMs: Infinity,
         owners: new Set(),
         unwatched: new Set(),
-        isJudged: false,
       };
       this.#peers.set(server.key, peer);
     }
@@ -266,8 +267,8 @@ export class TicketWatch {
     for (const peer of this.#peers.values()) {
       if (peer.ref !== null) continue;
       isWatching = true;
-      if (peer.isJudged || this.#clockMs - peer.heardMs < Math.max(LOOK_MS_MAX, peer.leastMs)) continue;
-      this.#witness.turns.each(judged(peer), (one) => {
+      if (this.#clockMs - peer.heardMs < Math.max(LOOK_MS_MAX, peer.leastMs)) continue;
+      this.#witness.turns.sweep(peer, watchedOf(peer), (one) => {
         const silentMs = this.#clockMs - Math.max(peer.heardMs, one.sinceMs);
         if (!one.isOver && silentMs >= one.ticket.takeoverMs) this.#observe(one, true);
       });
@@ -299,10 +300,8 @@ export class TicketWatch {
   }
 }
 
-function* judged(peer: Peer): Generator<Watched> {
-  peer.isJudged = true;
+function* watchedOf(peer: Peer): Generator<Watched> {
   for (const { tickets } of peer.owners) yield* tickets;
-  peer.isJudged = false;
 }
 
 function ownerKey(pid: Pid, server: Pid): string {
