@@ -42,7 +42,7 @@ function rowOf(what: ListCommand['command'], status: LockStatus): Row[] {
 
 function nameOf(key: unknown): string {
   if (typeof key !== 'string') return describeValue(key);
-  return /^[[{"]|^-?[\d.]+$/.test(key) ? JSON.stringify(key) : key;
+  return /^[[{"]|^-?\d+(\.\d+)?$/.test(key) ? JSON.stringify(key) : key;
 }
 
 /**

@@ -273,8 +273,9 @@ function isGivingUp(state: ClusterState, own: Config, bucket: string, newest: Co
 function tooLate(state: ClusterState, { request }: OpenRequest): RequestAnswer {
   if (request.kind === 'leave') return DONE;
   const seats = newestOf(state.record.system)?.seats;
-  const left = request.kind === 'resize' && seats !== undefined ? `; the size is ${seats} now` : '';
-  return refusal('timeout', `${explainRequest(state, request)}. It was given up, so ask again then${left}`);
+  const size = request.kind === 'resize' && seats !== undefined ? ` (the size is ${seats} now)` : '';
+  const then = `The time is up: steps that were begun may go on, and stay${size}; for the rest ask again`;
+  return refusal('timeout', `${explainRequest(state, request)}. ${then}`);
 }
 
 /** What an operator's request waits for, in words. */

@@ -9,7 +9,7 @@ import type { Key } from '../paxos/messages.ts';
 import { queueChange, STEPS_MAX, type Step, type Stepped } from '../paxos/tickets.ts';
 import type { Entries } from './entries.ts';
 import type { Entry } from './entry.ts';
-import type { Queues } from './queues.ts';
+import { OPERATION_MS, type Queues } from './queues.ts';
 
 /** Of a change. `isOvertaken`: the queue was changed again since. */
 export interface Part {
@@ -81,13 +81,18 @@ export class Changes {
         (settled.result as Stepped[]).forEach((one, i) => parts[i]?.onDecided(one, settled.kind === 'applied'));
         if (hasMore) this.#due.set(key, true);
       } else {
-        // those that had no room in it, or came since, would fare no better
-        const failed = settled.kind === 'no_quorum' ? [...this.#entries.ofKey(key)].filter(needsStep) : [];
+        const failed = settled.kind === 'no_quorum' ? this.#hopeless(key) : [];
         for (const entry of new Set([...gone, ...staying, ...failed])) this.#parts.onUndecided(entry, settled.kind);
       }
       this.#underWay.delete(key);
       this.#begin(key);
     });
+  }
+
+  /** Who had no room in a change that failed, or came since, and would have failed with one of his own by now. */
+  #hopeless(key: Key): readonly Entry[] {
+    const latestMs = this.#queues.running === null ? Infinity : this.#env.systemTime() - OPERATION_MS;
+    return [...this.#entries.ofKey(key)].filter((entry) => needsStep(entry) && entry.queuedMs <= latestMs);
   }
 }
 

@@ -6,7 +6,7 @@ import type { Change } from '../paxos/change.ts';
 import type { Key } from '../paxos/messages.ts';
 import { createChange, createRead, type Operation, type OperationSettings } from '../paxos/operation.ts';
 
-const OPERATION_MS = 5000;
+export const OPERATION_MS = 5000;
 
 /** Gets what was decided, or why nothing was; never when the process has ended. */
 type OnSettled = (settled: Settled) => void;

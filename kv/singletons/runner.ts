@@ -173,7 +173,7 @@ export class Runner {
     const at = innerOf(self).scheduler;
     const tell = (): void => {
       const text = `the singleton ${describeValue(key)} has been starting for ${START_MS / 1000} s, and answers nobody: see its init`;
-      if (!self.signal.aborted) tellTrouble(at, text);
+      if (!self.signal.aborted && mayName(at)) tellTrouble(at, text);
     };
     const slow = at.env.setTimer(START_MS, tell, true);
     try {
@@ -238,12 +238,22 @@ export class Runner {
     this.#tree.kill();
     tellTrouble(
       innerOf(this.#self).scheduler,
-      reason === 'stolen'
+      reason === 'stolen' && mayName(innerOf(this.#self).scheduler)
         ? `the singleton ${describeValue(this.#job.key)} was taken away, and ends without handing over`
         : 'singletons of this node have lost their locks, and end without handing over',
     );
     innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
   }
+}
+
+const NAMED_EVERY_MS = 5000;
+const namedAtMs: WeakMap<Scheduler, number> = new WeakMap();
+
+/** Hundreds may have the same trouble: a line for each would leave the log no room for others. */
+function mayName(at: Scheduler): boolean {
+  const isDue = at.env.now() - (namedAtMs.get(at) ?? -Infinity) >= NAMED_EVERY_MS;
+  if (isDue) namedAtMs.set(at, at.env.now());
+  return isDue;
 }
 
 /** One that was read as the holder may wait again: it lost the lock before it knew. Who asks it has to look again. */

@@ -228,6 +228,18 @@ test('without a quorum who does not wait is refused behind a crowd too, and leav
     });
   }));
 
+test('who comes just after an outage is not refused with a change that has waited through it', () =>
+  simulate({ latencyMs: [1, 2] }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const share = (ifAvailable: boolean): Promise<boolean> =>
+      node.run(() => Paxtor.withLock('lock', { mode: 'shared', ifAvailable }, (lock) => lock !== null));
+    cluster.cut(node);
+    const first = share(false);
+    await cluster.advance(4995);
+    cluster.heal();
+    assert.deepEqual(await Promise.all([first, share(true)]), [true, true]);
+  }));
+
 test('hundreds who share a lock are in after a few round trips, each with a token of its own', () =>
   simulate({ latencyMs: NEAR.latencyMs }, async (cluster) => {
     const tokens = new Set<string>();

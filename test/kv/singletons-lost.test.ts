@@ -64,12 +64,13 @@ test('all who use a name at once hear why it does not start', () =>
     await Promise.all(nodes.map((node) => node.run(use)));
   }));
 
-test('one that hangs in its start is named in the log', () =>
+test('of those that hang in their start one is named in the log', () =>
   simulate({}, async (cluster) => {
     await cluster.nodes[0].run(async () => {
       await Paxtor.whereis(Paxtor.name('quick', Where));
-      await assert.rejects(Paxtor.whereis(Paxtor.name('slow', () => new Promise<never>(() => undefined))));
+      const hang = (): Promise<never> => new Promise(() => undefined);
+      await Promise.all([1, 2, 3].map((i) => assert.rejects(Paxtor.whereis(Paxtor.name(`slow${i}`, hang)))));
     });
     await cluster.advance(20_000);
-    assert.deepEqual(cluster.story.join().match(/\S+ has been starting/g), ['"slow" has been starting']);
+    assert.match(String(cluster.story.join().match(/\S+ has been starting/g)), /^"slow\d" has been starting$/);
   }));
