@@ -70,7 +70,7 @@ test('a run whose node died is reported, and not begun again', async () => {
     await eventually(async () => String(await past()) === 'died');
     assert.equal(runs.length, 1);
     await eventually(() =>
-      cluster.log.some((line) => /job .* by hand had not ended on n\d@127.0.0.1: the node was lost/.test(line)),
+      cluster.log.some((line) => /job .* by hand had not ended on n\d@127.0.0.1: that node ended/.test(line)),
     );
   });
 });
