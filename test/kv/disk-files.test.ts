@@ -34,6 +34,23 @@ test('a real log that has grown ahead of its batches is read to the last of them
   assert.deepEqual(await read(), ['damaged', 50]);
 });
 
+test('values that look like batches are read as they were, and do not make a torn write seem damage', async (t) => {
+  const place = await mkdtemp(join(tmpdir(), 'quorate-log-'));
+  t.after(() => rm(place, { recursive: true }));
+  const value = Buffer.concat([frameOf('log-1', 7, Buffer.alloc(0)), Buffer.alloc(1000, 1)]);
+  const log = Buffer.concat([0, 1].map((number) => frameOf('log-1', number, value)));
+  const read = async (bytes: Buffer): Promise<unknown> => {
+    await writeFile(join(place, 'log-1'), bytes);
+    const file = await openFolder(place, Date.now).open('log-1');
+    const contents: Uint8Array[] = [];
+    return [await readBatches('log-1', file, (one) => void contents.push(one)).finally(() => file.close()), contents];
+  };
+  assert.deepEqual(await read(log), ['whole', [value, value]]);
+  assert.deepEqual(await read(log.subarray(0, -1)), ['torn', [value]]);
+  assert.deepEqual(await read(log.subarray(0, 500)), ['torn', []]);
+  assert.deepEqual(await read(log.fill(0, 0, 100)), ['damaged', []]);
+});
+
 test('what is written to a log or another file is synced, by the system or by a call', async (t) => {
   const place = await mkdtemp(join(tmpdir(), 'quorate-sync-'));
   t.after(() => rm(place, { recursive: true }));

@@ -198,7 +198,7 @@ export class NodeLog {
   }
 }
 
-/** Not that of a file whose batches are in it: they would be taken for its own behind a torn one (batches.ts). */
+/** Not that of a file whose batches are in it: all of its own would have to be scrambled (batches.ts). */
 function nameOf(number: number): string {
   return `shared-${number}`;
 }
