@@ -21,7 +21,7 @@ import type { Ballot, Cell, Guard, Lifetime, Observation, Ticket } from '../paxo
 /** How far above the own clock a round may be. */
 export const ROUNDS_AHEAD_MAX: number = 2 ** 40;
 /** Whoever hears of a round counts on from it, and has to read again what he then writes. */
-const ROUND_MAX = 2 ** 52;
+export const ROUND_MAX: number = 2 ** 52;
 
 /** The highest round that may be heard of. A clock of 0 has heard of none: it takes its first one from others. */
 export function roundMaxOf(clock: number): number {

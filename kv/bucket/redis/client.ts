@@ -5,7 +5,7 @@
 import type { Env } from '../../../runtime/env.ts';
 import { hasText, RedisSettingsError, SETTINGS } from './settings.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
-import { readEntryText } from './texts.ts';
+import { readConfigText, readEntryText } from './texts.ts';
 
 /** As `redis` (node-redis) has it: one command as a list of strings. */
 export interface SendingClient {
@@ -147,29 +147,30 @@ export class RedisServer {
     // one that is full, read-only or cannot save answers all that only reads
     if (this.trouble !== null) await this.command('SET', besideOf(this.#bucket, 'probe'), '', 'PX', String(SILENCE_MS));
     const digits = Buffer.from(this.#env.randomBytes(8)).toString('hex');
-    const [run, id, isAwake, epoch, isActive, config, claim, next] = (await this.ask('status', digits)) as string[];
-    if (run !== this.#checkedRun) {
+    const standing = readStanding(await this.ask('status', digits));
+    if (standing.run !== this.#checkedRun) {
       if (this.#checkedRun !== '') await this.#checkSettings();
-      this.#checkedRun = run as string;
+      this.#checkedRun = standing.run;
     }
     this.trouble = null;
     this.refusal = null;
-    this.standing = {
-      run: run as string,
-      id: id as string,
-      isAwake: isAwake === '1',
-      epoch: Number(epoch),
-      isActive: isActive === '1',
-      config: config as string,
-      claim: claim as string,
-      next: next === '' ? '' : ((readEntryText(next as string).cell?.value as string | undefined) ?? ''),
-    };
-    if (isAwake === '1') this.lastId = id as string;
+    this.standing = standing;
+    if (standing.isAwake) this.lastId = standing.id;
   }
 
   async #checkSettings(): Promise<void> {
     for (const check of SETTINGS) await check((command, ...args) => this.command(command, ...args));
   }
+}
+
+/** All of it is checked here: a server that talks nonsense is away, and plans are made without it. */
+function readStanding(reply: Reply): Standing {
+  const [run = '', id = '', isAwake, epoch, isActive, config = '', claim = '', accepted = ''] = reply.map(String);
+  const next = accepted === '' ? '' : ((readEntryText(accepted).cell?.value as string | undefined) ?? '');
+  const standing = { run, id, claim, config, next, epoch: Number(epoch) };
+  if (config !== '' || isActive === '1' || standing.epoch > 1) readConfigText(config);
+  if (next !== '') readConfigText(next);
+  return { ...standing, isAwake: isAwake === '1', isActive: isActive === '1' };
 }
 
 /** Of the hash that has a bucket, in each server. */

@@ -7,7 +7,7 @@ import { createAcceptor, setConfig, type SealedState } from '../../paxos/accepto
 import type { Config, KeyedEntry } from '../../paxos/messages.ts';
 import { merge } from '../../paxos/transfer.ts';
 import type { RedisServer, Reply } from './client.ts';
-import { entryText, epochText, readBallotText, readEntryText } from './texts.ts';
+import { entryText, epochText, readBallotText, readEntryText, readRoundText } from './texts.ts';
 
 const PAGE_KEYS = '1000';
 const SOURCE_LOST = 'a server that others merge from was lost';
@@ -62,7 +62,7 @@ async function mergeSome(
   const count = Math.min(...pages.map((page) => (page[4] as readonly string[]).length / 2));
   const states = pages.map(([, clock, floor, , held]): SealedState => ({
     epoch: config.epoch,
-    clock: Number(clock),
+    clock: readRoundText(clock as string),
     floor: readBallotText(floor as string),
     entries: readHeld((held as readonly string[]).slice(0, 2 * count)),
   }));

@@ -1,7 +1,7 @@
 /** Requests of the register protocol as arguments of the script `steps`, and what it answers as replies. */
 import type { Answering, Observation, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { malformed } from '../fields.ts';
-import { ballotText, cellText, readBallotText, readHoldingText } from './texts.ts';
+import { ballotText, cellText, readBallotText, readHoldingText, readRoundText } from './texts.ts';
 
 /** Always five. */
 export function stepOf(message: RegisterRequest): readonly string[] {
@@ -26,11 +26,10 @@ function partsOf(message: RegisterRequest): readonly [string, string] {
 
 /** Null: none is due. */
 export function readReply(answer: readonly string[], asked: Omit<Answering, 'clock'>): RegisterReply | null {
-  const [kind, clock, first = '', second = ''] = answer;
-  const answering: Answering = { ...asked, clock: Number(clock) };
+  const [kind, clock = '', first = '', second = ''] = answer;
+  if (kind === undefined) return null;
+  const answering: Answering = { ...asked, clock: readRoundText(clock) };
   switch (kind) {
-    case undefined:
-      return null;
     case 'taken':
     case 'accepted':
       return { kind, ...answering };

@@ -12,7 +12,7 @@ import { ZERO } from '../../paxos/ballot.ts';
 import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Ballot, Cell, Config, Entry, Holding, Observation } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
-import { fieldsOf, malformed, readAll, readCell, readCellHead, writeCell } from '../fields.ts';
+import { fieldsOf, malformed, readAll, readCell, readCellHead, ROUND_MAX, writeCell } from '../fields.ts';
 
 const EPOCH_DIGITS = 8;
 const FOUNDING_DIGITS = 16;
@@ -29,6 +29,12 @@ export function countText(count: number): string {
   return String(count).padStart(DIGITS, '0');
 }
 
+/** A round, or a clock: whoever hears of it counts on from it, and writes that to the other servers. */
+export function readRoundText(text: string): number {
+  if (!/^\d{16}$/.test(text) || Number(text) > ROUND_MAX) throw malformed('a round in a Redis server');
+  return Number(text);
+}
+
 export function ballotText({ epoch, round, proposer }: Ballot): string {
   return epochText(epoch) + countText(round) + countText(proposer);
 }
@@ -38,7 +44,7 @@ export function readBallotText(text: string, at = 0): Ballot {
   if (!/^\d{40}$/.test(digits)) throw malformed('a ballot in a Redis server');
   const epoch = Number(digits.slice(0, EPOCH_DIGITS));
   if (epoch === 0) return ZERO;
-  const round = Number(digits.slice(EPOCH_DIGITS, EPOCH_DIGITS + DIGITS));
+  const round = readRoundText(digits.slice(EPOCH_DIGITS, EPOCH_DIGITS + DIGITS));
   return { epoch, round, proposer: Number(digits.slice(-DIGITS)) };
 }
 
