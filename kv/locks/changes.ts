@@ -5,8 +5,8 @@
 import type { Env } from '../../runtime/env.ts';
 import type { Settled } from '../bucket/requests.ts';
 import { KeyMap } from '../key-map.ts';
-import type { Key } from '../paxos/messages.ts';
-import { queueChange, STEPS_MAX, type Step, type Stepped } from '../paxos/tickets.ts';
+import type { Key, Ticket } from '../paxos/messages.ts';
+import { queueChange, releaseStep, STEPS_MAX, type Step, type Stepped } from '../paxos/tickets.ts';
 import type { Entries } from './entries.ts';
 import type { Entry } from './entry.ts';
 import { OPERATION_MS, type Queues } from './queues.ts';
@@ -111,4 +111,16 @@ function lateOf(all: readonly Entry[], gone: readonly Entry[], env: Env): readon
     askedMs + timeoutMs - systemMs < Math.min(neededMs, LATE_SHARE * timeoutMs);
   if (!gaveUp.some(isLate)) return [];
   return all.filter((entry) => entry.phase === 'waiting' && !entry.hasMadeWay && isLate(entry));
+}
+
+type Is = (ticket: Ticket) => boolean;
+
+/** Takes out those who have gone, and the late ones that have no token and somebody to make way for (10.12). */
+export function leaveStep(isGone: Is, isLate: Is, systemMs: number): Step {
+  const mayMakeWay: Is = (ticket) => ticket.token === null && isLate(ticket);
+  return (tickets, b) => {
+    const last = tickets.findLastIndex((one) => !isGone(one) && !mayMakeWay(one));
+    const makingWay = new Set(tickets.filter((one, i) => i < last && mayMakeWay(one)));
+    return releaseStep((one) => isGone(one) || makingWay.has(one), systemMs)(tickets, b);
+  };
 }

@@ -10,9 +10,9 @@ import type { LockDesk, Needs } from '../bucket/partition.ts';
 import { describeBallot, isLower, maxBallot, ZERO } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
 import type { Ballot, Cell, Key, Ticket } from '../paxos/messages.ts';
-import { acquireStep, grantedAt, holdersOf, isTicketOf, releaseStep, renewStep, ticketsOf } from '../paxos/tickets.ts';
+import { acquireStep, grantedAt, holdersOf, isTicketOf, renewStep, ticketsOf } from '../paxos/tickets.ts';
 import { Turns } from '../server/turns.ts';
-import { Changes, type Part, type Parts } from './changes.ts';
+import { Changes, leaveStep, type Part, type Parts } from './changes.ts';
 import { Losers } from './deaf.ts';
 import { Drain, untilOut } from './drain.ts';
 import { Entries } from './entries.ts';
@@ -270,7 +270,6 @@ export class Holds implements LockDesk, Beaters, Parts {
 
   takeOut(key: Key, gone: readonly Entry[], late: readonly Entry[]): Part {
     const isGone = (ticket: Ticket): boolean => isOfAny(ticket, gone);
-    const isLate = (ticket: Ticket): boolean => ticket.token === null && isOfAny(ticket, late);
     for (const entry of late) entry.hasMadeWay = true;
     const onDecided: Part['onDecided'] = ({ before, after, ballot }, isOvertaken) => {
       const wereThere = before.filter(isGone).length === gone.length;
@@ -283,7 +282,7 @@ export class Holds implements LockDesk, Beaters, Parts {
       if (isOvertaken || !wereThere) this.#readAndTell(key, tell);
       else tell();
     };
-    return { step: releaseStep((one) => isGone(one) || isLate(one), this.#shared.env.systemTime()), onDecided };
+    return { step: leaveStep(isGone, (one) => isOfAny(one, late), this.#shared.env.systemTime()), onDecided };
   }
 
   ask(entry: Entry): Part {

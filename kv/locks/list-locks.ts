@@ -8,7 +8,7 @@ import { decodeKey } from '../key.ts';
 import { accepted, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
 import { tokenOf } from '../paxos/ballot.ts';
 import type { Ticket } from '../paxos/messages.ts';
-import { ticketsOf } from '../paxos/tickets.ts';
+import { holdersOf, ticketsOf } from '../paxos/tickets.ts';
 import { presentScheduler } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { SHARED } from './lock-options.ts';
@@ -77,7 +77,7 @@ export async function listLocks(options: LockQueryOptions = {}): Promise<LockSta
   return [...cells].flatMap(([key, cell]) => {
     const tickets = ticketsOf(cell);
     if (tickets.length === 0) return [];
-    const holders = tickets.filter(({ token }) => token !== null).map(shown);
+    const holders = holdersOf(tickets).map(shown);
     const waiters = tickets.filter(({ token }) => token === null).map(shown);
     return [{ key: decodeKey(key), holders, waiters }];
   });

@@ -80,7 +80,8 @@ export function decide(operation: Deciding, replies: readonly Report[], config: 
   let { draft } = changed;
   if (operation.kind === 'erase') {
     const isOver = (life: Ballot | null): boolean => countObservations(life, replies) >= quorumSize(config.seats);
-    if (!isOver(operation.life)) return withoutEvidence(operation.life as Ballot, cell as Cell, replies);
+    const hasEvidence = isOver(operation.life) || ticketsOf(cell).some(({ life }) => isOver(life));
+    if (!hasEvidence) return withoutEvidence(operation.life as Ballot, cell as Cell, replies);
     // all tickets that have ended go at once: a node that is lost may have had hundreds of them
     if (ticketsOf(cell).length > 0)
       draft = draftOf(releaseStep(({ life }) => isOver(life), operation.systemMs ?? 0)(ticketsOf(cell), b));

@@ -79,6 +79,25 @@ test('twenty nodes that write one key back off for as long as their round trips 
     assert.ok(count >= 55, `${count} writes`);
   }));
 
+for (const [latencyMs, mostMs] of [
+  [[1, 2], 400],
+  [NEAR.latencyMs, 700],
+] as const)
+  test(`beside a silent member no node keeps a key to itself, at ${latencyMs[0]} ms`, () =>
+    withSeeds({ ...NEAR, latencyMs }, async (cluster) => {
+      let longestMs = 0;
+      const write = async (pauseMs: number): Promise<void> => {
+        for (const endMs = Date.now() + 4000; Date.now() < endMs; await sleep(pauseMs)) {
+          const beganMs = Date.now();
+          await Register.set('key', 1);
+          longestMs = Math.max(longestMs, Date.now() - beganMs);
+        }
+      };
+      cluster.cut('n3');
+      await Promise.all([2, 4 * latencyMs[0]].map((ms, i) => (cluster.nodes[i] as TestNode).run(() => write(ms))));
+      assert.ok(longestMs < mostMs, `${longestMs} ms`);
+    }));
+
 test('who waits for another one on its key hears soon that there is no quorum', () =>
   withSeeds(FAR, async (cluster) => {
     const [first] = cluster.nodes;

@@ -144,7 +144,7 @@ export class LifetimeWatch {
   sweep(connected: number): void {
     const { turns, effects, core } = this.#witness;
     const spread = new KeyMap<true>();
-    turns.each(this.#over.sweep(`${core.epoch} ${core.active} ${connected}`), ([key, life]) => {
+    turns.sweep(this.#over, this.#over.sweep(`${core.epoch} ${core.active} ${connected}`), ([key, life]) => {
       if (life === null || this.#upkeep.willErase(key)) return;
       const cell = this.#table.peek(key)?.cell ?? null;
       if (!hasLife(cell, life)) return this.#over.delete(key);

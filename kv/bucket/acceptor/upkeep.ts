@@ -57,6 +57,8 @@ export class Upkeep implements LocalUpkeep {
   readonly #wanted: Map<Key, Chore> = new KeyMap();
   /** Fetches, which no other chore replaces: one that failed leaves a promise, and the sweep wants to collect that. */
   readonly #missing: Map<Key, Chore> = new KeyMap();
+  /** Keys with an erase under way, and the next that is due: the tickets of a lock end faster than erases are done. */
+  readonly #erasing: Map<Key, Chore | null> = new KeyMap();
   /** By the time at which they are due. */
   readonly #slots: Map<number, Chore[]> = new Map();
   #due: Chore[] = [];
@@ -189,6 +191,7 @@ export class Upkeep implements LocalUpkeep {
       if (chore === undefined) break;
       if (this.#rivalsOf(chore).get(chore.key) !== chore) continue; // another one came
       if (isDue && chore.kind === 'fetch') this.#fetches.push(chore);
+      else if (chore.kind === 'erase' && this.#erasing.has(chore.key)) this.#erasing.set(chore.key, chore);
       else this.#begin(chore);
     }
     this.#isWorking = false;
@@ -209,6 +212,7 @@ export class Upkeep implements LocalUpkeep {
     if (chore.kind === 'erase') {
       const entry = this.#acceptor.keys.get(chore.key) as Entry;
       chore = { ...chore, life: endedLife(entry, chore.life) ?? chore.life };
+      this.#erasing.set(chore.key, null);
     }
     if (chore.kind === 'collect' && proposer?.isWhole() !== true) return; // nothing can be forgotten now
     this.#running += 1;
@@ -220,9 +224,15 @@ export class Upkeep implements LocalUpkeep {
   #onDone(chore: Chore, settled: Settled): void {
     this.#running -= 1;
     if (chore.kind === 'fetch') this.#onFetched(chore, settled);
-    if (chore.kind === 'erase' && settled.kind === 'ok' && settled.cell !== null)
-      this.#shared.locks?.onErased(chore.key, settled.cell);
+    if (chore.kind === 'erase') this.#onErased(chore.key, settled);
     this.#work();
+  }
+
+  #onErased(key: Key, settled: Settled): void {
+    const next = this.#erasing.get(key) ?? null;
+    this.#erasing.delete(key);
+    if (next !== null) this.#due.push(next);
+    if (settled.kind === 'ok' && settled.cell !== null) this.#shared.locks?.onErased(key, settled.cell);
   }
 
   #onFetched(chore: Chore, settled: Settled): void {

@@ -1,6 +1,6 @@
 /** How long an attempt waits for its replies: one that is slow is not lost, and the next would be no quicker. */
 import type { RegisterReply } from '../../paxos/messages.ts';
-import type { Operation } from '../../paxos/operation.ts';
+import { countBits, type Operation } from '../../paxos/operation.ts';
 import { PROPOSER_LIMITS, type Proposer, type ProposerLimits } from '../../paxos/proposer-state.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 
@@ -54,6 +54,20 @@ export class Patience {
 
   #allow(wantedMs: number): void {
     this.limits.attemptMs = Math.max(PROPOSER_LIMITS.attemptMs, Math.floor(Math.min(wantedMs, ATTEMPT_MS_MAX)));
+  }
+}
+
+/**
+ * An attempt that was refused for a higher ballot may still get through with the members that have not answered. Once a
+ * quorum has, those get as long again: a silent one would else cost each contended attempt all of `attemptMs`.
+ */
+export function hurryRefused({ running, config, idle, limits }: Proposer, nowMs: number): void {
+  for (const operation of running.values()) {
+    const { phase, refused, answered, accepted, sentAtMs, wakeAtMs } = operation;
+    const nacked = refused & ~idle;
+    if (nacked === 0 || config === null || (phase !== 'preparing' && phase !== 'accepting')) continue;
+    if (countBits(nacked | (phase === 'accepting' ? accepted : answered)) >= quorumSize(config.seats))
+      operation.wakeAtMs = Math.min(wakeAtMs, nowMs + Math.max(limits.slowMsMax, nowMs - sentAtMs));
   }
 }
 

@@ -34,7 +34,7 @@ import { Contenders, isContending, resume } from './contenders.ts';
 import { Forgetting } from './forgetting.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
-import { Patience } from './patience.ts';
+import { hurryRefused, Patience } from './patience.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
 import type { LocalProposer, Needs } from '../partition.ts';
@@ -222,7 +222,8 @@ export class ProposerEngine implements LocalProposer {
 
   /**
    * With what the node's own acceptor knows: rounds that others used are not tried again, nor those before a restart,
-   * nor a ballot that was promised with the last change when somebody else has prepared the key since.
+   * nor a ballot that was promised with the last change when somebody else has written the key since. If he has only
+   * prepared it, that ballot is tried: its refusal takes the round trip that he needs, and a Prepare would undo his.
    */
   #begin(operation: Operation): void {
     const { core } = this;
@@ -230,8 +231,8 @@ export class ProposerEngine implements LocalProposer {
     if (own !== null) {
       if (own.clock > core.clock) core.clock = own.clock;
       const next = core.cache.get(operation.key)?.next ?? null;
-      const promised = next === null ? undefined : own.keys.get(operation.key)?.promised;
-      if (next !== null && promised !== undefined && isLower(next, promised)) core.cache.delete(operation.key);
+      const entry = next === null ? undefined : own.keys.get(operation.key);
+      if (next !== null && entry !== undefined && isLower(next, entry.acceptedAt)) core.cache.delete(operation.key);
     }
     startOperation(core, operation, this.#nowMs, this.#effects);
   }
@@ -370,7 +371,8 @@ export class ProposerEngine implements LocalProposer {
     if (this.#isClosed) return;
     // a Map that has grown old keeps all that passes through it from being collected early
     if (this.core.running.size <= AT_ONCE) this.core.running = new Map(this.core.running);
-    stepTime(this.core, this.#look(), this.#effects);
+    hurryRefused(this.core, this.#look());
+    stepTime(this.core, this.#nowMs, this.#effects);
     if (this.#nowMs >= this.#lookAtMs) this.#cancelLate();
     this.#startWaiting();
     if (this.#carried < this.#effects.length) this.#pump();

@@ -12,8 +12,10 @@ import {
   type Manner,
   type Step,
 } from '../../../kv/paxos/tickets.ts';
-import { makeCell, type Change } from '../../../kv/paxos/change.ts';
-import type { Ballot, Cell, Ticket } from '../../../kv/paxos/messages.ts';
+import { leaveStep } from '../../../kv/locks/changes.ts';
+import { decide } from '../../../kv/paxos/decide.ts';
+import { eraseChange, makeCell, NOTHING_HELD, type Change } from '../../../kv/paxos/change.ts';
+import type { Ballot, Cell, Config, Ticket } from '../../../kv/paxos/messages.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import { Pid } from '../../../runtime/term/pid.ts';
 import { resultOf, SmallCluster } from './small-cluster.ts';
@@ -93,4 +95,32 @@ test('the steps of one change name lives and tokens in their order, up to its ba
   assert.deepEqual(after(firstGoes, asking(2), asking(3, 'ifAvailable'), asking(4)), ['2: 498 498', '4: 500 waits']);
   assert.deepEqual(after(asking(2), asking(3, 'steal'), asking(4, 'steal')), ['4: 500 500', '2: 498 waits']);
   assert.equal(after(asking(1), asking(2, 'ifAvailable')), undefined);
+});
+
+test('a late waiter makes way only for somebody, and not once he has the lock', () => {
+  const left = (...late: number[]): readonly number[] => {
+    const step = leaveStep(
+      ({ id }) => id === 2,
+      ({ id }) => late.includes(id),
+      0,
+    );
+    return idsOf(queueOf(...[1, 2, 3, 4].map(acquire), queueChange([step])));
+  };
+  assert.deepEqual(left(1, 3), [1, 4]);
+  assert.deepEqual(left(3, 4), [1, 3, 4]);
+});
+
+test('an erase takes out the tickets whose end a quorum has seen, whichever it was made for', () => {
+  const cell = queueOf(acquire(1), acquire(2));
+  const [first, second] = ticketsOf(cell) as [Ticket, Ticket];
+  const ballot = { epoch: 1, round: 9, proposer: 1 };
+  const erase = { kind: 'erase', change: eraseChange(second.life), life: second.life, ballot, offers: [] } as const;
+  const decided = (...seenByEach: Ticket[][]): unknown => {
+    const held = { ...NOTHING_HELD, acceptedAt: second.life, acceptedEpoch: 1, cell };
+    const promises = seenByEach.map((seen) => ({ ...held, seen }));
+    const decision = decide(erase, promises, new SmallCluster(3).config as Config);
+    return decision.kind === 'write' ? idsOf(decision.cell) : decision.outcome.kind;
+  };
+  assert.deepEqual(decided([first, second], [first]), [2]);
+  assert.equal(decided([second], [first]), 'gave_up');
 });

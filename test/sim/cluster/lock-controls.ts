@@ -111,9 +111,9 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     ...control(
       'holders-make-way',
       '10.12: a ticket that has got the lock meanwhile does not make way',
-      'kv/locks/holds',
-      'ticket.token === null && isOfAny(ticket, late)',
-      'isOfAny(ticket, late)',
+      'kv/locks/changes',
+      'ticket.token === null && isLate(ticket)',
+      'isLate(ticket)',
     ),
     scenario: 'cluster/lock-crowds',
     seedFrom: 45,
