@@ -12,7 +12,9 @@ import { START_SPEC, SUPERVISOR_DATA, TOO_MANY_RESTARTS } from './atoms.ts';
 
 const DUPLICATE_CHILD = nameAtom('duplicate_child_name');
 const UNKNOWN_FIELD = nameAtom('unknown_field');
-const NEXT = 'what Next makes, with nothing after the state but { timeoutMs }, { continue } or { hibernate: true }';
+const NEXT =
+  'what Next makes for it (init: ok, ignore, fail; the others: noreply, stop; handleCall also reply, stopReply), ' +
+  'with nothing after the state but { timeoutMs }, { continue } or { hibernate: true }';
 /** What a class did not implement: `[Class, Callback, Message]`. */
 const CALLBACK = /^handle[A-Z]\w+$/;
 /** Of a reason that may be a peer's. */

@@ -1,11 +1,12 @@
 /** Commands that ask the cluster's process of a running node: `status`, `resize`, `replace`, `force-reset`. */
 import { counted } from '../cluster/list-names.ts';
 import type { Request } from '../cluster/state.ts';
+import type { ClusterStatus } from '../cluster/status.ts';
 import { demand, startAsking, statusAt } from './asking.ts';
 import { EXIT_CODES } from './exit-codes.ts';
-import type { AskCommand } from './commands.ts';
+import type { AskCommand, ReplaceCommand } from './commands.ts';
 import { describeStatus } from './status-text.ts';
-import { printJson, printLines } from './print.ts';
+import { printJson, printLines, tell } from './print.ts';
 
 const FORCE_MS = 10_000;
 
@@ -13,6 +14,7 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
   const asking = await startAsking(command);
   try {
     const asked = requestOf(command);
+    if (command.command === 'replace') tellIfReplaced(command, await statusAt(asking));
     if (asked !== null) await demand(asking, asked.request, asked.timeoutMs);
     const status = await statusAt(asking);
     if (command.json) printJson(status);
@@ -25,6 +27,15 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
   } finally {
     await asking.stop();
   }
+}
+
+/** That counts as done, so that it can be asked again; but it is also how names look that were mixed up. */
+function tellIfReplaced({ leaving, joining }: ReplaceCommand, { members }: ClusterStatus): void {
+  if (members.includes(leaving) || !members.includes(joining)) return;
+  tell(
+    `no seat changes hands: ${joining} has one already, and ${leaving} has none. ` +
+      `If ${joining} is the one that shall leave: quorate replace ${joining} ${leaving}`,
+  );
 }
 
 function requestOf(command: AskCommand): { readonly request: Request; readonly timeoutMs: number } | null {

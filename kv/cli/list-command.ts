@@ -13,7 +13,7 @@ import { startGuest, TAKEOVER_MS } from './guest.ts';
 import { printJson, printLines } from './print.ts';
 
 interface Row extends LockStatus {
-  /** As it is typed: strings without quotes, unless they look like a number, a list or a map. */
+  /** As it is typed: strings without quotes, unless they look like another value. */
   readonly name: string;
 }
 
@@ -42,7 +42,7 @@ function rowOf(what: ListCommand['command'], status: LockStatus): Row[] {
 
 function nameOf(key: unknown): string {
   if (typeof key !== 'string') return describeValue(key);
-  return /^[[{"]|^-?\d+(\.\d+)?$/.test(key) ? JSON.stringify(key) : key;
+  return /^[[{"]|^(-?\d+(\.\d+)?|true|false|null|undefined)$/.test(key) ? JSON.stringify(key) : key;
 }
 
 /**

@@ -100,6 +100,7 @@ async function openSession(quorate: Quorate, events: SessionEvents, historyFile:
         return false;
       }
     },
+    ready: () => quorate.ready(),
     async stop() {
       shell.stop();
       await quorate.stop();

@@ -32,7 +32,13 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
     session = await startSession(command, {
       onNews: (text) => tell('news', { text }, text),
     });
-    tell('ready', { name: session.name }, `${session.name} is ready`);
+    const { name } = session;
+    tell('started', { name }, `${name} has started`);
+    // a rolling restart goes by this word
+    session.ready().then(
+      () => tell('ready', { name }, `${name} is ready`),
+      () => undefined, // it was stopped before
+    );
     const allWell = await serve(command, session, stopping.signal, (terminal) => (show = terminal));
     return allWell ? EXIT_CODES.ok.code : EXIT_CODES.failed.code;
   } finally {

@@ -17,5 +17,7 @@ export interface Session {
   runInside(fn: () => void): void;
   /** Resolves when a majority is connected and decides, or when the time is up. */
   waitForQuorum(timeoutMs: number): Promise<boolean>;
+  /** As `Quorate.ready`, without a limit. */
+  ready(): Promise<unknown>;
   stop(): Promise<void>;
 }

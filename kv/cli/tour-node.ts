@@ -30,7 +30,7 @@ export interface TourNodeOptions extends NodePlace {
 }
 
 interface NodeLine {
-  readonly event: 'ready' | 'news' | 'reply';
+  readonly event: 'started' | 'ready' | 'news' | 'reply';
   readonly name?: string;
   readonly text?: string;
   readonly kind?: Reply['kind'];
@@ -43,7 +43,7 @@ export class TourNode {
   readonly #onNews: (line: string) => void;
   readonly #waiting: { resolve: (reply: Reply) => void; reject: (error: Error) => void }[] = [];
   readonly #exited: Promise<void>;
-  #onReady: (() => void) | null = null;
+  #onStarted: (() => void) | null = null;
   #complaints = '';
   #isRunning = true;
 
@@ -66,10 +66,10 @@ export class TourNode {
   }
 
   /** Resolves when the node runs. Rejects with `failed` when it ends instead, or takes too long. */
-  ready(): Promise<void> {
+  started(): Promise<void> {
     return new Promise((resolve, reject) => {
-      const timer = this.#env.setTimer(START_TIMEOUT_MS, () => reject(this.#failure('was not ready in time')));
-      this.#onReady = () => {
+      const timer = this.#env.setTimer(START_TIMEOUT_MS, () => reject(this.#failure('did not start in time')));
+      this.#onStarted = () => {
         timer.cancel();
         resolve();
       };
@@ -109,9 +109,10 @@ export class TourNode {
   }
 
   #onLine(line: NodeLine): void {
-    if (line.event === 'ready') this.#onReady?.();
+    if (line.event === 'started') this.#onStarted?.();
     else if (line.event === 'news') this.#onNews(line.text ?? '');
-    else this.#waiting.shift()?.resolve({ kind: line.kind ?? 'value', text: line.text ?? '' });
+    else if (line.event === 'reply')
+      this.#waiting.shift()?.resolve({ kind: line.kind ?? 'value', text: line.text ?? '' });
   }
 
   #onExit(): void {

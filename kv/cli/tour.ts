@@ -83,7 +83,7 @@ export class Tour {
     this.#leaving.signal.throwIfAborted();
     const node = new TourNode({ ...this.#place(number), env: this.#env, onNews: (line) => this.#onNews(line) });
     this.#nodes.set(number, node);
-    await node.ready();
+    await node.started();
     return node;
   }
 

@@ -72,7 +72,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   assertFolder('stateDir', stateDir);
   for (const [option, names] of Object.entries({ founders: options.founders, join })) {
     if (names === undefined || (Array.isArray(names) && names.every(isDialable))) continue;
-    const also = option === 'join' ? ', or dns:HOST or srv:NAME' : '';
+    const also = option === 'join' ? '; or, instead of the array, one dns:HOST or srv:NAME' : '';
     throw new BadArgumentError(
       `${option} must be an array of node names in ASCII, like ['n1@127.0.0.1'] or ['n1@fd00::1'], without ports${also}, not ${describeValue(names, 200)}`,
     );

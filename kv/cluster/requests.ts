@@ -295,6 +295,8 @@ export function explainRequest(state: ClusterState, request: Request): string {
   }
   if (request.kind === 'replaceMember') {
     const hello = helloOf(state, request.joining);
+    if (hello === null && isSeated(own, request))
+      return `${what} waits until ${request.joining} votes: it has a seat already, and is not connected`;
     if (hello === null) return `${what} waits for ${request.joining}: start it with a node of the cluster to join`;
     if (cannotWrite(hello)) return `${what} waits for ${request.joining}, which cannot write to its disk: see its log`;
     if (isSeated(own, request)) return `${what} waits until ${request.joining} votes`;

@@ -43,10 +43,10 @@ export function isDiscovery(join: readonly string[] | Discovery | undefined): jo
 /** What gives the names of the nodes that there are now. @throws `badarg` */
 export function finderOf(nodeName: string, given: Discovery, resolvers: Resolvers = systemResolvers): Finder {
   if (typeof given === 'function') return async () => given();
-  const [, kind, name = ''] = /^(dns|srv):(.+)$/.exec(String(given)) ?? [];
+  const [, kind, name = ''] = /^(dns|srv):([^,]+)$/.exec(String(given)) ?? [];
   if (kind === undefined)
     throw new BadArgumentError(
-      `join must be an array of node names, 'dns:HOST', 'srv:NAME' or a function, not ${String(given)}`,
+      `join must be an array of node names, or one of 'dns:HOST', 'srv:NAME' and a function, not ${String(given)}`,
     );
   const [base = '', own = ''] = nodeName.split('@');
   // with both kinds each node would be there twice

@@ -33,12 +33,20 @@ const SET_BY_OTHERS = /^QUORATE_LOCK_TOKEN$|_SERVICE_(?:HOST|PORT)|_PORT(?:_\d+_
 export function withEnvironment(options: Settings, variables: NodeJS.ProcessEnv): Settings {
   // simulated nodes are what their test says, wherever it runs
   const environment = options.env === undefined ? variables : {};
+  const given = definedOf(options);
   const found: Settings[] = [];
   for (const [name, toSettings] of Object.entries(VARIABLES)) {
+    // what does not count is not read: its file may be missing, or a pipe that was read already
+    if (optionOf(name) in given) continue;
     const text = readVariable(`QUORATE_${name}`, environment);
     if (text !== null) found.push(toSettings(text, `QUORATE_${name}`));
   }
-  return { ...Object.assign({}, ...found), ...tlsOf(environment), ...definedOf(options) };
+  return { ...Object.assign({}, ...found), ...('tls' in given ? {} : tlsOf(environment)), ...given };
+}
+
+/** `stateDir` of `STATE_DIR`. */
+function optionOf(name: string): string {
+  return name.toLowerCase().replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 
 /** A line for each variable that sets nothing, and was meant to. */

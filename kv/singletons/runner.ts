@@ -172,8 +172,11 @@ export class Runner {
     const { key, start } = this.#job;
     const at = innerOf(self).scheduler;
     const tell = (): void => {
-      const text = `the singleton ${describeValue(key)} has been starting for ${START_MS / 1000} s, and answers nobody: see its init`;
-      if (!self.signal.aborted && mayName(at)) tellTrouble(at, text);
+      if (self.signal.aborted) return;
+      tellTrouble(
+        at,
+        `${nameFor(at, key)} has been starting for ${START_MS / 1000} s, and answers nobody: see its init`,
+      );
     };
     const slow = at.env.setTimer(START_MS, tell, true);
     try {
@@ -236,12 +239,10 @@ export class Runner {
   /** The lock is lost: what runs here has to be gone at once, whatever it does and whether it traps exits. */
   #endNow(reason: LossReason): void {
     this.#tree.kill();
-    tellTrouble(
-      innerOf(this.#self).scheduler,
-      reason === 'stolen' && mayName(innerOf(this.#self).scheduler)
-        ? `the singleton ${describeValue(this.#job.key)} was taken away, and ends without handing over`
-        : 'singletons of this node have lost their locks, and end without handing over',
-    );
+    const at = innerOf(this.#self).scheduler;
+    if (reason !== 'stolen')
+      tellTrouble(at, 'singletons of this node have lost their locks, and end without handing over');
+    else tellTrouble(at, `${nameFor(at, this.#job.key)} was taken away, and ends without handing over`);
     innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
   }
 }
@@ -250,10 +251,10 @@ const NAMED_EVERY_MS = 5000;
 const namedAtMs: WeakMap<Scheduler, number> = new WeakMap();
 
 /** Hundreds may have the same trouble: a line for each would leave the log no room for others. */
-function mayName(at: Scheduler): boolean {
-  const isDue = at.env.now() - (namedAtMs.get(at) ?? -Infinity) >= NAMED_EVERY_MS;
-  if (isDue) namedAtMs.set(at, at.env.now());
-  return isDue;
+function nameFor(at: Scheduler, key: unknown): string {
+  if (at.env.now() - (namedAtMs.get(at) ?? -Infinity) < NAMED_EVERY_MS) return 'at least one more singleton';
+  namedAtMs.set(at, at.env.now());
+  return `the singleton ${describeValue(key)}`;
 }
 
 /** One that was read as the holder may wait again: it lost the lock before it knew. Who asks it has to look again. */

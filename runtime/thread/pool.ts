@@ -142,7 +142,11 @@ function asError(thrown: unknown): never {
 
 function createEndedError(thread: number, cause?: unknown): QuorateError {
   const why = cause === undefined ? '' : `: ${describeEnd(cause)}`;
-  return new QuorateError('thread_ended', `thread ${thread} has ended${why}`, { cause });
+  // as when a deploy has pruned the release from which the program was started
+  const remedy = why.endsWith('uv_cwd')
+    ? '; Node starts no thread while the working directory is deleted: process.chdir() to another one'
+    : '';
+  return new QuorateError('thread_ended', `thread ${thread} has ended${why}${remedy}`, { cause });
 }
 
 /** Why a thread ended, in a word or a line: an error's code or message. */

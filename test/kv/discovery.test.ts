@@ -1,6 +1,7 @@
 /** Nodes that are found by a name of the network, or by a function. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { checkClusterOptions } from '../../kv/cluster/options.ts';
 import { finderOf, isDiscovery, type Resolvers } from '../../kv/node/discovery.ts';
 import { withInside } from './kit/cluster-inside.ts';
 import { until } from '../kit/wait.ts';
@@ -15,10 +16,9 @@ test('a node is called as this one is, at each address of a host or host of a se
   assert.deepEqual(await finderOf('app@fd00::1', 'dns:peers', resolvers)(), ['app@peers 6a', 'app@peers 6b']);
   assert.deepEqual(await finderOf('app@10.0.0.1', 'srv:peers.svc', resolvers)(), ['app@a.peers.svc']);
   assert.deepEqual(await finderOf('app@10.0.0.1', () => ['x@y'])(), ['x@y']);
-  assert.throws(() => finderOf('app@10.0.0.1', 'peers' as never), {
-    code: 'badarg',
-    message: /'dns:HOST', 'srv:NAME'/,
-  });
+  for (const wrong of ['peers', 'dns:peers,n1@127.0.0.1'])
+    assert.throws(() => finderOf('app@10.0.0.1', wrong as never), { code: 'badarg', message: /one of 'dns:HOST'/ });
+  assert.throws(() => checkClusterOptions('n1@h', { join: ['dns:peers'] }), /instead of the array, one dns:HOST/);
   assert.equal(isDiscovery(['a@b']), false);
 });
 

@@ -69,3 +69,18 @@ test('a module that found no handle is loaded when there are some again, on any 
   `;
   assert.equal(await runWithFewHandles(t, program), 'module_failed\nmodule_failed\n');
 });
+
+test('a deleted working directory is named, with the way out', async (t) => {
+  const program = `${await prelude()}
+    import { mkdtempSync, rmdirSync } from 'node:fs';
+    import { tmpdir } from 'node:os';
+    process.chdir(mkdtempSync(tmpdir() + '/quorate-release-'));
+    rmdirSync(process.cwd());
+    console.log(await start().catch((error) => error.message));
+    process.chdir(tmpdir());
+    const quorate = await start();
+    console.log((await quorate.ready()).role);
+    await quorate.stop();
+  `;
+  assert.match(await runWithFewHandles(t, program), /working directory is deleted: process.chdir.*\nmember\n$/);
+});

@@ -53,6 +53,9 @@ test('a variable is read from the file that its name with _FILE says', () => {
     );
     assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file, QUORATE_COOKIE: 'x' }), /both set/);
     assert.throws(() => withEnvironment({}, { QUORATE_TLS_CA_FILE: devNull }), /QUORATE_TLS_CA_FILE: .* is empty/);
+    const given = { cookie: 'given', stateDir: null, tls: { cert: 'a', key: 'b', ca: 'c' } };
+    const unread = { QUORATE_COOKIE_FILE: devNull, QUORATE_STATE_DIR_FILE: devNull, QUORATE_TLS_CA_FILE: devNull };
+    assert.deepEqual(withEnvironment(given, unread), given);
     chmodSync(file, 0o666);
     assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file }), /chmod go-w/);
   } finally {

@@ -64,7 +64,7 @@ test('all who use a name at once hear why it does not start', () =>
     await Promise.all(nodes.map((node) => node.run(use)));
   }));
 
-test('of those that hang in their start one is named in the log', () =>
+test('of those that hang in their start one is named in the log, and that there are more', () =>
   simulate({}, async (cluster) => {
     await cluster.nodes[0].run(async () => {
       await Paxtor.whereis(Paxtor.name('quick', Where));
@@ -72,5 +72,6 @@ test('of those that hang in their start one is named in the log', () =>
       await Promise.all([1, 2, 3].map((i) => assert.rejects(Paxtor.whereis(Paxtor.name(`slow${i}`, hang)))));
     });
     await cluster.advance(20_000);
-    assert.match(String(cluster.story.join().match(/\S+ has been starting/g)), /^"slow\d" has been starting$/);
+    const named = cluster.story.join().match(/\S+ \S+(?= has been starting)/g);
+    assert.match(String(named), /^singleton "slow\d",more singleton$/);
   }));

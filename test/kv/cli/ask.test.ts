@@ -48,8 +48,14 @@ test('status shows members, epochs and what is waited for, to people and as JSON
   const text = await machine.run(['status']);
   assert.match(text.stdout, /^\[quorum:yes\] \[cluster:3\/3\] seen by n1@127\.0\.0\.1\ncluster \w+: epoch/);
   assert.match(text.stdout, /all is well\n$/);
+  const mixedUp = ['replace', 'n4@127.0.0.1', 'n3@127.0.0.1'];
+  assert.match((await machine.run(mixedUp)).stderr, /no seat changes hands: .* quorate replace n3@\S+ n4@/);
   nodes[2]?.child.kill('SIGTERM');
   await nodes[2]?.ended;
+  assert.match(
+    (await machine.run([...mixedUp, '--wait', '1000'])).stderr,
+    /it has a seat already, and is not connected/,
+  );
   const resized = await machine.run(['resize', '2', '--json', '--name', 'n2@127.0.0.1']);
   assert.equal(resized.status, 0, resized.stderr);
   assert.equal((JSON.parse(resized.stdout) as ClusterStatus).clusterSize, 2);
@@ -103,7 +109,7 @@ test('where no node runs, or it has another cookie, asking ends with a line that
     /\S+ holds no cookie to ask n1@127\.0\.0\.1 with: give theirs by QUORATE_COOKIE or --cookie-file/,
   );
   const node = machine.start(['node', '1', '--no-repl']);
-  await node.until(/is ready/);
+  await node.until(/has started/);
   const stranger = await machine.run(['status', '--cookie', 'another']);
   assert.equal(stranger.status, EXIT_CODES.wrongCookie.code);
   const gone = await machine.run(['status', '--name', 'n5@127.0.0.1']);

@@ -73,7 +73,7 @@ test('a port that another program listens on ends with 3', async (context) => {
 test('a name that a running node has ends with 4', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl']);
-  await first.until(/n1@127\.0\.0\.1 is ready/);
+  await first.until(/n1@127\.0\.0\.1 has started/);
   assertFailure(await machine.run(['node', '1', '--eval', '1']), 'nameTaken', /n1@127\.0\.0\.1/);
   // With a state folder of its own only the port mapper knows that the name is taken.
   const elsewhere = ['--state-dir', join(machine.folder, 'elsewhere'), '--eval', '1'];
@@ -83,7 +83,7 @@ test('a name that a running node has ends with 4', async (context) => {
 test('a wrong cookie ends with 5', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl', '--cookie', 'right']);
-  await first.until(/is ready/);
+  await first.until(/has started/);
   const ended = await machine.run(['node', '2', '--cookie', 'wrong', '--eval', '1']);
   assertFailure(ended, 'wrongCookie', /n1@127\.0\.0\.1 has another cookie.*--cookie/);
   first.child.kill('SIGTERM');
@@ -92,9 +92,9 @@ test('a wrong cookie ends with 5', async (context) => {
 
 test('a node whose cookie one of the others takes goes on beside one that has another', async (context) => {
   const machine = await Machine.create(context);
-  await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/is ready/);
+  await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/has started/);
   const alone = ['--cluster-size', '1', '--founders', 'n3@127.0.0.1'];
-  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/is ready/);
+  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/has started/);
   const { status, stderr } = await machine.run(['node', '2', '--cookie', 'right', '--eval', '1']);
   assert.equal(status, 0, stderr);
 });
@@ -163,7 +163,7 @@ test('reset forgets stopped nodes, refuses running ones, and has nothing to do i
   const empty = await machine.run(['reset', '--state-dir', folder]);
   assert.deepEqual([empty.status, empty.stdout], [0, `nothing to forget in ${folder}\n`]);
   const node = machine.start(['node', '1', '--state-dir', folder, '--no-repl']);
-  await node.until(/is ready/);
+  await node.until(/has started/);
   assertFailure(await machine.run(['reset', '--state-dir', folder]), 'state', /still running: n1@127\.0\.0\.1/);
   node.child.kill('SIGTERM');
   assert.equal((await node.ended).status, 0, 'SIGTERM is a clean stop');

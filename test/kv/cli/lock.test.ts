@@ -171,10 +171,10 @@ test('a string is not listed or released as the key that it looks like', async (
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--cluster-size', '1']);
   const hold = 'new Promise((held) => Paxtor.withLock(key, () => new Promise(held)).catch(String))';
-  await node.type(`(await Promise.all([42, '42'].map((key) => ${hold}))).length`, /^2$/m);
+  await node.type(`(await Promise.all([42, '42', '7', 'true'].map((key) => ${hold}))).length`, /^4$/m);
   const names = async (): Promise<unknown> => (await machine.run(['locks'])).stdout.match(/^\S+/gm)?.toSorted();
-  assert.deepEqual(await names(), ['"42"', '42']);
-  await machine.run(['locks', '--release', '"42"', '--force']);
+  assert.deepEqual(await names(), ['"42"', '"7"', '"true"', '42']);
+  for (const name of ['"42"', '7', 'true']) await machine.run(['locks', '--release', name, '--force']);
   assert.deepEqual(await names(), ['42']);
 });
 
@@ -225,7 +225,7 @@ test('--wait is also the time for a quorum', { skip: unlessThorough }, async (co
   const start = (number: string): RunningCommand => machine.start(['node', number, '--no-repl']);
   // the first serves as EPMD, which has to go on
   const first = start('1');
-  await first.until(/is ready/);
+  await first.until(/has started/);
   const nodes = [first, start('2')];
   await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\]/)));
   nodes[1]?.child.kill('SIGSTOP');
