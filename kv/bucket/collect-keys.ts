@@ -1,10 +1,11 @@
 /** The live keys of a bucket, merged from what its connected members hold. */
 import type { TimerHandle } from '../../runtime/env.ts';
+import { messageOf } from '../../runtime/errors.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
-import { StoreError } from '../errors.ts';
+import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import { acceptorName, proposerName } from '../cluster/messages/view.ts';
@@ -21,6 +22,7 @@ import type { Names } from './partition.ts';
 import { SHARDS, shardAt } from './memory/sealed-table.ts';
 import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { lookInTurn } from './looks.ts';
+import { tellTrouble } from '../server/cast.ts';
 import { runShielded } from '../server/gate.ts';
 
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
@@ -259,11 +261,21 @@ async function askMembers(
       const request = { kind: 'held', member: name, key: selector.key } as const;
       return ProposerServer.call(proposer, request, { self, timeoutMs: FOREIGN_MS });
     });
-    return [name, answer === null ? null : readPart(answer)];
+    return [name, answer === null ? null : partOrNone(at, bucket, name, answer)];
   };
   const enough = selector?.kind === 'key' ? Infinity : quorumSize(config.seats);
   const parts = await allOrEnough(at, config.members.map(askMember), enough);
   return { config, parts, idleCount };
+}
+
+/** The others may be a quorum without it. */
+function partOrNone(at: Scheduler, bucket: string, member: NodeName, answer: unknown): KeysPart | null {
+  try {
+    return readPart(answer);
+  } catch (error) {
+    tellTrouble(at, `bucket ${bucket}: the keys of ${member} are left out: ${messageOf(error)}`);
+    return unlessUnreadable(error);
+  }
 }
 
 /** A member that stands still must not take up the time of who has a quorum without it. */

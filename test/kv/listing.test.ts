@@ -154,6 +154,19 @@ test('a member that says nothing does not hold up a list', () =>
     assert.deepEqual(await n1.run(() => PaxosKV.keys({ timeoutMs: 500 })), ['k']);
   }));
 
+test('nor does one whose answer cannot be read', (t) =>
+  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    await n1.run(() => PaxosKV.put('k', 1));
+    const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<Uint8Array>;
+    t.mock.method(AcceptorServer, 'call', async (to: unknown[], ...rest: unknown[]) => {
+      const answer = await call(to, ...rest);
+      return to[1] === atom('n3@127.0.0.1') ? answer.subarray(0, -1) : answer;
+    });
+    assert.deepEqual(await n1.run(() => PaxosKV.keys()), ['k']);
+    await cluster.until(() => cluster.story.join().includes('the keys of n3@127.0.0.1 are left out'));
+  }));
+
 test('a delete that one member has accepted hides no key that is still read afterwards', () =>
   simulate({ nodes: 4, clusterSize: 3, seeds: 3 }, async (cluster) => {
     const [n1, n2] = cluster.nodes;

@@ -90,26 +90,6 @@ test('a server of others that has restarted is left alone too, and the log says 
   await untilVoting(ours, 1);
 });
 
-test('a server with nonsense for its configuration is away, also while another one is', { skip }, async (t) => {
-  const { servers, clients } = await startThree(t);
-  await startClient(t, clients);
-  await untilVoting(clients, 1);
-  await clients[0].hSet(hash, 'config', 'junk');
-  assert.deepEqual(await put(await startClient(t, clients), 'kept'), KEPT);
-  await servers[1].kill();
-  // for long enough that the log is told
-  await assert.rejects(startClient(t, clients, 4500), /server 1: .*a configuration in a Redis server/);
-});
-
-test('nonsense for the clock of a server does not get into the others', { skip }, async (t) => {
-  const { clients } = await startThree(t);
-  const node = await startClient(t, clients);
-  await untilVoting(clients, 1);
-  await clients[0].hSet(hash, 'clock', '9'.repeat(16));
-  for (let i = 0; i < 5; i++) assert.equal(await node.run(() => Register.set(i, i, PATIENT)), i);
-  assert.ok(Number(await clients[1].hGet(hash, 'clock')) < 1e6);
-});
-
 test('who waits for the first start is told which server is missing', { skip }, async (t) => {
   const { servers, clients } = await startThree(t);
   await servers[1].kill();

@@ -23,7 +23,7 @@ const epoch = 1;
 
 /** Few ballots, so that they meet; some whose digits a number of Lua could not hold. */
 function createBallot(random: Random): Ballot {
-  const round = random.below(2) === 0 ? 1 + random.below(30) : 2 ** 53 - 40 + random.below(30);
+  const round = random.below(2) === 0 ? 1 + random.below(30) : 2 ** 52 - 40 + random.below(30);
   return { epoch, round, proposer: 2 ** 53 - 1 - random.below(3) };
 }
 

@@ -3,6 +3,7 @@
  * message does; but what only the others have has one copy fewer than it could have. So the member looks through what
  * they hold, a part at a time, and fetches what is newer there.
  */
+import { hasCode } from '../../../runtime/errors.ts';
 import type { RemoteName, Self } from '../../../runtime/process/self.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
@@ -75,7 +76,7 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
     }
     return true;
   } catch (error) {
-    if (error instanceof CallError) return false;
+    if (error instanceof CallError || hasCode(error, 'bad_frame')) return false;
     throw error;
   }
 }

@@ -110,15 +110,12 @@ export class TicketWatch {
     for (const one of before) if (!kept.has(one)) this.#end(one);
     if (now.length > 0) this.#byKey.set(key, now);
     else this.#byKey.delete(key);
-    // The entry may have come from other members meanwhile, who do not hand on what they observed. The same ends as
-    // before bring no erase: this member may be alone with them, and would get in the way of every change of the queue.
-    const [was, is] = [before.filter(isOver), now.filter(isOver)];
-    const isSame = was.length === is.length && was.every((one) => kept.has(one));
-    this.#file(key, is, isSame ? [] : this.#witness.effects);
+    // the entry may have come from other members meanwhile, who do not hand on what they observed
+    this.#file(key, now, this.#witness.effects);
   }
 
   #file(key: Key, watched: readonly Watched[], effects: AcceptorEffect[]): void {
-    const lives = watched.filter(isOver).map(({ life }) => life);
+    const lives = watched.filter(({ isOver }) => isOver).map(({ life }) => life);
     if (lives.length > 0) observe(this.#witness.core, key, lives, effects);
   }
 
@@ -160,7 +157,7 @@ export class TicketWatch {
   sweep(upkeep: { willErase(key: Key): boolean }): void {
     this.#witness.turns.sweep(this.#byKey, this.#byKey.values(), (watched) => {
       for (const one of watched) if (!one.isOver && this.#isFormer(one.ticket)) this.#observe(one, true);
-      const over = watched.find(isOver);
+      const over = watched.find(({ isOver }) => isOver);
       if (over === undefined || upkeep.willErase(over.key)) return;
       const { key, ticket } = over;
       if (hasLife(this.#witness.core.keys.get(key)?.cell ?? null, ticket.life))
@@ -288,9 +285,9 @@ export class TicketWatch {
 
   /** `isLost`: its process may live, and is told with every answer to a beat that this member has given it up. */
   #observe(watched: Watched, isLost: boolean): void {
-    const { key, ticket, isOver: wasOver } = watched;
+    const { key, ticket, isOver } = watched;
     watched.isOver = true;
-    if (isLost && !wasOver) {
+    if (isLost && !isOver) {
       const { doubts, disk } = this.#shared.table;
       const at = placeOf(ticket.pid);
       const known = doubts.get(at) ?? { lives: [], atMs: 0 };
@@ -301,10 +298,6 @@ export class TicketWatch {
     }
     this.#witness.effects.push({ kind: 'eraseSoon', key, life: ticket.life });
   }
-}
-
-function isOver(one: Watched): boolean {
-  return one.isOver;
 }
 
 function* watchedOf(peer: Peer): Generator<Watched> {

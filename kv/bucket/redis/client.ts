@@ -3,6 +3,8 @@
  * scripts.ts; a server that does not know it gets its text.
  */
 import type { Env } from '../../../runtime/env.ts';
+import { malformed } from '../fields.ts';
+import { checkReply, type Reply } from './replies.ts';
 import { hasText, RedisSettingsError, SETTINGS } from './settings.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
 import { readConfigText, readEntryText } from './texts.ts';
@@ -34,12 +36,11 @@ export interface Standing {
   readonly next: string;
 }
 
-export type Reply = readonly (string | readonly string[])[];
-
 /** A server that says nothing for so long is away until it does. */
 const SILENCE_MS = 1000;
 /** Whatever is not a vote may take longer. */
 const ANSWER_MS = 5000;
+const NONSENSE_MS = 10_000;
 const NO_ANSWER = 'it does not answer';
 
 export class RedisServer {
@@ -57,6 +58,7 @@ export class RedisServer {
   #checkedRun = '';
   #looking: Promise<void> | null = null;
   #answers = 0;
+  #nonsense = { why: '', atMs: -Infinity };
 
   constructor(client: RedisClient, bucket: string, env: Env) {
     this.#client = client;
@@ -71,6 +73,21 @@ export class RedisServer {
 
   /** As `ask`, and waits for as long as the client does. */
   async run(name: ScriptName, args: readonly string[]): Promise<Reply> {
+    const reply = await this.#evaluate(name, args);
+    try {
+      return checkReply(name, args, reply);
+    } catch (error) {
+      this.#nonsense = { why: (error as Error).message, atMs: this.#env.now() };
+      throw error;
+    }
+  }
+
+  /** What was wrong with an answer lately. It may be that of one key only, and the server of use for all others. */
+  get nonsense(): string | null {
+    return this.#env.now() - this.#nonsense.atMs < NONSENSE_MS ? this.#nonsense.why : null;
+  }
+
+  async #evaluate(name: ScriptName, args: readonly string[]): Promise<Reply> {
     const { sha, text } = SCRIPTS[name];
     const rest = ['1', hashOf(this.#bucket), ...args];
     try {
@@ -163,14 +180,16 @@ export class RedisServer {
   }
 }
 
-/** All of it is checked here: a server that talks nonsense is away, and plans are made without it. */
+/** A server whose words do not fit together is away, and plans are made without it. */
 function readStanding(reply: Reply): Standing {
-  const [run = '', id = '', isAwake, epoch, isActive, config = '', claim = '', accepted = ''] = reply.map(String);
+  const [run = '', id = '', awake, epoch, active, config = '', claim = '', accepted = ''] = reply as string[];
+  const [isAwake, isActive] = [awake === '1', active === '1'];
   const next = accepted === '' ? '' : ((readEntryText(accepted).cell?.value as string | undefined) ?? '');
-  const standing = { run, id, claim, config, next, epoch: Number(epoch) };
-  if (config !== '' || isActive === '1' || standing.epoch > 1) readConfigText(config);
   if (next !== '') readConfigText(next);
-  return { ...standing, isAwake: isAwake === '1', isActive: isActive === '1' };
+  const isMember = isAwake || isActive || epoch !== '';
+  if ((isMember && (id === '' || config === '')) || (!isAwake && claim === ''))
+    throw malformed('how a Redis server stands');
+  return { run, id, isAwake, epoch: Number(epoch), isActive, config, claim, next };
 }
 
 /** Of the hash that has a bucket, in each server. */

@@ -11,7 +11,8 @@ import { choice, quorumSize } from '../../paxos/quorum.ts';
 import { isDisputed, writePart } from '../listing.ts';
 import { commonPart, selectsOf, type Selector } from '../selector.ts';
 import type { Names } from '../partition.ts';
-import type { RedisServer, Reply } from './client.ts';
+import type { RedisServer } from './client.ts';
+import type { Reply } from './replies.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
 import { epochText, readHeadText, readUntilText } from './texts.ts';
 

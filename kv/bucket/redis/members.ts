@@ -14,7 +14,8 @@ import { createPut, createRead, type Operation } from '../../paxos/operation.ts'
 import type { ForeignMembers, LocalProposer, Names } from '../partition.ts';
 import { writePart } from '../listing.ts';
 import type { Selector } from '../selector.ts';
-import { besideOf, RedisServer, type RedisClient, type Reply } from './client.ts';
+import { besideOf, RedisServer, type RedisClient } from './client.ts';
+import type { Reply } from './replies.ts';
 import { Lives } from './lives.ts';
 import { agreedOn, namesAfter, type Holders } from './listing.ts';
 import { mergeInto, readHeld, type Source } from './merging.ts';
@@ -40,6 +41,8 @@ const OF_OTHERS =
 const REPLACED =
   'it was replaced while it ran, and has no vote: name its successor, or empty it to give it the place back';
 
+const ANEW = 'begins anew, empty: all its Redis servers have lost what they had';
+
 type OnView = (view: BucketView) => void;
 
 export class RedisMembers implements ForeignMembers {
@@ -55,6 +58,8 @@ export class RedisMembers implements ForeignMembers {
   #onView: OnView = () => undefined;
   #tell: (text: string) => void = () => undefined;
   #config: Config | null = null;
+  /** The founding in which servers were last seen to vote. */
+  #served: string | null = null;
   waits: string | null = 'its servers to answer';
   #timer: TimerHandle | null = null;
   #upkeep: RedisUpkeep | null = null;
@@ -222,11 +227,12 @@ export class RedisMembers implements ForeignMembers {
       const text = JSON.stringify([step, config?.cluster, config?.epoch, leftAlone]);
       const isNew = text !== this.#lastStep;
       this.#lastStep = text;
-      const waits = step.kind === 'rest' ? step.waits : `its servers to take the step '${step.kind}'`;
+      const waits = step.kind === 'rest' ? step.waits : `its servers to be set up, which is under way (${step.kind})`;
       this.waits = waits === null ? null : [waits, ...this.#troubles(({ trouble }) => trouble)].join('; ');
       this.#show();
       // some answers may be older than others: nobody is blamed, or loses his place, before a second look
-      if (!isNew) for (const line of leftAlone) this.#tell(`bucket ${this.#bucket}: ${line}`);
+      if (!isNew)
+        for (const line of this.#troubles(({ nonsense }) => nonsense)) this.#tell(`bucket ${this.#bucket}: ${line}`);
       const mayBeMore = (isNew && step.kind === 'decide') || (await this.#carryOut(step));
       // what has changed nothing is not hurried again
       isBusy = mayBeMore && isNew;
@@ -270,6 +276,10 @@ export class RedisMembers implements ForeignMembers {
     if (this.#isClosed) return;
     // one that is an epoch behind is told of this one before anything else is asked of it
     const present = config?.members.filter(({ id }) => this.#holderOf(id)?.standing?.isActive === true) ?? [];
+    if (config !== null && present.length > 0) {
+      if ((this.#served ?? config.cluster) !== config.cluster) this.#tell(`bucket ${this.#bucket} ${ANEW}`);
+      this.#served = config.cluster;
+    }
     this.#onView({
       bucket: this.#bucket,
       me: null,

@@ -6,7 +6,8 @@
 import { createAcceptor, setConfig, type SealedState } from '../../paxos/acceptor.ts';
 import type { Config, KeyedEntry } from '../../paxos/messages.ts';
 import { merge } from '../../paxos/transfer.ts';
-import type { RedisServer, Reply } from './client.ts';
+import type { RedisServer } from './client.ts';
+import type { Reply } from './replies.ts';
 import { entryText, epochText, readBallotText, readEntryText, readRoundText } from './texts.ts';
 
 const PAGE_KEYS = '1000';
@@ -23,11 +24,13 @@ export interface Source {
  */
 export async function mergeInto(
   to: Source,
-  sources: readonly Source[],
+  all: readonly Source[],
   config: Config,
   onPage: () => Promise<unknown>,
 ): Promise<boolean> {
   const epoch = epochText(config.epoch);
+  const sound = all.filter(({ server }) => server.nonsense === null);
+  const sources = sound.length >= config.mergeSize ? sound : all;
   const first = await Promise.all(sources.map(({ server, id }) => server.ask('some', id, epoch)));
   const able = sources.filter((_, i) => isSource(first[i] as Reply, epoch)).slice(0, config.mergeSize);
   if (able.length < config.mergeSize) return false;

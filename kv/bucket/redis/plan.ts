@@ -85,7 +85,9 @@ export function planStep(all: readonly Seen[], config: Config | null): Step {
   if (config === null)
     return notAll ?? { kind: 'found', config: firstConfig(seen.map(({ standing }) => standing?.claim ?? '')) };
   if (config.members.length !== seen.length) {
-    return rest(`it was founded with ${config.members.length} servers, and this node names ${seen.length}`);
+    return rest(
+      `all its servers to be named: it was founded with ${config.members.length}, and this node names ${seen.length}`,
+    );
   }
   const idAt = (i: number): string => seen[i]?.standing?.id ?? '';
   const find: Find = (is) =>

@@ -89,7 +89,8 @@ export class RedisUpkeep {
   async #sweep(): Promise<void> {
     const swept = await this.#takeTurn(this.#sweepMs);
     if (swept === null) return;
-    for (const source of swept.sources) await this.#sweepOne(source, swept.epoch);
+    // one that fails is swept another time
+    for (const source of swept.sources) await this.#sweepOne(source, swept.epoch).catch(() => undefined);
   }
 
   async #sweepOne({ server, id }: Source, epoch: number): Promise<void> {

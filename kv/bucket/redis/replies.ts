@@ -1,0 +1,64 @@
+/**
+ * What the scripts may answer. Whatever is taken from a server is written to the others, or told to a caller as what a
+ * quorum holds: so all is checked here, where it arrives. The single answers of `steps` are by whoever reads them.
+ */
+import { malformed } from '../fields.ts';
+import type { ScriptName } from './scripts.ts';
+import { readBallotText, readConfigText, readEntryText, readHeadText, readRoundText } from './texts.ts';
+
+export type Reply = readonly (string | readonly string[])[];
+
+/** Of one part. It may throw instead. */
+type Check = (part: Reply[number], args: readonly string[]) => unknown;
+
+const text =
+  (check: (one: string) => unknown): Check =>
+  (part) =>
+    typeof part === 'string' && check(part) !== false;
+const like = (pattern: RegExp): Check => text((one) => pattern.test(one));
+const orEmpty = (read: (one: string) => unknown): Check => text((one) => one === '' || read(one));
+const list =
+  (check: (all: readonly string[], args: readonly string[]) => boolean): Check =>
+  (part, args) =>
+    typeof part !== 'string' && check(part, args);
+
+const isField = (one: string): boolean => one.startsWith('k');
+const isEntry = (one: string, read: (one: string) => unknown = readEntryText): boolean =>
+  one === '' || (/^\d{128}[01]{2}[01-]\d{16}/.test(one) && read(one) !== null);
+const arePairs = (all: readonly string[]): boolean =>
+  all.length % 2 === 0 && all.every((one, i) => (i % 2 === 0 ? isField(one) : isEntry(one)));
+/** The first of them, one at least. */
+const areAsked = (all: readonly string[], [, , ...fields]: readonly string[]): boolean =>
+  all.length >= Math.min(2, fields.length) && all.every((one, i) => i % 2 === 1 || one === fields[i / 2]);
+const areHeads = (all: readonly string[], [, , fields = '']: readonly string[]): boolean =>
+  all.length === (JSON.parse(fields) as unknown[]).length && all.every((one) => isEntry(one, readHeadText));
+
+const [PAGE, WORD, ID, FLAG] = [like(/^page$/), like(/^\S+$/), like(/^\S*$/), like(/^[01]$/)];
+
+const FORMS: Partial<Record<ScriptName, readonly Check[]>> = {
+  status: [WORD, ID, FLAG, like(/^(\d{8})?$/), FLAG, orEmpty(readConfigText), ID, text(isEntry)],
+  some: [
+    PAGE,
+    text(readRoundText),
+    text(readBallotText),
+    like(/^\d{8}$/),
+    list((all, args) => arePairs(all) && areAsked(all, args)),
+  ],
+  names: [PAGE, list((all) => all.every(isField)), WORD],
+  heads: [PAGE, list(areHeads)],
+  waste: [PAGE, list(arePairs), WORD],
+};
+
+const REFUSALS: readonly unknown[] = ['stranger', 'behind', 'oldEpoch', 'inactive'];
+
+/** @throws `bad_frame` */
+export function checkReply(name: ScriptName, args: readonly string[], reply: Reply): Reply {
+  if (name !== 'status' && REFUSALS.includes(reply[0])) return reply;
+  const form = FORMS[name];
+  const isRight =
+    form === undefined
+      ? name !== 'steps' || (reply[0] === 'done' && reply.length > 1)
+      : form.length === reply.length && form.every((check, i) => check(reply[i] as Reply[number], args));
+  if (!isRight) throw malformed(`the answer of a Redis server to '${name}'`);
+  return reply;
+}

@@ -1,0 +1,131 @@
+/** A real Redis server some of whose answers have the wrong form, beside others that are a quorum. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { SCRIPTS, type ScriptName } from '../../kv/bucket/redis/scripts.ts';
+import { PaxosKV, redis, Register, startQuorate, type Quorate, type RedisClient } from '../../kv/index.ts';
+import { canonicalKey } from '../../runtime/codec/canonical.ts';
+import { freePort } from '../kit/ports.ts';
+import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../kit/redis-servers.ts';
+import { until } from '../kit/wait.ts';
+
+const bucket = 'Spoilt';
+const hash = `quorate:${bucket}`;
+const skip = skipWithoutRedis();
+const PATIENT = { bucket, noQuorum: 'retry', timeoutMs: 15_000 } as const;
+const KEYS = ['a', 'b', 'c'];
+
+type Spoil = (reply: unknown[]) => unknown;
+
+class Spoilt {
+  readonly log: string[] = [];
+  /** What becomes of the answers of the server `spoilt`. */
+  spoils: Partial<Record<ScriptName, Spoil>> = {};
+  spoilt = 0;
+  count = 0;
+  servers: readonly RedisServerProgram[] = [];
+  clients: readonly Client[] = [];
+  quorate!: Quorate;
+
+  static async start(t: TestContext, size = 3): Promise<Spoilt> {
+    const it = new Spoilt();
+    it.servers = [...(await startServers(t)), ...(size > 3 ? await startServers(t) : [])].slice(0, size);
+    it.clients = await Promise.all(it.servers.map((server) => server.connect()));
+    const storage = redis(it.clients.map((_, i) => it.#spoiling(i)));
+    it.quorate = await startQuorate({
+      name: 'n1@127.0.0.1',
+      cookie: 'secret',
+      clusterSize: 1,
+      stateDir: null,
+      bootstrap: 'new',
+      threads: 0,
+      epmd: { port: await freePort() },
+      buckets: [{ bucket, storage }],
+      logger: (_level, line) => void it.log.push(line),
+    });
+    t.after(() => it.quorate.stop());
+    await it.untilAllVote();
+    for (const key of KEYS) await PaxosKV.put(key, 1, PATIENT);
+    return it;
+  }
+
+  #spoiling(i: number): RedisClient {
+    const sendCommand = async (args: string[]): Promise<unknown> => {
+      const reply = await this.client(i).sendCommand<unknown[]>(args);
+      const [name] = Object.entries(SCRIPTS).find(([, { sha, text }]) => args[1] === sha || args[1] === text) ?? [];
+      const spoil = i === this.spoilt ? this.spoils[name as ScriptName] : undefined;
+      if (spoil !== undefined) this.count += 1;
+      return spoil === undefined ? reply : spoil(reply);
+    };
+    return { sendCommand };
+  }
+
+  client(i: number): Client {
+    return this.clients[i] as Client;
+  }
+
+  untilAllVote(): Promise<unknown> {
+    const all = (): Promise<unknown[]> => Promise.all(this.clients.map((client) => client.hGet(hash, 'active')));
+    return until(async () => (await all()).every((active) => active === '1'), 'all to vote', 20_000);
+  }
+
+  untilSaid(words: RegExp): Promise<unknown> {
+    return until(() => this.log.some((line) => words.test(line)), String(words), 20_000);
+  }
+}
+
+test('nonsense for its configuration makes it away, also while another one is', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  await it.client(0).hSet(hash, 'config', 'junk');
+  await it.untilSaid(/goes on without server 1: .*a configuration in a Redis server/);
+  await it.servers[1]?.kill();
+  await it.untilSaid(/waits for a quorum of its servers: 2 of 3/);
+});
+
+test('nonsense for how it stands costs it no seat', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  const before = await it.client(1).hGet(hash, 'config');
+  it.spoils = { status: () => (it.count % 2 === 0 ? 'OK' : ['run', '', '0', '', '0', '', '', '']) };
+  await until(() => it.count > 3, 'some looks', 20_000);
+  assert.equal(await it.client(1).hGet(hash, 'config'), before);
+});
+
+test('nonsense for its clock does not get into the others', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  await it.client(0).hSet(hash, 'clock', '9'.repeat(16));
+  for (let i = 0; i < 5; i++) assert.equal(await Register.set(i, i, PATIENT), i);
+  assert.ok(Number(await it.client(1).hGet(hash, 'clock')) < 1e6);
+});
+
+test('a list is made of what the others say', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  const forms = [['page'], ['page', []], ['page', 'garbage'], ['page', KEYS], ['page', 'x', '0']];
+  for (it.spoilt = 0; it.spoilt < 3; it.spoilt++)
+    for (const form of forms) {
+      it.spoils = { names: () => form, heads: () => form };
+      const listed = await PaxosKV.keys({ bucket, strict: true });
+      assert.deepEqual(listed.ok && listed.value.toSorted(), KEYS, JSON.stringify(form));
+    }
+  await it.untilSaid(/server \d: .*the answer of a Redis server to/);
+});
+
+for (const [what, spoil] of [
+  ['clock', (reply) => reply.with(1, 'junk')],
+  ['entries', (reply) => reply.with(4, ['kjunk', 'junk'])],
+] as [string, Spoil][])
+  test(`one that was emptied merges from the others beside nonsense for the ${what}`, { skip }, async (t) => {
+    const it = await Spoilt.start(t, 5);
+    it.spoils = { some: spoil };
+    await it.client(1).flushAll();
+    await it.untilAllVote();
+    assert.match(String(await it.client(1).hGet(hash, 'clock')), /^\d{16}$/);
+    const fields = await it.client(1).hKeys(hash);
+    for (const key of KEYS) assert.ok(fields.includes(`k${canonicalKey(key)}`), key);
+    await it.untilSaid(/server 1: /);
+  });
+
+test('the log says that the bucket begins anew when all are emptied', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  assert.doesNotMatch(it.log.join(), /anew/);
+  await Promise.all(it.clients.map((client) => client.flushAll()));
+  await it.untilSaid(/bucket Spoilt begins anew, empty/);
+});
