@@ -3,9 +3,12 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { localOf } from '../../kv/bucket/local.ts';
+import { outcomeOf } from '../../kv/bucket/redis/upkeep.ts';
 import { locks, PaxosKV, Paxtor, Register, Versions, type StoreError } from '../../kv/index.ts';
 import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
+import { createCollect } from '../../kv/paxos/operation.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../kv/testing/index.ts';
+import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 
@@ -97,6 +100,37 @@ for (const [latencyMs, mostMs] of [
       await Promise.all([2, 4 * latencyMs[0]].map((ms, i) => (cluster.nodes[i] as TestNode).run(() => write(ms))));
       assert.ok(longestMs < mostMs, `${longestMs} ms`);
     }));
+
+for (const isWrittenAgain of [false, true])
+  test(`a ballot from before a key was forgotten is not tried${isWrittenAgain ? ', also beside a Prepare' : ''}`, () =>
+    simulate({ ...NEAR, latencyMs: [1, 2] }, async (cluster) => {
+      const [first, second] = cluster.nodes;
+      // each member collects some of them
+      const keys = [...'abcdefgh'];
+      await first.run(() => Promise.all(keys.map((key) => Register.set(key, 1))));
+      await second.run(() => Promise.all(keys.map((key) => Register.delete(key))));
+      await cluster.advance(12_000);
+      cluster.cut('n3');
+      for (const key of keys) {
+        if (isWrittenAgain) await second.run(() => void Register.set(key, 2).catch(codeOf));
+        await cluster.advance(2.2);
+        assert.equal(await first.run(() => Register.set(key, 3)), 3);
+      }
+    }));
+
+test('a node does not collect a key while it changes it', () =>
+  simulate(NEAR, ({ nodes: [node] }) =>
+    node.run(async (self) => {
+      const key = canonicalKey('key');
+      const proposer = localOf(innerOf(self).scheduler, 'PaxosKV', key)?.proposer ?? assert.fail();
+      await Register.set('key', 1);
+      const deleted = Register.delete('key');
+      await sleep(1);
+      assert.equal((await outcomeOf(proposer, createCollect(key))).kind, 'gave_up');
+      await deleted;
+      assert.equal((await outcomeOf(proposer, createCollect(key))).kind, 'ok');
+    }),
+  ));
 
 test('who waits for another one on its key hears soon that there is no quorum', () =>
   withSeeds(FAR, async (cluster) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ProposerEngine } from '../../kv/bucket/proposer/proposer-engine.ts';
-import { Paxtor } from '../../kv/index.ts';
+import { Paxtor, Register } from '../../kv/index.ts';
 import { simulate, type TestCluster, type TestNode } from '../../kv/testing/index.ts';
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -49,4 +49,18 @@ test('a member that alone has given up a waiter does not try to erase it after e
     const erases = mock.calls.filter(({ arguments: [{ kind }] }) => kind === 'erase').length;
     assert.ok(erases > 0 && erases < 10, `${erases} erases`);
     await Promise.all([held, waited]);
+  }));
+
+test('the lock of one that died in an outage goes to the first who asks afterwards, at once', () =>
+  simulate({ latencyMs: [1, 2], seeds: 3 }, async (cluster) => {
+    const [first, second] = cluster.nodes;
+    await first.run(() => new Promise((held) => void Paxtor.withLock('lock', () => new Promise(held)).catch(String)));
+    cluster.crash(first);
+    cluster.cut('n3');
+    await cluster.advance(20_000 + 2000 * cluster.random());
+    cluster.heal();
+    await second.run(async () => {
+      await Register.set('key', 1, { noQuorum: 'retry', timeoutMs: 20_000 });
+      await Paxtor.withLock('lock', { timeoutMs: 200 }, () => undefined);
+    });
   }));

@@ -70,7 +70,7 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#snapshots = new Snapshots(shared.env, core, (to, page) => this.#whenSafe(() => self.send(to, page)));
     this.#turns = new Turns(shared.env, self.signal, this.#rest);
     const witness = { core, effects: this.#effects, turns: this.#turns, carryOut: this.#rest };
-    this.upkeep = new Upkeep(shared, core);
+    this.upkeep = new Upkeep(shared, core, (key) => this.#tickets.onGaveUp(key));
     this.#lifetimes = new LifetimeWatch(shared, self, witness, this.upkeep);
     this.#tickets = new TicketWatch(shared, self, witness);
     shared.table.owner = self.pid;

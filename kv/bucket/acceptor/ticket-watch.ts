@@ -36,6 +36,8 @@ interface Watched {
   readonly owner: Owner;
   readonly sinceMs: number;
   isOver: boolean;
+  /** Too few others had observed that. Whoever completes the majority tries by himself (5.2). */
+  isDisputed?: boolean;
 }
 
 /** A process with tickets of one lock server. */
@@ -111,7 +113,16 @@ export class TicketWatch {
     if (now.length > 0) this.#byKey.set(key, now);
     else this.#byKey.delete(key);
     // the entry may have come from other members meanwhile, who do not hand on what they observed
-    this.#file(key, now, this.#witness.effects);
+    this.#file(
+      key,
+      now,
+      now.some(({ isOver, isDisputed }) => isOver && isDisputed !== true) ? this.#witness.effects : [],
+    );
+  }
+
+  /** Only the sweep tries again: an erase after each change of the queue would be in the way of the next. */
+  onGaveUp(key: Key): void {
+    for (const one of this.#byKey.get(key) ?? []) one.isDisputed = one.isOver;
   }
 
   #file(key: Key, watched: readonly Watched[], effects: AcceptorEffect[]): void {

@@ -53,6 +53,7 @@ export class Upkeep implements LocalUpkeep {
   readonly #shared: Shared;
   readonly #acceptor: Acceptor;
   readonly #sweep: Sweep;
+  readonly #onGaveUp: (key: Key) => void;
   /** The newest chore for each key that waits for one. */
   readonly #wanted: Map<Key, Chore> = new KeyMap();
   /** Fetches, which no other chore replaces: one that failed leaves a promise, and the sweep wants to collect that. */
@@ -74,7 +75,9 @@ export class Upkeep implements LocalUpkeep {
   #isWorking = false;
   #isClosed = false;
 
-  constructor(shared: Shared, acceptor: Acceptor) {
+  /** `onGaveUp`: an erase of the key has found too few observations. */
+  constructor(shared: Shared, acceptor: Acceptor, onGaveUp: (key: Key) => void = () => undefined) {
+    this.#onGaveUp = onGaveUp;
     this.#shared = shared;
     this.#acceptor = acceptor;
     this.#sweep = new Sweep(shared, acceptor, {
@@ -232,6 +235,7 @@ export class Upkeep implements LocalUpkeep {
     const next = this.#erasing.get(key) ?? null;
     this.#erasing.delete(key);
     if (next !== null) this.#due.push(next);
+    else if (settled.kind === 'gave_up') this.#onGaveUp(key);
     if (settled.kind === 'ok' && settled.cell !== null) this.#shared.locks?.onErased(key, settled.cell);
   }
 

@@ -16,6 +16,10 @@ export class ChangeQueue {
   readonly #lines: Map<Key, Line<Operation> | null> = new KeyMap();
   readonly waiting: Set<Operation> = new Set();
 
+  has(key: Key): boolean {
+    return this.#lines.has(key);
+  }
+
   /** True: it may begin. False: it waits for its turn. */
   enter(operation: Operation): boolean {
     const { key } = operation;

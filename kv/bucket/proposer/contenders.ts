@@ -5,8 +5,10 @@
  */
 import { Line } from '../../../runtime/fifo.ts';
 import { KeyMap } from '../../key-map.ts';
+import type { Acceptor } from '../../paxos/acceptor.ts';
 import { attempt, hasQuorum } from '../../paxos/attempt.ts';
-import type { Key } from '../../paxos/messages.ts';
+import { isLower, maxBallot } from '../../paxos/ballot.ts';
+import type { Ballot, Key } from '../../paxos/messages.ts';
 import { renewOperation, type Operation } from '../../paxos/operation.ts';
 import type { Proposer, ProposerEffects } from '../../paxos/proposer-state.ts';
 
@@ -28,6 +30,15 @@ const goesTogether = ({ kind }: Operation): boolean => kind === 'read' || kind =
 export function isContending(core: Proposer, { kind, attempts, refused }: Operation): boolean {
   const hasReadInVain = kind === 'read' && attempts > core.limits.rereads;
   return hasQuorum(core, core.idle) && ((refused & ~core.idle) !== 0 || hasReadInVain);
+}
+
+/**
+ * Was the key written or forgotten since `next` was promised? If another one has only prepared it, that ballot is still
+ * tried: its refusal takes the round trip that he needs for his Accept, which a Prepare would undo.
+ */
+export function isOutdated(own: Acceptor, key: Key, next: Ballot): boolean {
+  const entry = own.keys.get(key);
+  return isLower(next, entry === undefined ? own.floor : maxBallot(entry.acceptedAt, entry.floorBefore));
 }
 
 /** For one that has waited between two attempts. A read begins anew: a plain one may do by now. */

@@ -10,7 +10,7 @@ import type { TimerHandle } from '../../../runtime/env.ts';
 import { reasonOf } from '../../../runtime/process/exit.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { hasQuorum, wake } from '../../paxos/attempt.ts';
-import { isLower } from '../../paxos/ballot.ts';
+import { GAVE_UP } from '../../paxos/decide.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
 import { STEPS_MAX } from '../../paxos/tickets.ts';
 import type { Operation } from '../../paxos/operation.ts';
@@ -30,7 +30,7 @@ import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Admission, AT_ONCE } from '../admission.ts';
 import { Batches } from './batches.ts';
 import { ChangeQueue } from './change-queue.ts';
-import { Contenders, isContending, resume } from './contenders.ts';
+import { Contenders, isContending, isOutdated, resume } from './contenders.ts';
 import { Forgetting } from './forgetting.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
@@ -95,6 +95,8 @@ export class ProposerEngine implements LocalProposer {
   run(operation: Operation): void {
     if (this.#isClosed || !this.#isOurs(operation.key)) return this.#settle(operation, ENDED);
     operation.sinceMs = this.#look();
+    // it would overtake the next ballot of that change unnoticed: who began with that could not tell what became of it
+    if (operation.kind === 'collect' && this.#changes.has(operation.key)) return this.#settle(operation, GAVE_UP);
     if (operation.kind === 'change' && !this.#changes.enter(operation)) return this.#armTick();
     this.#start(operation);
     this.#pump();
@@ -222,17 +224,15 @@ export class ProposerEngine implements LocalProposer {
 
   /**
    * With what the node's own acceptor knows: rounds that others used are not tried again, nor those before a restart,
-   * nor a ballot that was promised with the last change when somebody else has written the key since. If he has only
-   * prepared it, that ballot is tried: its refusal takes the round trip that he needs, and a Prepare would undo his.
+   * nor an outdated ballot that was promised with the last change.
    */
   #begin(operation: Operation): void {
     const { core } = this;
     const own = this.#shared.table.core;
     if (own !== null) {
       if (own.clock > core.clock) core.clock = own.clock;
-      const next = core.cache.get(operation.key)?.next ?? null;
-      const entry = next === null ? undefined : own.keys.get(operation.key);
-      if (next !== null && entry !== undefined && isLower(next, entry.acceptedAt)) core.cache.delete(operation.key);
+      const next = core.cache.get(operation.key)?.next;
+      if (next !== undefined && isOutdated(own, operation.key, next)) core.cache.delete(operation.key);
     }
     startOperation(core, operation, this.#nowMs, this.#effects);
   }
