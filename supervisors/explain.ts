@@ -2,6 +2,7 @@
  * What the reasons of servers and supervisors say to people who write JavaScript: OTP's wrappings, such as `{shutdown,
  * {failed_to_start_child, Id, Why}}`, around what it all began with.
  */
+import { describeCopies } from '../runtime/copies.ts';
 import { ATOM_CHARACTERS_MAX, nameAtom } from '../runtime/term/atom.ts';
 import { describeValue, textOf } from '../runtime/term/describe-value.ts';
 import { Exit } from '../runtime/term/exit-reason.ts';
@@ -42,7 +43,7 @@ export const explainBehaviour: Explanation = (reason, explain) => {
   if (!isTuple(reason) || reason.length !== 2) return undefined;
   const [first, second] = reason;
   if (first === BAD_RETURN_VALUE)
-    return `a callback returned or threw ${describeValue(second)}; it has to return ${NEXT}, or throw an Error`;
+    return `a callback returned or threw ${describeValue(second)}; it has to return ${NEXT}, or throw an Error${describeCopies()}`;
   if (first === Exit.shutdown && second instanceof Error) return explain(second);
   const refused = explainRefusedInit(first, second);
   if (refused !== undefined || !isTuple(second)) return refused;

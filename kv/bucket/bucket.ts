@@ -3,6 +3,7 @@
  * at least a quorum of the cluster's nodes, ideally on all. Stopped on all nodes at once, its keys are gone; stopped on
  * some, the others go on.
  */
+import { describeCopies } from '../../runtime/copies.ts';
 import type { Env } from '../../runtime/env.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
@@ -111,7 +112,7 @@ function checkStorage(bucket: string, storage: BucketOptions['storage'], partiti
   }
   if (storage === undefined || storage === 'memory' || storage === 'disk') return;
   throw new BadArgumentError(
-    `bucket ${bucket}: storage must be 'memory', 'disk' or redis([...]), not ${String(storage)}`,
+    `bucket ${bucket}: storage must be 'memory', 'disk' or redis([...]), not ${String(storage)}${describeCopies()}`,
   );
 }
 

@@ -50,7 +50,7 @@ function foreseen(thrown: unknown): unknown {
   // of what it reads as a program does: variables of the environment
   if (hasCode(thrown, 'badarg')) return new CommandError('usage', (thrown as Error).message);
   // Node starts no thread there
-  if (thrown instanceof Error && thrown.message.endsWith('uv_cwd'))
+  if (thrown instanceof Error && thrown.message.includes('uv_cwd'))
     return new CommandError('usage', 'the working folder has been removed: change to one that is there');
   const isLimit = ['system_limit', 'EMFILE', 'ENFILE'].includes(String((thrown as NodeJS.ErrnoException | null)?.code));
   return isLimit ? new CommandError('systemLimit', (thrown as Error).message) : thrown;

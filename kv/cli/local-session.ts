@@ -37,6 +37,9 @@ const UNREAD = ['NAME', 'CLUSTER_SIZE', 'JOIN', 'LISTEN', 'STATE_DIR', 'STORAGE'
 /** Which exit belongs to what a start rejects with. */
 const EXITS: Readonly<Record<string, ExitName>> = {
   badarg: 'usage',
+  bad_address: 'usage',
+  listen_failed: 'usage',
+  bad_certificate: 'usage',
   name_taken: 'nameTaken',
   state_in_use: 'nameTaken',
   port_in_use: 'portInUse',

@@ -183,6 +183,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     else if (isAnyNodeDown(message)) {
       const { name } = message[1];
       this.#args.heard.delete(name);
+      this.#reserved = ''; // it may be back before the next look, as its twin
       await this.#step({ kind: 'down', name });
     } else if (isAnyDown(message)) await this.#onDown(message.ref.key);
     return Next.noreply(null);
@@ -199,17 +200,19 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   /**
    * Only nodes of our kind may use the names of the cluster. Told before the first of them is dialled, and again while
-   * one is away.
+   * one is away, and once more.
    */
   async #reserveNames(): Promise<void> {
     const names = [...lastingNames(this.#state)];
-    const isAway = (name: NodeName): boolean => this.#state.peers.get(name)?.hello === null;
+    const { peers, unreachable } = this.#state;
+    const isAway = (name: NodeName): boolean =>
+      peers.get(name)?.hello === null || unreachable.get(name) === 'name_twice';
     const list = names.join();
     if (list === this.#reserved && !names.some(isAway)) return;
-    this.#reserved = list;
+    this.#reserved = names.some(isAway) ? '' : list;
     const { outside } = innerOf(this.self).scheduler;
     const reasons = new Map(await outside.reserveNames(names.map(nameAtom)));
-    if (equalTerms([...reasons], [...this.#state.unreachable])) return;
+    if (equalTerms([...reasons], [...unreachable])) return;
     await this.#step({ kind: 'unreachable', reasons });
   }
 

@@ -15,7 +15,7 @@ import type { Env } from '../env.ts';
 import { QuorateError, toPlainError } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import { ELSEWHERE, GONE } from '../process/place.ts';
-import type { Atom } from '../term/atom.ts';
+import { nameAtom, type Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import { refThread } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
@@ -26,6 +26,9 @@ import { createTlsTransport } from '../transport/tls.ts';
 import type { Unreachable } from '../process/outside.ts';
 import type { Transport } from '../transport/transport.ts';
 import { startNetKernel } from './net-kernel.ts';
+
+/** Two nodes of one name oust each other far more often. */
+const TWINS_MS = 15_000;
 
 /** What the thread that started the node is told. */
 type NetworkEvents = Omit<NodeControl, 'report'>;
@@ -52,6 +55,7 @@ export async function startNetwork(
   const pid = (found: Pid): Pid => scheduler.canonical(found);
   const decodes = new Map<number, DecodeOptions>();
   const reserved: Reserved = new Map();
+  const twinsAtMs = new Map<string, number>();
   const { name } = scheduler.nodeName;
   const report = (code: string, message: string): void =>
     distChannel.publish({ node: name, peer: name, code, message });
@@ -86,6 +90,7 @@ export async function startNetwork(
     onError(error) {
       const { code, message, details } = error;
       const peer = String(details['node'] ?? details['remote'] ?? '');
+      if (code === 'name_twice' && reserved.has(nameAtom(peer))) twinsAtMs.set(peer, env.now());
       distChannel.publish({ node: name, peer, code, message });
       events.refused(toPlainError(error));
     },
@@ -93,9 +98,10 @@ export async function startNetwork(
     await directory.close();
     throw error;
   });
-  thread.network = createNetwork(dist, reserved, events, () =>
-    directory.wasOutOfReach?.() ? [[name, 'out_of_reach']] : [],
-  );
+  thread.network = createNetwork(dist, reserved, events, () => [
+    ...(directory.wasOutOfReach?.() ? [[name, 'out_of_reach'] as const] : []),
+    ...[...twinsAtMs].flatMap(([node, atMs]) => (env.now() - atMs < TWINS_MS ? [[node, 'name_twice'] as const] : [])),
+  ]);
   startNetKernel(scheduler);
   return {
     port: dist.port,
@@ -113,12 +119,12 @@ export async function startNetwork(
  */
 type Reserved = Map<Atom, string | null>;
 
-/** `ofItself`: the same of this node. */
+/** `further`: what is wrong with this node, and with names that two nodes have. */
 function createNetwork(
   dist: Distribution,
   reserved: Reserved,
   events: NetworkEvents,
-  ofItself: () => Unreachable,
+  further: () => Unreachable,
 ): Network {
   return {
     send: (node, signal) => dist.send(node, signal),
@@ -140,7 +146,7 @@ function createNetwork(
       for (const node of reserved.keys()) if (!names.includes(node)) reserved.delete(node);
       for (const node of names) if (!reserved.has(node)) reserved.set(node, null);
       const others = [...reserved].flatMap(([node, reason]) => (reason === null ? [] : [[node.name, reason] as const]));
-      return [...others, ...ofItself()];
+      return [...others, ...further()];
     },
   };
 }

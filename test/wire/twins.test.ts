@@ -1,7 +1,9 @@
 /** Two nodes under one name, as when a container is scaled with its variables. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { startQuorate } from '../../kv/index.ts';
 import { LocalNode } from '../../runtime/index.ts';
+import type { Address } from '../../runtime/transport/transport.ts';
 import { until } from '../kit/wait.ts';
 
 test('two nodes of one name are named in the log; a new life that takes over is not', async (t) => {
@@ -19,4 +21,21 @@ test('two nodes of one name are named in the log; a new life that takes over is 
   assert.doesNotMatch(log.join(), /name_twice/);
   assert.ok(await first.connect(hub.name));
   assert.match(log.join(), /name_twice: two nodes run as web@127.0.0.1, at 127/);
+});
+
+test('the status of a member names them, also while one of them is connected', async (t) => {
+  const [hub, web] = ['n1@127.0.0.1', 'n2@127.0.0.1'];
+  const resolve = (to: string): Address | null =>
+    to === hub ? { host: '127.0.0.1', port: member.node.port ?? 0 } : null;
+  const node = { cookie: 's', threads: 0, resolve, logger: false } as const;
+  const cluster = { ...node, founders: [hub], join: [hub, web], clusterSize: 1, stateDir: null };
+  const member = await startQuorate({ ...cluster, name: hub, bootstrap: 'new' });
+  const client = await startQuorate({ ...cluster, name: web, bootstrap: 'join' });
+  const twin = await LocalNode.start({ ...node, name: web });
+  t.after(() => Promise.all([twin, client, member].map((one) => one.stop())));
+  await client.ready();
+  assert.deepEqual(member.status?.waits, []);
+  assert.ok(await twin.connect(hub));
+  const isNamed = (): boolean => /two nodes run as n2@127.0.0.1/.test(String(member.status?.waits));
+  await until(() => member.status?.clients.length === 1 && isNamed(), 'the twins to be named', 30_000);
 });

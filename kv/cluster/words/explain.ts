@@ -201,7 +201,9 @@ const OBSTACLES: readonly (readonly [reasons: readonly string[], words: string])
 
 /** Nodes that answer and cannot be connected, each with what would help. */
 export function explainUnreachable(state: ClusterState): readonly string[] {
-  const away = [...state.peers.values()].filter((peer) => peer.hello === null);
+  const away = [...state.peers.values()].filter(
+    ({ name, hello }) => hello === null || state.unreachable.get(name) === 'name_twice',
+  );
   return away
     .map(({ name }) => unreachableText(state, name) ?? closedText(state, name))
     .filter((text) => text !== null);
@@ -228,6 +230,8 @@ function unreachableText(state: ClusterState, name: NodeName): string | null {
   const reason = state.unreachable.get(name) ?? '';
   if (reason === 'bad_cookie') return `${name} runs with another cookie: start all nodes with the same one`;
   if (reason === 'reserved_name') return `what runs as ${name} is no node of quorate: end it, or give it another name`;
+  if (reason === 'name_twice')
+    return `two nodes run as ${name} and oust each other: stop one, the log says where they are`;
   if (reason === 'bad_name') return `what answers for ${name} has another name: write hosts the same way on all nodes`;
   if (reason === 'refused_by_peer')
     return `what answers for ${name} does not let this node in: it may be this node itself, or have its name; see the log`;

@@ -70,6 +70,11 @@ test('a port that another program listens on ends with 3', async (context) => {
   assertFailure(ended, 'portInUse', new RegExp(`${port}: another program uses that port`));
 });
 
+test('an address that this machine has not is no bug', async (context) => {
+  const machine = await Machine.create(context);
+  assertFailure(await machine.run(['node', '1', '--listen', '192.0.2.1', '--eval', '1']), 'usage', /192\.0\.2\.1/);
+});
+
 test('a name that a running node has ends with 4', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl']);
