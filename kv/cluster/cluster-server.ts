@@ -205,11 +205,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   async #reserveNames(): Promise<void> {
     const names = [...lastingNames(this.#state)];
     const { peers, unreachable } = this.#state;
-    const isAway = (name: NodeName): boolean =>
-      peers.get(name)?.hello === null || unreachable.get(name) === 'name_twice';
-    const list = names.join();
-    if (list === this.#reserved && !names.some(isAway)) return;
-    this.#reserved = names.some(isAway) ? '' : list;
+    const hasTwins = [...unreachable.values()].includes('name_twice');
+    const isUnsettled = hasTwins || names.some((name) => peers.get(name)?.hello === null);
+    if (names.join() === this.#reserved && !isUnsettled) return;
+    this.#reserved = isUnsettled ? '' : names.join();
     const { outside } = innerOf(this.self).scheduler;
     const reasons = new Map(await outside.reserveNames(names.map(nameAtom)));
     if (equalTerms([...reasons], [...unreachable])) return;

@@ -66,6 +66,16 @@ test('a server of another installation that is named by mistake costs neither an
   await Promise.all([untilVoting(ours, 1), untilVoting(theirs, 2)]);
 });
 
+test('the only server of another bucket does not stand in while the right ones are away', { skip }, async (t) => {
+  const [{ servers, clients: ours }, { clients: theirs }] = await Promise.all([startThree(t), startThree(t)]);
+  await put(await startClient(t, ours), 'kept');
+  await put(await startClient(t, [theirs[0]]), 'theirs');
+  const node = await startClient(t, [ours[0], ours[1], theirs[0]]);
+  for (const server of servers) await server.kill();
+  const answer = await node.run(() => PaxosKV.put('key', 'other', { ...PATIENT, timeoutMs: 3000 }));
+  assert.equal(answer.ok && answer.value, false);
+});
+
 test('a server of others that has restarted is left alone too, and the log says which', { skip }, async (t) => {
   const [{ clients: ours }, { servers, clients: theirs }] = await Promise.all([startThree(t), startThree(t)]);
   for (const clients of [ours, theirs]) await (await startClient(t, clients)).stop();

@@ -11,6 +11,7 @@ import type { BucketView } from '../../cluster/messages/view.ts';
 import { ZERO } from '../../paxos/ballot.ts';
 import type { Config, Key, RecordId, RegisterRequest } from '../../paxos/messages.ts';
 import { createPut, createRead, type Operation } from '../../paxos/operation.ts';
+import { quorumSize } from '../../paxos/quorum.ts';
 import type { ForeignMembers, LocalProposer, Names } from '../partition.ts';
 import { writePart } from '../listing.ts';
 import type { Selector } from '../selector.ts';
@@ -275,7 +276,9 @@ export class RedisMembers implements ForeignMembers {
     const config = this.#config;
     if (this.#isClosed) return;
     // one that is an epoch behind is told of this one before anything else is asked of it
-    const present = config?.members.filter(({ id }) => this.#holderOf(id)?.standing?.isActive === true) ?? [];
+    const voting = config?.members.filter(({ id }) => this.#holderOf(id)?.standing?.isActive === true) ?? [];
+    // fewer may be all of a smaller bucket of others, named by mistake, while the right servers are silent
+    const present = voting.length >= quorumSize(this.#servers.length) ? voting : [];
     if (config !== null && present.length > 0) {
       if ((this.#served ?? config.cluster) !== config.cluster) this.#tell(`bucket ${this.#bucket} ${ANEW}`);
       this.#served = config.cluster;
