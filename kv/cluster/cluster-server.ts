@@ -33,7 +33,7 @@ import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
 import { lackingWithoutThis } from './evidence.ts';
 import { Subscribers } from './subscribers.ts';
-import { explainOutOfHandles } from './words/explain.ts';
+import { explainOutOfHandles } from './absent.ts';
 import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
 import { knowPeer, lastingNames } from './peers.ts';

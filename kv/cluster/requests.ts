@@ -22,6 +22,7 @@ import {
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
 import { askHeirs, explainUnfinished, isSourceOfJoiner, isSourceOfMerge, newlySeated, noteProgress } from './heirs.ts';
+import { list } from './list-names.ts';
 import { explainMerging, mergingMembers, type Merging } from './merging.ts';
 import { cannotWrite, isGuest } from './messages/hello.ts';
 import { isSeatPassing } from './passing.ts';
@@ -36,6 +37,7 @@ import type {
   RequestAnswer,
   StepContext,
 } from './state.ts';
+import { explainAbsent, explainNoQuorum, explainUnreachable, startText } from './absent.ts';
 
 /** Nobody waits for the answer. */
 const NOBODY = 0;
@@ -284,11 +286,8 @@ export function explainRequest(state: ClusterState, request: Request): string {
   const what = request.kind === 'resize' ? `resizing to ${request.clusterSize}` : describeReplace(request);
   if (own === null) return `${what} waits: this node knows no cluster yet`;
   const reachable = reachableMembers(state, own);
-  if (reachable.length < quorumSize(own.seats)) {
-    const missing = own.members.flatMap(({ name }) => (reachable.includes(name) ? [] : [name])).join(', ');
-    const counts = `${reachable.length} of ${own.seats} are connected, ${quorumSize(own.seats)} are needed`;
-    return `${what} waits for a quorum: ${counts}; start ${missing}, or go on without for good (quorate force-reset)`;
-  }
+  if (reachable.length < quorumSize(own.seats))
+    return `${what} waits: ${[explainNoQuorum(state, own, reachable), ...explainUnreachable(state)].join('; ')}`;
   if (!haveFollowed(state, own, newlySeated(own))) {
     const merging = [...state.running.keys()].flatMap((bucket) => explainMerging(state, own, bucket) ?? []);
     return `${what} waits for a bucket to follow the last step${merging.map((text) => `; ${text}`).join('')}`;
@@ -297,7 +296,9 @@ export function explainRequest(state: ClusterState, request: Request): string {
     const hello = helloOf(state, request.joining);
     if (hello === null && isSeated(own, request))
       return `${what} waits until ${request.joining} votes: it has a seat already, and is not connected`;
-    if (hello === null) return `${what} waits for ${request.joining}: start it with a node of the cluster to join`;
+    const toStart = 'start it with a node of the cluster to join; if it runs, see its log';
+    if (hello === null)
+      return `${what} waits for ${request.joining}: ${explainAbsent(state, request.joining, toStart)}`;
     if (cannotWrite(hello)) return `${what} waits for ${request.joining}, which cannot write to its disk: see its log`;
     if (isSeated(own, request)) return `${what} waits until ${request.joining} votes`;
     return `${what} waits for ${request.joining}, which had a seat before: it can take one again when everything has followed`;
@@ -306,18 +307,24 @@ export function explainRequest(state: ClusterState, request: Request): string {
   if (request.kind === 'resize' && first !== null && first !== request.clusterSize)
     return `${what} waits until resizing to ${first}, which was asked for before, is done or given up`;
   if (request.kind !== 'resize' || own.seats === request.clusterSize) return `${what} waits for other members`;
-  if (own.seats < request.clusterSize) return explainGrowth(own, reachable, what);
+  if (own.seats < request.clusterSize) return explainGrowth(state, own, what);
+  const clients = newcomers(state, own).map(({ name }) => name);
+  const before = clients.length === 0 ? '' : `, but first ${list(clients)}: a client would take its seat`;
   return reachable.length === own.members.length
-    ? `${what} waits for a member to stop: all ${own.members.length} are connected; stop the one that shall go`
+    ? `${what} waits for a member to stop: all ${own.members.length} are connected; stop the one that shall go${before}`
     : `${what} waits for enough members: ${own.members.length} members would have to be a quorum of ${own.seats - 1} seats and connected`;
 }
 
-function explainGrowth(own: Config, reachable: readonly NodeName[], what: string): string {
+function explainGrowth(state: ClusterState, own: Config, what: string): string {
+  const reachable = reachableMembers(state, own);
   const q = quorumSize(own.seats + 1);
   if (own.members.length >= q) {
     if (reachable.length >= q) return `${what} waits for the votes of the members: see whether they can write to disk`;
     const missing = own.members.map((m) => m.name).filter((name) => !reachable.includes(name));
-    return `${what} waits for members: ${reachable.length} are connected, ${own.seats + 1} seats need ${q}; start ${missing.join(', ')}`;
+    const counts = `${reachable.length} are connected, ${own.seats + 1} seats need ${q}`;
+    return [`${what} waits for members: ${counts}${startText(state, missing)}`, ...explainUnreachable(state)].join(
+      '; ',
+    );
   }
   return (
     `${what} waits for a node to take the new seat: ${own.members.length} of ${own.seats} seats are taken, ` +

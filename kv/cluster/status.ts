@@ -5,14 +5,8 @@
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import { connectedHellos, helloOf, isGone, presentMembers, votingMembers } from './evidence.ts';
-import {
-  countCluster,
-  explainBucket,
-  explainCluster,
-  explainUnreachable,
-  explainUnsaved,
-  type ClusterCounts,
-} from './words/explain.ts';
+import { countCluster, explainBucket, explainCluster, explainUnsaved, type ClusterCounts } from './words/explain.ts';
+import { explainUnreachable } from './absent.ts';
 import { explainStorages } from './words/storages.ts';
 import { memberNamed } from './config.ts';
 import { isGuest, sizeDifference } from './messages/hello.ts';

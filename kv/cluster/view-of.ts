@@ -2,7 +2,8 @@
 import type { Incarnation } from '../paxos/messages.ts';
 import { hasMember, hasRecord } from './config.ts';
 import { connectedHellos, hasBucketMerged, isGone, isLeaving, isRemoved, ownBoot } from './evidence.ts';
-import { countCluster, explainBucket, explainCluster, explainUnreachable } from './words/explain.ts';
+import { explainUnreachable } from './absent.ts';
+import { countCluster, explainBucket, explainCluster } from './words/explain.ts';
 import { saidOf } from './messages/hello.ts';
 import { ownSeat } from './plan.ts';
 import { chainOf, newestOf } from './record/record.ts';
