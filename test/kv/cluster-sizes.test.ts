@@ -84,7 +84,7 @@ test('options that could not work are refused before anything starts', async () 
     // taken for the other word it would found a second cluster
     await refused({ bootstrap: 'Join' as never }, /bootstrap must be 'new' or 'join', not Join/);
     await refused({ founders: ['n1@127.0.0.1:7000'] }, /without ports, not \["n1@127.0.0.1:7000"\]/);
-    await refused({ join: ['"n1@127.0.0.1"'] }, /or dns:HOST/);
+    await refused({ join: ['"n1@127.0.0.1"'] }, /one dns:HOST/);
     await refused({ founders: ['n1'] }, /founders must be an array of node names/);
     await refused({ buckets: 'sessions' as never }, /buckets must be an array/);
     await refused({ globalNames: 'no' as never }, /globalNames must be true or false/);

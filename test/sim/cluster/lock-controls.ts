@@ -116,7 +116,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
       'isLate(ticket)',
     ),
     scenario: 'cluster/lock-crowds',
-    seedFrom: 45,
+    seedFrom: 105,
     seedsMax: 60,
   },
 ];
