@@ -295,7 +295,7 @@ export function explainRequest(state: ClusterState, request: Request): string {
   if (request.kind === 'replaceMember') {
     const hello = helloOf(state, request.joining);
     if (hello === null && isSeated(own, request))
-      return `${what} waits until ${request.joining} votes: it has a seat already, and is not connected`;
+      return `${what} waits for ${request.joining}: it has a seat already, and is not connected`;
     const toStart = 'start it with a node of the cluster to join; if it runs, see its log';
     if (hello === null)
       return `${what} waits for ${request.joining}: ${explainAbsent(state, request.joining, toStart)}`;

@@ -49,11 +49,11 @@ const FORMS: Partial<Record<ScriptName, readonly Check[]>> = {
   waste: [PAGE, list(arePairs), WORD],
 };
 
-const REFUSALS: readonly unknown[] = ['stranger', 'behind', 'oldEpoch', 'inactive'];
+const NO_VOTER: readonly unknown[] = ['stranger', 'behind', 'oldEpoch', 'inactive'];
 
 /** @throws `bad_frame` */
 export function checkReply(name: ScriptName, args: readonly string[], reply: Reply): Reply {
-  if (name !== 'status' && REFUSALS.includes(reply[0])) return reply;
+  if (name !== 'status' && NO_VOTER.includes(reply[0])) return reply;
   const form = FORMS[name];
   const isRight =
     form === undefined
