@@ -68,6 +68,19 @@ export function newcomers(state: ClusterState, config: Config): readonly Incarna
 }
 
 /**
+ * Those of them that may get the seat of a member that stops or is gone: none while somebody makes the cluster smaller
+ * by all such seats, and those who stay can agree on that.
+ */
+export function successors(state: ClusterState, own: Config): readonly Incarnation[] {
+  const sizes = [resizingTo(state), ...connectedHellos(state).map(({ resizing }) => resizing)];
+  const size = Math.min(...sizes.map((one) => one ?? Infinity));
+  const stops = (name: NodeName): boolean =>
+    name === state.record.name ? state.isStopping : helloOf(state, name)?.stopping === true;
+  const staying = reachableMembers(state, own).filter((name) => !stops(name));
+  return staying.length >= Math.max(size, quorumSize(own.seats)) && size < own.seats ? [] : newcomers(state, own);
+}
+
+/**
  * Is there somebody for the seat of a node that stops: a node without a seat in the cluster, or one that has just got
  * it there and not yet in the bucket? Then the seat changes hands in one step, while the one that stops still serves.
  */
@@ -76,7 +89,7 @@ export function hasHeir(state: ClusterState, own: Config, newest: Config): boole
     const hello = helloOf(state, name);
     return memberNamed(newest, name) === undefined && hello?.id === id && canTakeOver(hello);
   };
-  return newcomers(state, own).length > 0 || own.members.some(isComing);
+  return successors(state, own).length > 0 || own.members.some(isComing);
 }
 
 /** Not one that stops too, or cannot save the record by which a seat is taken. */

@@ -10,6 +10,7 @@ import {
   newcomers,
   ownBoot,
   presentMembers,
+  successors,
   votingMembers,
 } from './evidence.ts';
 import { mergingMembers, type Merging } from './merging.ts';
@@ -30,7 +31,7 @@ export function heirs(state: ClusterState, own: Config): readonly Incarnation[] 
   const running = (one: Incarnation): string[] => buckets.filter((bucket) => bucketThere(state, bucket, one)?.running);
   const onDisk = (one: Incarnation): string[] =>
     running(one).filter((bucket) => isKept(state, bucket) && bucketThere(state, bucket, one)?.onDisk);
-  return newcomers(state, own).toSorted(
+  return successors(state, own).toSorted(
     (a, b) => running(b).length - running(a).length || onDisk(b).length - onDisk(a).length,
   );
 }
@@ -157,7 +158,7 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   if (own === null || request.kind !== 'leave') return;
   const buckets = request.bucket === null ? [...state.running.keys()] : [request.bucket];
   const merging = buckets.flatMap((bucket) => mergersOf(state, own, bucket));
-  const handsOver = isStop(open) && (isRetired(state.record) || newcomers(state, own).length > 0);
+  const handsOver = isStop(open) && (isRetired(state.record) || successors(state, own).length > 0);
   if (merging.length === 0 && !handsOver) {
     const late = buckets.flatMap((bucket) => yetToStart(state, own, bucket)).map(({ gotOnAt }) => gotOnAt);
     if (late.length === 0) return;

@@ -18,11 +18,11 @@ import {
   reachableMembers,
   resizingTo,
   stateHolders,
+  successors,
   votingMembers,
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
 import { askHeirs, explainUnfinished, isSourceOfJoiner, isSourceOfMerge, newlySeated, noteProgress } from './heirs.ts';
-import { list } from './list-names.ts';
 import { explainMerging, mergingMembers, type Merging } from './merging.ts';
 import { cannotWrite, isGuest } from './messages/hello.ts';
 import { isSeatPassing } from './passing.ts';
@@ -241,7 +241,7 @@ function votesInAll(state: ClusterState, own: Config, name: NodeName): boolean {
 /** This node stops, and its seat in the cluster can still be handed over. */
 function awaitsHeir(state: ClusterState, own: Config | null): boolean {
   if (own === null || !state.isStopping || !hasRecord(own, state.record)) return false;
-  return reachableMembers(state, own).length >= quorumSize(own.seats) && newcomers(state, own).length > 0;
+  return reachableMembers(state, own).length >= quorumSize(own.seats) && successors(state, own).length > 0;
 }
 
 /**
@@ -308,10 +308,8 @@ export function explainRequest(state: ClusterState, request: Request): string {
     return `${what} waits until resizing to ${first}, which was asked for before, is done or given up`;
   if (request.kind !== 'resize' || own.seats === request.clusterSize) return `${what} waits for other members`;
   if (own.seats < request.clusterSize) return explainGrowth(state, own, what);
-  const clients = newcomers(state, own).map(({ name }) => name);
-  const before = clients.length === 0 ? '' : `, but first ${list(clients)}: a client would take its seat`;
   return reachable.length === own.members.length
-    ? `${what} waits for a member to stop: all ${own.members.length} are connected; stop the one that shall go${before}`
+    ? `${what} waits for a member to stop: all ${own.members.length} are connected; stop the one that shall go`
     : `${what} waits for enough members: ${own.members.length} members would have to be a quorum of ${own.seats - 1} seats and connected`;
 }
 

@@ -165,9 +165,9 @@ export const Cluster: {
   clusterSize(): Promise<number>;
   /**
    * Changes the number of seats, one agreed step at a time; every bucket of this node follows each step before the
-   * next. To grow: resize, then start the new node (a cluster of one needs the second node first). To shrink: stop a
-   * node, then resize; a vacant seat goes first, then a member that is not connected. Of two members the one that is
-   * asked stays, and both must run. Resolves when cluster and buckets
+   * next. To grow: resize, then start the new node (a cluster of one needs the second node first). To shrink: resize,
+   * and stop a member while that waits; then no client gets its seat. A vacant seat goes first, then a member that is
+   * not connected. Of two members the one that is asked stays, and both must run. Resolves when cluster and buckets
    * have that size, and every connected member votes. Rejects with `badarg`, `no_cluster`, `resize_conflict` when
    * another resize went the other way, `timeout` (after 60 s, or `timeoutMs`) saying what is awaited, `stopped` when
    * the node or its cluster service ends meanwhile: steps that were taken stay.

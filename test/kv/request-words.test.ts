@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster } from '../../kv/index.ts';
-import { simulate } from '../../kv/testing/index.ts';
 import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
@@ -15,13 +14,4 @@ test('not to start a member that runs with another cookie, nor to reset by force
     const told = await first?.node.run(() => Cluster.resizeCluster(3, { timeoutMs: 300 }).catch(String));
     assert.match(String(told), /n2@\S+ runs with another cookie/);
     assert.doesNotMatch(String(told), /start n2|force-reset/);
-  }));
-
-test('for a shrink, to stop the clients before the member', () =>
-  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
-    const shrink = (timeoutMs: number): Promise<unknown> =>
-      cluster.nodes[0].run(() => Cluster.resizeCluster(2, { timeoutMs }));
-    await assert.rejects(shrink(500), /stop the one that shall go, but first n4@\S+ a client would take its seat/);
-    for (const name of ['n4', 'n3']) await cluster.stop(name);
-    await shrink(10_000);
   }));

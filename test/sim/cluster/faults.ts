@@ -93,7 +93,7 @@ export class Faults {
       case 'shrink': {
         const leaving = sites[fault.b] as Site;
         const restart = (): void => this.#startAgain(leaving, forMs);
-        return void this.#operators.shrink(site, leaving, restart);
+        return void this.#operators.shrink(site, leaving, fault, restart);
       }
     }
   }

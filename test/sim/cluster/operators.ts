@@ -33,13 +33,17 @@ export class Operators {
     if (size !== undefined && size < length) this.#ask(at, `grow to ${size + 1}`, size + 1);
   }
 
-  /** Somebody stops, and gets no seat when it comes back. */
-  async shrink(at: Site, leaving: Site, onDone: () => void): Promise<void> {
+  /** Somebody stops, before the request or with it, and gets no seat when it comes back. */
+  async shrink(at: Site, leaving: Site, { roll }: PlannedFault, onDone: () => void): Promise<void> {
     const status = at.quorate?.status;
     const isMember = status?.members.includes(leaving.name) === true;
     if (status == null || !isMember || status.clusterSize < 3 || !this.#isFree(leaving)) return;
+    const size = status.clusterSize - 1;
+    const ask = (): Promise<void> => new Promise((resolve) => this.#ask(at, `shrink to ${size}`, size, resolve));
+    const asked = roll < 0.5 ? ask() : null;
     await this.#world.stop(leaving);
-    this.#ask(at, `shrink to ${status.clusterSize - 1}`, status.clusterSize - 1, onDone);
+    await (asked ?? ask());
+    onDone();
   }
 
   replace(at: Site, { roll }: PlannedFault): void {
