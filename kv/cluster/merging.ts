@@ -96,5 +96,6 @@ export function explainMerging(state: ClusterState, own: Config, bucket: string)
   const what = `bucket ${bucket}: ${whyNotVoting(state, bucket, merging)}${advice}`;
   const spare = voting.length - quorumSize(newest.seats);
   if (spare < 0) return `${what}; until then nothing is answered`;
+  if (voting.length === 1) return `${what}; until then ${list(voting)} must not be lost`;
   return `${what}; until then ${spare === 0 ? 'none' : `no more than ${spare}`} of ${list(voting)} may be lost`;
 }

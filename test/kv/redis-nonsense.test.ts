@@ -96,6 +96,18 @@ test('nonsense for its clock does not get into the others', { skip }, async (t) 
   assert.ok(Number(await it.client(1).hGet(hash, 'clock')) < 1e6);
 });
 
+for (const [what, spoil] of [
+  ['a word for an answer', () => ['done', '']],
+  ['an unknown answer', () => ['done', ['maybe', '0'.repeat(16)]]],
+  ['more answers than were asked for', (reply) => [...reply, []]],
+] as [string, Spoil][])
+  test(`${what} to a request is no vote, and is logged`, { skip }, async (t) => {
+    const it = await Spoilt.start(t);
+    it.spoils = { steps: spoil };
+    assert.equal(await Register.set('d', 1, PATIENT), 1);
+    await it.untilSaid(/server 1: the answer .*of a Redis server .*has the wrong form$/);
+  });
+
 test('a list is made of what the others say', { skip }, async (t) => {
   const it = await Spoilt.start(t);
   const forms = [['page'], ['page', []], ['page', 'garbage'], ['page', KEYS], ['page', 'x', '0']];

@@ -3,11 +3,10 @@
  * scripts.ts; a server that does not know it gets its text.
  */
 import type { Env } from '../../../runtime/env.ts';
-import { malformed } from '../fields.ts';
 import { checkReply, type Reply } from './replies.ts';
 import { hasText, RedisSettingsError, SETTINGS } from './settings.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
-import { readConfigText, readEntryText } from './texts.ts';
+import { malformed, readConfigText, readEntryText } from './texts.ts';
 
 /** As `redis` (node-redis) has it: one command as a list of strings. */
 export interface SendingClient {
@@ -68,14 +67,14 @@ export class RedisServer {
 
   /** Rejects when the server, or the client, says that it is not possible, and after a while without an answer. */
   ask(name: ScriptName, ...args: readonly string[]): Promise<Reply> {
-    return this.#inTime(this.run(name, args));
+    return this.#inTime(this.run(name, args, (reply) => reply));
   }
 
-  /** As `ask`, and waits for as long as the client does. */
-  async run(name: ScriptName, args: readonly string[]): Promise<Reply> {
+  /** As `ask`, and waits for as long as the client does. What `read` throws is the server's fault. */
+  async run<T>(name: ScriptName, args: readonly string[], read: (reply: Reply) => T): Promise<T> {
     const reply = await this.#evaluate(name, args);
     try {
-      return checkReply(name, args, reply);
+      return read(checkReply(name, args, reply));
     } catch (error) {
       this.#nonsense = { why: (error as Error).message, atMs: this.#env.now() };
       throw error;
@@ -164,7 +163,7 @@ export class RedisServer {
     // one that is full, read-only or cannot save answers all that only reads
     if (this.trouble !== null) await this.command('SET', besideOf(this.#bucket, 'probe'), '', 'PX', String(SILENCE_MS));
     const digits = Buffer.from(this.#env.randomBytes(8)).toString('hex');
-    const standing = readStanding(await this.ask('status', digits));
+    const standing = await this.#inTime(this.run('status', [digits], readStanding));
     if (standing.run !== this.#checkedRun) {
       if (this.#checkedRun !== '') await this.#checkSettings();
       this.#checkedRun = standing.run;

@@ -1,10 +1,10 @@
 /**
  * What the scripts may answer. Whatever is taken from a server is written to the others, or told to a caller as what a
- * quorum holds: so all is checked here, where it arrives. The single answers of `steps` are by whoever reads them.
+ * quorum holds: so all is checked here, where it arrives. The single answers of `steps` are by whoever reads them;
+ * those of the scripts that write are only compared with a word.
  */
-import { malformed } from '../fields.ts';
 import type { ScriptName } from './scripts.ts';
-import { readBallotText, readConfigText, readEntryText, readHeadText, readRoundText } from './texts.ts';
+import { malformed, readBallotText, readConfigText, readEntryText, readHeadText, readRoundText } from './texts.ts';
 
 export type Reply = readonly (string | readonly string[])[];
 

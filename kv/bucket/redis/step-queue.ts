@@ -5,8 +5,9 @@
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import type { Ballot, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import type { RedisServer } from './client.ts';
+import type { Reply } from './replies.ts';
 import { readReply, stepOf } from './steps.ts';
-import { epochText } from './texts.ts';
+import { epochText, malformed } from './texts.ts';
 
 /** A server does nothing else meanwhile. */
 const STEPS_MAX = 200;
@@ -79,25 +80,15 @@ export class StepQueue {
   async #ask(seat: Seat, asked: readonly Asked[]): Promise<void> {
     const { id, place: from, epoch } = seat;
     try {
-      const [kind, ...answers] = await this.#server.run('steps', [
-        id,
-        epochText(epoch),
-        ...asked.flatMap(({ args }) => args),
-      ]);
-      if (kind !== 'done') {
+      const args = [id, epochText(epoch), ...asked.flatMap((one) => one.args)];
+      const answers = await this.#server.run('steps', args, (reply) => readAnswers(reply, seat, asked));
+      if (answers === null) {
         this.#listener.doubt();
         for (const { message } of asked)
           this.#listener.hear({ kind: 'inactive', from, epoch, ballot: message.ballot, clock: 0 });
         return;
       }
-      for (const [i, answer] of answers.entries()) {
-        const reply = readReply(answer as readonly string[], {
-          from,
-          epoch,
-          ballot: (asked[i] as Asked).message.ballot,
-        });
-        if (reply !== null) this.#listener.hear(reply);
-      }
+      for (const answer of answers) if (answer !== null) this.#listener.hear(answer);
       // its answer was full; values that nobody waits for any more would only hold up the others
       const rest = asked
         .slice(answers.length)
@@ -109,4 +100,15 @@ export class StepQueue {
       this.#listener.lose((error as Error).message);
     }
   }
+}
+
+/** To the first of those asked, in their order. Null: it is not the member that was meant, or does not vote. */
+function readAnswers(reply: Reply, seat: Seat, asked: readonly Asked[]): readonly (RegisterReply | null)[] | null {
+  const [kind, ...answers] = reply;
+  if (kind !== 'done') return null;
+  return answers.map((answer, i) => {
+    const ballot = asked[i]?.message.ballot;
+    if (ballot === undefined || typeof answer === 'string') throw malformed("the answer of a Redis server to 'steps'");
+    return readReply(answer, { from: seat.place, epoch: seat.epoch, ballot });
+  });
 }

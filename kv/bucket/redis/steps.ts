@@ -1,7 +1,6 @@
 /** Requests of the register protocol as arguments of the script `steps`, and what it answers as replies. */
 import type { Answering, Observation, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
-import { malformed } from '../fields.ts';
-import { ballotText, cellText, readBallotText, readHoldingText, readRoundText } from './texts.ts';
+import { ballotText, cellText, malformed, readBallotText, readHoldingText, readRoundText } from './texts.ts';
 
 /** Always five. */
 export function stepOf(message: RegisterRequest): readonly string[] {

@@ -8,11 +8,12 @@
  * Characters above U+007F travel as UTF-8, which every client of Redis does by itself, both ways.
  */
 import { createHash } from 'node:crypto';
+import { QuorateError } from '../../../runtime/errors.ts';
 import { ZERO } from '../../paxos/ballot.ts';
 import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Ballot, Cell, Config, Entry, Holding, Observation } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
-import { fieldsOf, malformed, readAll, readCell, readCellHead, ROUND_MAX, writeCell } from '../fields.ts';
+import { fieldsOf, readAll, readCell, readCellHead, ROUND_MAX, writeCell } from '../fields.ts';
 
 const EPOCH_DIGITS = 8;
 const FOUNDING_DIGITS = 16;
@@ -20,6 +21,10 @@ const DIGITS = 16;
 const BALLOT = EPOCH_DIGITS + 2 * DIGITS;
 const FLAGS = 3 * BALLOT + EPOCH_DIGITS;
 const CELL = FLAGS + 3 + DIGITS;
+
+export function malformed(what: string): QuorateError {
+  return new QuorateError('bad_frame', `${what} has the wrong form`);
+}
 
 export function epochText(epoch: number): string {
   return String(epoch).padStart(EPOCH_DIGITS, '0');
