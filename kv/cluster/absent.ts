@@ -65,11 +65,9 @@ const OBSTACLES: readonly (readonly [reasons: readonly string[], words: string])
 /** Nodes that answer and cannot be connected, each with what would help. */
 export function explainUnreachable(state: ClusterState): readonly string[] {
   const away = [...state.peers.values()].filter(
-    ({ name, hello }) => hello === null || state.unreachable.get(name) === 'name_twice',
+    ({ name, hello, seesTwin }) => hello === null || seesTwin || state.unreachable.get(name) === 'name_twice',
   );
-  return away
-    .map(({ name }) => unreachableText(state, name) ?? closedText(state, name))
-    .filter((text) => text !== null);
+  return [...new Set(away.flatMap(({ name }) => unreachableText(state, name) ?? closedText(state, name) ?? []))];
 }
 
 /** Why a node without a quorum may find none of the others, or they not it, although they run. */
@@ -95,6 +93,8 @@ function unreachableText(state: ClusterState, name: NodeName): string | null {
   if (reason === 'reserved_name') return `what runs as ${name} is no node of quorate: end it, or give it another name`;
   if (reason === 'name_twice')
     return `two nodes run as ${name} and oust each other: stop one, the log says where they are`;
+  if (reason === '' && state.peers.get(name)?.seesTwin === true)
+    return `another node runs as ${state.record.name} too, and the two oust each other: stop one, the log of a third node says where they are`;
   if (reason === 'bad_name') return `what answers for ${name} has another name: write hosts the same way on all nodes`;
   if (reason === 'refused_by_peer')
     return `what answers for ${name} does not let this node in: it may be this node itself, or have its name; see the log`;

@@ -80,8 +80,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   /** Who waits for the answer to a request. */
   readonly #asking: Map<number, { readonly from: From; readonly token: string | null }> = new Map();
   #requests = 0;
-  /** The names of the cluster that were told to the runtime. */
-  #reserved = '';
+  /** The names of the cluster that were told to the runtime; null: they are to be told again. */
+  #reserved: string | null = null;
   /** Buckets that wait for the number of their boot, which cannot be saved. */
   readonly #unnumbered: Map<string, { readonly request: BucketUp; readonly from: From }> = new Map();
   readonly #statusLog: StatusLog = new StatusLog();
@@ -183,7 +183,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     else if (isAnyNodeDown(message)) {
       const { name } = message[1];
       this.#args.heard.delete(name);
-      this.#reserved = ''; // it may be back before the next look, as its twin
+      this.#reserved = null; // it may be back before the next look, as its twin
       await this.#step({ kind: 'down', name });
     } else if (isAnyDown(message)) await this.#onDown(message.ref.key);
     return Next.noreply(null);
@@ -208,7 +208,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const hasTwins = [...unreachable.values()].includes('name_twice');
     const isUnsettled = hasTwins || names.some((name) => peers.get(name)?.hello === null);
     if (names.join() === this.#reserved && !isUnsettled) return;
-    this.#reserved = isUnsettled ? '' : names.join();
+    this.#reserved = isUnsettled ? null : names.join();
     const { outside } = innerOf(this.self).scheduler;
     const reasons = new Map(await outside.reserveNames(names.map(nameAtom)));
     if (equalTerms([...reasons], [...unreachable])) return;

@@ -171,6 +171,7 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
   if (hello.stopping && peer.hello?.stopping !== true) tryDisk(state, from);
   peer.hello = hello;
   peer.owesAnswer = false;
+  peer.seesTwin = hello.yourTwin === true;
   peer.refusal = helloRefusal(state.record, state.settings, hello);
   if (peer.refusal !== null && peer.refusal !== before)
     effects.push({ kind: 'log', level: 'error', text: peer.refusal });

@@ -20,6 +20,7 @@ export function knowPeer(state: ClusterState, name: NodeName): Peer {
     name,
     hello: null,
     hasLeft: false,
+    seesTwin: false,
     owesAnswer: false,
     gotOnAt: 0,
     hasRun: new Set(),

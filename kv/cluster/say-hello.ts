@@ -14,13 +14,18 @@ export function tellChanges(state: ClusterState, effects: ClusterEffect[]): void
 }
 
 export function sayHello(state: ClusterState, peer: Peer, ask: boolean, effects: ClusterEffect[]): void {
-  const [hello, yourSeat] = [helloFor(ownHello(state), peer.hello), seatFor(state, peer)];
+  let hello = helloFor(ownHello(state), peer.hello);
+  const yourSeat = seatFor(state, peer);
+  if (yourSeat !== undefined) hello = { ...hello, yourSeat };
+  if (hasTwin(state, peer)) hello = { ...hello, yourTwin: true };
   peer.told = summaryFor(state, peer);
-  const message = { kind: 'hello', hello: yourSeat === undefined ? hello : { ...hello, yourSeat }, ask } as const;
-  effects.push({ kind: 'send', to: peer.name, message });
+  effects.push({ kind: 'send', to: peer.name, message: { kind: 'hello', hello, ask } });
 }
 
-const summaryFor = (state: ClusterState, peer: Peer): string => summaryOf(state) + (seatFor(state, peer) ?? '');
+const hasTwin = ({ unreachable }: ClusterState, { name }: Peer): boolean => unreachable.get(name) === 'name_twice';
+
+const summaryFor = (state: ClusterState, peer: Peer): string =>
+  summaryOf(state) + (seatFor(state, peer) ?? '') + (hasTwin(state, peer) ? ' twin' : '');
 
 const summaryOf: (state: ClusterState) => string = remembered((state) => {
   const { record } = state;

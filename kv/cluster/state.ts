@@ -16,6 +16,8 @@ export interface Peer {
   hello: Hello | null;
   /** The last thing that it said was that it stops. */
   hasLeft: boolean;
+  /** Its last Hello, also on a connection that is gone, said that two nodes have the name of this one. */
+  seesTwin: boolean;
   /** It may get the seat of this node, which stops, and has said nothing since. */
   owesAnswer: boolean;
   /** When it was last heard to have started a bucket, or to have got on with taking one over. */

@@ -10,6 +10,7 @@ import { localBucket } from '../../kv/bucket/local.ts';
 import type { Partition } from '../../kv/bucket/partition.ts';
 import { Register } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
+import { GenServer } from '../../supervisors/index.ts';
 import { mountDisk, skipWithoutMounts } from '../kit/machine.ts';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
@@ -37,6 +38,23 @@ test('large values are fetched few at a time, small ones many', async () => {
   const [large, small] = [await mostAtOnce(30, 400_000), await mostAtOnce(1500, 10)];
   assert.ok(large > 0 && large <= 2 && small > 20, `${large} large ones, ${small} small ones`);
 });
+
+test('a member whose list cannot be read is asked again', (t) =>
+  simulate({ storage: 'disk', locks: false, seed: 1 }, async (cluster) => {
+    const [n1, , n3] = cluster.nodes;
+    cluster.crash(n3);
+    await n1.run(() => Register.set('key', 1));
+    let spoilt = 0;
+    const call = GenServer.call.bind(GenServer) as (...args: unknown[]) => Promise<unknown>;
+    t.mock.method(GenServer, 'call', async (to: unknown, request: { kind?: string }, ...rest: unknown[]) => {
+      const answer = await call(to, request, ...rest);
+      return request.kind === 'keys' && answer instanceof Uint8Array && ++spoilt <= 2 ? answer.subarray(0, -1) : answer;
+    });
+    await cluster.restart(n3);
+    await cluster.until(() => localBucket(n3.quorate.node.scheduler, 'PaxosKV')?.table.core?.keys.size === 1);
+    assert.ok(spoilt > 2);
+    assert.doesNotMatch(cluster.story.join(), /bad_frame|form of the protocol/);
+  }));
 
 interface WithFull {
   readonly cluster: ClusterProgram;

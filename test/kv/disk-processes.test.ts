@@ -4,6 +4,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writ
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
+import { frameOf } from '../../kv/bucket/disk/batches.ts';
 import { mountDisk, mountDrive, mountThinDrive, skipWithoutDrives, skipWithoutMounts } from '../kit/machine.ts';
 import { isThorough, unlessThorough } from '../kit/thorough.ts';
 import { until } from '../kit/wait.ts';
@@ -316,6 +317,31 @@ test(
     assert.deepEqual(await node.ask('missing', 'k', 2000), { missing: 0, example: null });
     await node.stop();
     assert.deepEqual(readdirSync(join(buckets, '$log')), []);
+  },
+);
+
+test(
+  'a value that looks like batches and is torn by a full disk is no damage',
+  { skip: skipWithoutMounts() },
+  async (t) => {
+    const disk = mountDisk('3m');
+    const options = { clusterSize: 1, founders: ['n1@127.0.0.1'], storage: 'disk' };
+    const cluster = await ClusterProgram.create(options, {}, disk.folder);
+    t.after(() => cluster.end().finally(() => disk.remove()));
+    let node = await cluster.start(1);
+    await node.ask('wholeReady', PATIENCE_MS);
+    await node.ask('put', 'precious', 42);
+    const batches = [1, 2, 3].flatMap((n) =>
+      ['log', 'shared'].map((kind) => frameOf(`${kind}-${n}`, 2 ** 31, Buffer.alloc(0))),
+    );
+    const value = Buffer.concat(batches, 900_000).toString('base64');
+    for (let i = 0; (await node.ask('putBytes', i, value)) === true;) i++;
+    await until(() => node.stderr.includes('ENOSPC'), 'the disk to be full', PATIENCE_MS);
+    await node.kill();
+    disk.remount('size=100m');
+    node = await cluster.start(1);
+    await node.ask('wholeReady', PATIENCE_MS);
+    assert.deepEqual(await node.ask('get', 'precious'), { ok: true, value: 42 });
   },
 );
 

@@ -125,6 +125,7 @@ test('what was missed is fetched no quicker than the own disk takes it', async (
   const upkeep = new Upkeep(
     { ...shared, table: { ...shared.table, disk: disk as never } },
     shared.table.core ?? assert.fail(),
+    () => undefined,
   );
   t.after(() => upkeep.close());
   for (let i = 0; i < 1000; i++) upkeep.fetchLater(accepted('key', encodeKey(i)), ZERO);

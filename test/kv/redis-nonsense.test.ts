@@ -2,7 +2,17 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { SCRIPTS, type ScriptName } from '../../kv/bucket/redis/scripts.ts';
-import { PaxosKV, redis, Register, startQuorate, type Quorate, type RedisClient } from '../../kv/index.ts';
+import { readEntryText } from '../../kv/bucket/redis/texts.ts';
+import {
+  Bucket,
+  PaxosKV,
+  redis,
+  Register,
+  startQuorate,
+  type BucketOptions,
+  type Quorate,
+  type RedisClient,
+} from '../../kv/index.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { freePort } from '../kit/ports.ts';
 import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../kit/redis-servers.ts';
@@ -26,7 +36,7 @@ class Spoilt {
   clients: readonly Client[] = [];
   quorate!: Quorate;
 
-  static async start(t: TestContext, size = 3): Promise<Spoilt> {
+  static async start(t: TestContext, size = 3, options: Pick<BucketOptions, 'sweepTimes'> = {}): Promise<Spoilt> {
     const it = new Spoilt();
     it.servers = [...(await startServers(t)), ...(size > 3 ? await startServers(t) : [])].slice(0, size);
     it.clients = await Promise.all(it.servers.map((server) => server.connect()));
@@ -39,10 +49,10 @@ class Spoilt {
       bootstrap: 'new',
       threads: 0,
       epmd: { port: await freePort() },
-      buckets: [{ bucket, storage }],
       logger: (_level, line) => void it.log.push(line),
     });
     t.after(() => it.quorate.stop());
+    await it.quorate.node.run(async (self) => self.unlink(await Bucket.startLink({ bucket, storage, ...options })));
     await it.untilAllVote();
     for (const key of KEYS) await PaxosKV.put(key, 1, PATIENT);
     return it;
@@ -99,6 +109,8 @@ test('nonsense for its clock does not get into the others', { skip }, async (t) 
 for (const [what, spoil] of [
   ['a word for an answer', () => ['done', '']],
   ['an unknown answer', () => ['done', ['maybe', '0'.repeat(16)]]],
+  ['an empty answer', () => ['done', []]],
+  ['nil', () => ['done', ['taken', null]]],
   ['more answers than were asked for', (reply) => [...reply, []]],
 ] as [string, Spoil][])
   test(`${what} to a request is no vote, and is logged`, { skip }, async (t) => {
@@ -108,9 +120,31 @@ for (const [what, spoil] of [
     await it.untilSaid(/server 1: the answer .*of a Redis server .*has the wrong form$/);
   });
 
+test('an entry that was cut is no vote for nothing', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  const field = `k${canonicalKey('a')}`;
+  await until(async () => (await Promise.all(it.clients.map((one) => one.hGet(hash, field)))).every(Boolean));
+  const entry = String(await it.client(0).hGet(hash, field));
+  for (let length = 0; length < entry.length; length++)
+    assert.throws(() => readEntryText(entry.slice(0, length)), { code: 'bad_frame' }, `cut to ${length}`);
+  // as if the third had missed it; the second is the only other one that knows
+  await Promise.all([it.client(0).hSet(hash, field, entry.slice(0, 147)), it.client(2).hDel(hash, field)]);
+  await it.servers[1]?.kill();
+  assert.equal((await PaxosKV.put('a', 2, { bucket, timeoutMs: 1000 })).ok, false);
+  await it.untilSaid(/server 1: an entry in a Redis server has the wrong form/);
+});
+
 test('a list is made of what the others say', { skip }, async (t) => {
   const it = await Spoilt.start(t);
-  const forms = [['page'], ['page', []], ['page', 'garbage'], ['page', KEYS], ['page', 'x', '0']];
+  const forms = [
+    ['page'],
+    ['page', []],
+    ['page', 'garbage'],
+    ['page', KEYS],
+    ['page', 'x', '0'],
+    ['page', [], null],
+    ['page', [], 'junk'],
+  ];
   for (it.spoilt = 0; it.spoilt < 3; it.spoilt++)
     for (const form of forms) {
       it.spoils = { names: () => form, heads: () => form };
@@ -122,6 +156,14 @@ test('a list is made of what the others say', { skip }, async (t) => {
 
 for (const [what, spoil] of [
   ['clock', (reply) => reply.with(1, 'junk')],
+  [
+    'ends of entries',
+    (reply) =>
+      reply.with(
+        4,
+        (reply[4] as string[]).map((one) => one.slice(0, 147)),
+      ),
+  ],
   ['entries', (reply) => reply.with(4, ['kjunk', 'junk'])],
 ] as [string, Spoil][])
   test(`one that was emptied merges from the others beside nonsense for the ${what}`, { skip }, async (t) => {
@@ -134,6 +176,18 @@ for (const [what, spoil] of [
     for (const key of KEYS) assert.ok(fields.includes(`k${canonicalKey(key)}`), key);
     await it.untilSaid(/server 1: /);
   });
+
+test('what a server has is swept up although the sweep of those before it fails', { skip }, async (t) => {
+  const it = await Spoilt.start(t, 3, { sweepTimes: { collectAfterMs: 10, settleAfterMs: 10 } });
+  const hasIt = (): Promise<boolean[]> =>
+    Promise.all(it.clients.map(async (client) => (await client.hKeys(hash)).includes(`k${canonicalKey('over')}`)));
+  // any of them may be the first
+  for (it.spoilt = 0; it.spoilt < 3; it.spoilt++) {
+    it.spoils = { waste: () => ['page'] };
+    await PaxosKV.put('over', 1, { ...PATIENT, until: PaxosKV.now() + 200 });
+    await until(async () => !(await hasIt()).includes(true), 'the key to be forgotten', 20_000);
+  }
+});
 
 test('the log says that the bucket begins anew when all are emptied', { skip }, async (t) => {
   const it = await Spoilt.start(t);

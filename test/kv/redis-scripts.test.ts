@@ -93,7 +93,7 @@ async function stepBeside(t: TestContext, name?: string): Promise<void> {
       const expected = effects.flatMap((one): RegisterReply[] => (one.kind === 'reply' ? [one.message] : []));
       const [done, answer] = await server.ask('steps', id, epochText(epoch), ...stepOf(request));
       assert.equal(done, 'done');
-      const reply = readReply(answer as readonly string[], { from: 0, epoch, ballot: request.ballot });
+      const reply = readReply(answer as readonly string[], request.kind, { from: 0, epoch, ballot: request.ballot });
       const found = reply === null ? [] : [reply];
       assert.deepEqual(found, expected, `seed ${seed}, step ${step}: ${JSON.stringify(request)}`);
       for (const { kind } of expected) kinds.add(kind);

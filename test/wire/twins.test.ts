@@ -23,7 +23,7 @@ test('two nodes of one name are named in the log; a new life that takes over is 
   assert.match(log.join(), /name_twice: two nodes run as web@127.0.0.1, at 127/);
 });
 
-test('the status of a member names them, also while one of them is connected', async (t) => {
+test('the status of a member names them, and so does their own, until one is stopped', async (t) => {
   const [hub, web] = ['n1@127.0.0.1', 'n2@127.0.0.1'];
   const resolve = (to: string): Address | null =>
     to === hub ? { host: '127.0.0.1', port: member.node.port ?? 0 } : null;
@@ -38,4 +38,7 @@ test('the status of a member names them, also while one of them is connected', a
   assert.ok(await twin.connect(hub));
   const isNamed = (): boolean => /two nodes run as n2@127.0.0.1/.test(String(member.status?.waits));
   await until(() => member.status?.clients.length === 1 && isNamed(), 'the twins to be named', 30_000);
+  await until(() => /another node runs as n2@127.0.0.1 too/.test(String(client.status?.waits)), 'it to know');
+  await twin.stop();
+  await until(() => !/oust/.test(String([member.status?.waits, client.status?.waits])), 'the lines to go', 60_000);
 });

@@ -76,7 +76,7 @@ export class Upkeep implements LocalUpkeep {
   #isClosed = false;
 
   /** `onGaveUp`: an erase of the key has found too few observations. */
-  constructor(shared: Shared, acceptor: Acceptor, onGaveUp: (key: Key) => void = () => undefined) {
+  constructor(shared: Shared, acceptor: Acceptor, onGaveUp: (key: Key) => void) {
     this.#onGaveUp = onGaveUp;
     this.#shared = shared;
     this.#acceptor = acceptor;

@@ -3,7 +3,7 @@
  * scripts.ts; a server that does not know it gets its text.
  */
 import type { Env } from '../../../runtime/env.ts';
-import { checkReply, type Reply } from './replies.ts';
+import { readReplyOf, type Reply } from './replies.ts';
 import { hasText, RedisSettingsError, SETTINGS } from './settings.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
 import { malformed, readConfigText, readEntryText } from './texts.ts';
@@ -74,7 +74,7 @@ export class RedisServer {
   async run<T>(name: ScriptName, args: readonly string[], read: (reply: Reply) => T): Promise<T> {
     const reply = await this.#evaluate(name, args);
     try {
-      return read(checkReply(name, args, reply));
+      return read(readReplyOf(name, args, reply));
     } catch (error) {
       this.#nonsense = { why: (error as Error).message, atMs: this.#env.now() };
       throw error;
@@ -86,16 +86,16 @@ export class RedisServer {
     return this.#env.now() - this.#nonsense.atMs < NONSENSE_MS ? this.#nonsense.why : null;
   }
 
-  async #evaluate(name: ScriptName, args: readonly string[]): Promise<Reply> {
+  async #evaluate(name: ScriptName, args: readonly string[]): Promise<unknown> {
     const { sha, text } = SCRIPTS[name];
     const rest = ['1', hashOf(this.#bucket), ...args];
     try {
       const reply = await this.#send('EVALSHA', sha, ...rest);
       this.#answers += 1;
-      return toReply(reply);
+      return reply;
     } catch (error) {
       if (!hasText(error, 'NOSCRIPT')) throw error;
-      return toReply(await this.#send('EVAL', text, ...rest));
+      return this.#send('EVAL', text, ...rest);
     }
   }
 
@@ -199,15 +199,4 @@ export function hashOf(bucket: string): string {
 /** Of a short-lived key beside it. No bucket has a name that begins with `$`. */
 export function besideOf(bucket: string, use: 'probe' | 'merger' | 'sweeper'): string {
   return hashOf(`$${use}:${bucket}`);
-}
-
-function toReply(reply: unknown): Reply {
-  return (Array.isArray(reply) ? reply : [reply]).map((part) =>
-    Array.isArray(part) ? part.map(toText) : toText(part),
-  );
-}
-
-/** Some clients are set to give bytes. */
-function toText(part: unknown): string {
-  return part instanceof Uint8Array ? Buffer.from(part).toString() : String(part);
 }

@@ -23,17 +23,20 @@ const list =
     typeof part !== 'string' && check(part, args);
 
 const isField = (one: string): boolean => one.startsWith('k');
-const isEntry = (one: string, read: (one: string) => unknown = readEntryText): boolean =>
-  one === '' || (/^\d{128}[01]{2}[01-]\d{16}/.test(one) && read(one) !== null);
+const isEntry = (one: string): boolean => one === '' || readEntryText(one) !== null;
 const arePairs = (all: readonly string[]): boolean =>
   all.length % 2 === 0 && all.every((one, i) => (i % 2 === 0 ? isField(one) : isEntry(one)));
 /** The first of them, one at least. */
 const areAsked = (all: readonly string[], [, , ...fields]: readonly string[]): boolean =>
   all.length >= Math.min(2, fields.length) && all.every((one, i) => i % 2 === 1 || one === fields[i / 2]);
 const areHeads = (all: readonly string[], [, , fields = '']: readonly string[]): boolean =>
-  all.length === (JSON.parse(fields) as unknown[]).length && all.every((one) => isEntry(one, readHeadText));
+  all.length === (JSON.parse(fields) as unknown[]).length && all.every((one) => readHeadText(one) !== null);
 
 const [PAGE, WORD, ID, FLAG] = [like(/^page$/), like(/^\S+$/), like(/^\S*$/), like(/^[01]$/)];
+
+/** A walk would begin again at any other, for ever. */
+const CURSOR: Check = (part, [id = '']) =>
+  part === '0' || (typeof part === 'string' && part.startsWith(id) && /^\w+:\d+$/.test(part.slice(id.length)));
 
 const FORMS: Partial<Record<ScriptName, readonly Check[]>> = {
   status: [WORD, ID, FLAG, like(/^(\d{8})?$/), FLAG, orEmpty(readConfigText), ID, text(isEntry)],
@@ -44,21 +47,29 @@ const FORMS: Partial<Record<ScriptName, readonly Check[]>> = {
     like(/^\d{8}$/),
     list((all, args) => arePairs(all) && areAsked(all, args)),
   ],
-  names: [PAGE, list((all) => all.every(isField)), WORD],
+  names: [PAGE, list((all) => all.every(isField)), CURSOR],
   heads: [PAGE, list(areHeads)],
-  waste: [PAGE, list(arePairs), WORD],
+  waste: [PAGE, list(arePairs), CURSOR],
 };
 
 const NO_VOTER: readonly unknown[] = ['stranger', 'behind', 'oldEpoch', 'inactive'];
 
 /** @throws `bad_frame` */
-export function checkReply(name: ScriptName, args: readonly string[], reply: Reply): Reply {
+export function readReplyOf(name: ScriptName, args: readonly string[], answer: unknown): Reply {
+  const wrong = (): Error => malformed(`the answer of a Redis server to '${name}'`);
+  const toText = (part: unknown): string => {
+    if (typeof part === 'string') return part;
+    if (part instanceof Uint8Array) return Buffer.from(part).toString(); // some clients are set to give bytes
+    throw wrong();
+  };
+  const parts: unknown[] = Array.isArray(answer) ? answer : [answer];
+  const reply = parts.map((part) => (Array.isArray(part) ? part.map(toText) : toText(part)));
   if (name !== 'status' && NO_VOTER.includes(reply[0])) return reply;
   const form = FORMS[name];
   const isRight =
     form === undefined
       ? name !== 'steps' || (reply[0] === 'done' && reply.length > 1)
       : form.length === reply.length && form.every((check, i) => check(reply[i] as Reply[number], args));
-  if (!isRight) throw malformed(`the answer of a Redis server to '${name}'`);
+  if (!isRight) throw wrong();
   return reply;
 }

@@ -107,8 +107,8 @@ function readAnswers(reply: Reply, seat: Seat, asked: readonly Asked[]): readonl
   const [kind, ...answers] = reply;
   if (kind !== 'done') return null;
   return answers.map((answer, i) => {
-    const ballot = asked[i]?.message.ballot;
-    if (ballot === undefined || typeof answer === 'string') throw malformed("the answer of a Redis server to 'steps'");
-    return readReply(answer, { from: seat.place, epoch: seat.epoch, ballot });
+    const message = asked[i]?.message;
+    if (message === undefined || typeof answer === 'string') throw malformed("the answer of a Redis server to 'steps'");
+    return readReply(answer, message.kind, { from: seat.place, epoch: seat.epoch, ballot: message.ballot });
   });
 }

@@ -23,9 +23,24 @@ function partsOf(message: RegisterRequest): readonly [string, string] {
   }
 }
 
+/** What may be answered to each: the first part, and how many there are. */
+const ANSWERS: Readonly<Record<RegisterRequest['kind'], readonly string[]>> = {
+  prepare: ['taken 2', 'promise 4', 'nack 4'],
+  accept: ['accepted 2', 'nack 4'],
+  read: ['state 4'],
+  chosen: [' 0'],
+  forget: [' 0'],
+};
+
 /** Null: none is due. */
-export function readReply(answer: readonly string[], asked: Omit<Answering, 'clock'>): RegisterReply | null {
+export function readReply(
+  answer: readonly string[],
+  to: RegisterRequest['kind'],
+  asked: Omit<Answering, 'clock'>,
+): RegisterReply | null {
   const [kind, clock = '', first = '', second = ''] = answer;
+  if (!ANSWERS[to].includes(`${kind ?? ''} ${answer.length}`))
+    throw malformed(`the answer of a Redis server to '${to}'`);
   if (kind === undefined) return null;
   const answering: Answering = { ...asked, clock: readRoundText(clock) };
   switch (kind) {
@@ -40,9 +55,7 @@ export function readReply(answer: readonly string[], asked: Omit<Answering, 'clo
     }
     case 'state':
       return { kind, ...answering, ...readHoldingText(first, second) };
-    case 'nack':
-      return { kind, ...answering, promised: readBallotText(first), floor: readBallotText(second) };
     default:
-      throw malformed(`the answer ${kind} of a Redis server`);
+      return { kind: 'nack', ...answering, promised: readBallotText(first), floor: readBallotText(second) };
   }
 }

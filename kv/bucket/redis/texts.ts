@@ -71,30 +71,34 @@ export function entryText(entry: Entry): string {
 
 const NOTHING_SEEN: readonly Observation[] = [];
 
-export function readEntryText(text: string): Entry {
-  const [promised, acceptedAt, floorBefore] = [0, 1, 2].map((i) => readBallotText(text, i * BALLOT)) as [
-    Ballot,
-    Ballot,
-    Ballot,
-  ];
-  const bytes = Buffer.from(text.slice(CELL), 'latin1');
+const ONLY_PROMISED = /^\d{40}0{40}\d{48}00-0{16}$/;
+const ACCEPTED = /^\d{40}(?!0{8})\d{88}[01]{3}\d{16}./s;
+
+/** Whose parts do not agree is refused: one that was cut must not pass for one in which nothing was accepted. */
+function readEntry(text: string, readBytes: (bytes: Uint8Array) => Cell): Entry {
+  const cell = ACCEPTED.test(text) ? readBytes(Buffer.from(text.slice(CELL), 'latin1')) : null;
+  const isRight = cell === null ? ONLY_PROMISED.test(text) : cell.live === (text.charAt(FLAGS + 2) === '1');
+  if (!isRight) throw malformed('an entry in a Redis server');
   return {
-    promised,
-    acceptedAt,
+    promised: readBallotText(text),
+    acceptedAt: readBallotText(text, BALLOT),
     fast: text.charAt(FLAGS) === '1',
-    cell: bytes.length === 0 ? null : readAll(bytes, readCell),
+    cell,
     chosen: text.charAt(FLAGS + 1) === '1',
     acceptedEpoch: Number(text.slice(3 * BALLOT, FLAGS)),
-    floorBefore,
+    floorBefore: readBallotText(text, 2 * BALLOT),
     seen: NOTHING_SEEN,
   };
 }
 
+export function readEntryText(text: string): Entry {
+  return readEntry(text, (bytes) => readAll(bytes, readCell));
+}
+
 /** Of an entry whose end may be missing: what a listing tells. */
 export function readHeadText(text: string): Holding {
-  if (text.length <= CELL) return NOTHING_HELD;
-  const cell = readCellHead(Buffer.from(text.slice(CELL), 'latin1'));
-  return { ...readEntryText(text.slice(0, CELL)), cell };
+  const entry = text === '' ? null : readEntry(text, readCellHead);
+  return entry?.cell == null ? NOTHING_HELD : entry;
 }
 
 /** The time that an entry is bound to; Infinity: none. */

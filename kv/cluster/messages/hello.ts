@@ -42,6 +42,8 @@ export interface Hello {
   readonly unsaved?: true;
   /** To a node without a seat that stops: the sender knows that, and whether it has voted to give it one. */
   readonly yourSeat?: 'none' | 'coming';
+  /** Two nodes have the name of the receiver. Neither of them can tell that by itself. */
+  readonly yourTwin?: true;
   /** How many seats it was asked to make of them; null: nothing, or it is done. */
   readonly resizing: number | null;
   /** Of the newest decided configuration; null and 0: none is known. */

@@ -77,6 +77,7 @@ const isHello: Shape = object({
   stopping: isFlag,
   unsaved: isSet,
   yourSeat: optional((word) => word === 'none' || word === 'coming'),
+  yourTwin: isSet,
   resizing: orNull(isSeats),
   cluster: orNull(isId),
   epoch: isCount,

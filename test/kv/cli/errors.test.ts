@@ -75,6 +75,12 @@ test('an address that this machine has not is no bug', async (context) => {
   assertFailure(await machine.run(['node', '1', '--listen', '192.0.2.1', '--eval', '1']), 'usage', /192\.0\.2\.1/);
 });
 
+test('nor is a certificate that is none', async (context) => {
+  const machine = await Machine.create(context);
+  const variables = 'QUORATE_TLS_CERT=x QUORATE_TLS_KEY=x QUORATE_TLS_CA=x';
+  assertFailure(await inShell(machine, `${variables} QUORATE node 1 --eval 1`), 'usage', /cert/);
+});
+
 test('a name that a running node has ends with 4', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl']);
