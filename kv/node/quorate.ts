@@ -54,7 +54,7 @@ import type { ObserveOptions } from '../observe/options.ts';
 import { Register } from '../keys/register.ts';
 import { startNamesServer } from '../singletons/names-server.ts';
 import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
-import { endOnSignals, forget, forgetAfter, stopOnSignals } from './signals.ts';
+import { endOnSignals, forget, forgetAfter, holdErrorsUntil, stopOnSignals } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
@@ -106,7 +106,7 @@ export interface Quorate {
    * Rejects with `badarg`, `port_in_use`, `stopped` and `aborted`.
    */
   observe(options?: ObserveOptions): Promise<ObserverPage>;
-  /** Ends the buckets, the cluster's part and the node, and gives the boot record free. */
+  /** Hands over, ends the node and gives the boot record free. An uncaught error meanwhile is thrown after that. */
   stop(): Promise<void>;
 }
 
@@ -382,7 +382,7 @@ class RunningQuorate implements Quorate {
   stop({ endsProgram = false } = {}): Promise<void> {
     this.#stopping.begin(endsProgram);
     if (endsProgram) leaveWaiting(this.node.scheduler);
-    this.#stopped ??= forgetAfter(this, this.#stop());
+    this.#stopped ??= forgetAfter(this, this.#env === undefined ? holdErrorsUntil(this.#stop()) : this.#stop());
     return this.#stopped;
   }
 

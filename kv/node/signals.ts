@@ -21,6 +21,8 @@ const ECHO_MS = 1000;
 const IS_FIRST = process.pid === 1;
 const running: Set<Stoppable> = new Set();
 let hasSignalCome = false;
+let stopCount = 0;
+const held: unknown[] = [];
 
 /** Until `forget`. */
 export function stopOnSignals(node: Stoppable): void {
@@ -77,7 +79,31 @@ function onSignal(signal: NodeJS.Signals): void {
   });
 }
 
-/** The stop aborts the program's work, which may not catch that. It ends anyway: not in the middle of the hand-over. */
+/**
+ * What a stop aborts, the program may not catch. That ends it as it would have, but not in the middle of the hand-over:
+ * the first error is thrown again when all stops are over.
+ */
+export function holdErrorsUntil(stopped: Promise<void>): Promise<void> {
+  if (!isMainThread) return stopped;
+  if (stopCount++ === 0 && process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', hold);
+  return stopped.finally(() => {
+    if (--stopCount > 0) return;
+    process.off('uncaughtException', hold);
+    const errors = held.splice(0);
+    if (errors.length === 0) return;
+    // who has waited for the stop goes first, and may end the program in his own way
+    setImmediate(() => {
+      throw errors[0];
+    });
+  });
+}
+
+function hold(error: unknown): void {
+  if (held.length === 0) held.push(error);
+  outlive(error);
+}
+
+/** What the stop has not caused is shown at once: the program may end without an error, as by the signal. */
 function outlive(error: unknown): void {
   const isOfStop = [error, (error as Error | null)?.cause].some((one) => OF_STOP.some((code) => hasCode(one, code)));
   if (!isOfStop) writeOrLose(`${inspect(error)}\n`);

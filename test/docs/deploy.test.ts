@@ -64,7 +64,7 @@ test('three instances as the Compose file has them become ready, and stop in ord
   }
   for (const { program } of instances) {
     program.kill('SIGTERM');
-    assert.equal(await program.ended(), 0, program.output());
+    assert.equal(await program.ended(), 'SIGTERM', program.output());
   }
 });
 

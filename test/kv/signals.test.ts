@@ -118,3 +118,13 @@ test('the echo of a signal that the program handles once does not cut its stop s
   }).catch(() => undefined));`;
   assert.match((await end(t, own)).join(), /^SIGTERM,.*goes on/s);
 });
+
+for (const [then, ended] of [
+  ['process.exit(0)', /^0,works\nis told\nhas stopped\n$/],
+  ['undefined', /^1,works\nis told\nhas stopped\n.*this node stops/s],
+] as const)
+  test(`what a stop of the program's own aborts does not cut that short; then: ${then}`, async (t) => {
+    const own = `process.once('SIGTERM', () => quorate.stop().then(() => (console.log('has stopped'), ${then})));
+    void (async () => { for (;;) await Paxtor.withLock('other', () => new Promise(setImmediate)); })();`;
+    assert.match((await end(t, own)).join(), ended);
+  });
