@@ -12,6 +12,7 @@ import { StoreError } from '../errors.ts';
 import { createBoundedServer, listenHttp } from '../server/http.ts';
 import { judge, type AccessRules } from './access.ts';
 import { Answers } from './answer.ts';
+import { importPage } from './imports.ts';
 import { assertObserveOptions, type ObserveOptions } from './options.ts';
 
 export interface ObserverPage {
@@ -66,7 +67,7 @@ export async function serveObserver(
     mayAct,
   };
   assertFreeHandles('observe');
-  const { PAGE_FILES } = await import('./page-files.ts');
+  const { PAGE_FILES } = await importPage();
   const answers = new Answers(node, first, mayAct);
   const server = await createBoundedServer((request, response) => {
     serve(request, response, { rules, answers, files: PAGE_FILES }).catch((error: unknown) =>

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import type { RequestListener, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { QuorateError } from '../../runtime/errors.ts';
+import { importHttp } from '../../runtime/imports.ts';
 
 const CONNECTIONS_MAX = 100;
 const HEADERS_MS = 5000;
@@ -26,8 +27,7 @@ interface Input {
  * Connections are kept: so a node without a free file handle can still be looked at.
  */
 export async function createBoundedServer(onRequest: RequestListener): Promise<Server> {
-  // loaded only where it is wanted
-  const { createServer } = await import('node:http');
+  const { createServer } = await importHttp();
   const open = new Map<Socket, Input>();
   const times = { headersTimeout: HEADERS_MS, requestTimeout: 2 * HEADERS_MS, connectionsCheckingInterval: 1000 };
   const server = createServer(times, (request, response) => {

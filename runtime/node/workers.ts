@@ -12,6 +12,7 @@ import {
   type WorkerOptions,
 } from 'node:worker_threads';
 import { BadArgumentError } from '../errors.ts';
+import { importPiscina } from '../imports.ts';
 import type { OpenWorkers, Workers, WorkersOptions } from '../thread/pool.ts';
 import { bundled } from './bundled.ts';
 import { assertFreeHandles } from './free-handles.ts';
@@ -43,7 +44,7 @@ export async function loadWorkers(): Promise<OpenWorkers> {
         '`module` (esbuild --conditions=module), or leave quorate out of the bundle (--external:quorate)',
     );
   }
-  const { Piscina } = await import('piscina');
+  const { Piscina } = await importPiscina();
   return ({ entry, firstThreads, maxThreads, idleMs, memoryLimitMb }) => {
     const piscina = new Piscina({
       filename: entry,

@@ -36,6 +36,8 @@ const STANDS_ALONE = /-entry\.js$|^kv\/(?:cli|testing)\b|\/bundled\.js$|\/page-f
 const PAGE = './page-files.js';
 /** What tells a thread which copy of the library to load must not bring one along. */
 const LOADER = /^runtime\/node\/(?:own-copy|tsx|resolve-package)\.js$/;
+/** Beside these only the loader has dynamic imports: runtime/imports.ts says why. */
+const IMPORTS = /\/imports\.js$/;
 
 const placeOf = (id: string): string => relative(compiled, id).replaceAll('\\', '/');
 
@@ -65,6 +67,11 @@ const keepPlaces = (places: Set<string>): Plugin => ({
     if (place === COPIES)
       return `(${folder}?.concat(import.meta.url.endsWith('.cjs') ? 'required.cjs' : '${place}') ?? import.meta.url ?? '${SCHEME}')`;
     return `((${folder} ?? '${SCHEME}/') + '${place}')`;
+  },
+  renderDynamicImport({ moduleId }) {
+    const place = placeOf(moduleId);
+    if ([STANDS_ALONE, LOADER, IMPORTS].some((small) => small.test(place))) return null;
+    throw new Error(`${place} has a dynamic import: its place is runtime/imports.ts`);
   },
   /** Files that only pass on what others export have nothing to debug. */
   generateBundle(_options, files) {
@@ -164,6 +171,7 @@ async function write(
     // an entry that had types of another in its file would export them too, under one letter each
     if (extension === '.d.ts') return Object.values(input).includes(id) ? undefined : 'types';
     if (STANDS_ALONE.test(place)) return undefined;
+    if (IMPORTS.test(place)) return 'imports';
     return LOADER.test(place) ? 'loader' : place.split('/')[0];
   };
   const names = { entryFileNames: `[name]${extension}`, chunkFileNames: `[name]${extension}` };

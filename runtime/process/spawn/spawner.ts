@@ -5,6 +5,7 @@
  */
 import { sleep, type Env } from '../../env.ts';
 import { BadArgumentError, QuorateError, toPlainError, type PlainError } from '../../errors.ts';
+import { importModule } from '../../imports.ts';
 import { atom, isAtom, nameAtom, type Atom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
 import { markForeign } from '../../term/foreign.ts';
@@ -76,7 +77,7 @@ export class Spawner {
   /** Spawns that wait for a thread or a module: they do not end with who has asked. */
   waitingCount = 0;
 
-  constructor(scheduler: Nursery, modules: ModuleTable = {}, load: ModuleLoader = (specifier) => import(specifier)) {
+  constructor(scheduler: Nursery, modules: ModuleTable = {}, load: ModuleLoader = importModule) {
     this.#scheduler = scheduler;
     this.#modules = modules;
     this.#load = load;
