@@ -5,6 +5,7 @@ import { hasMember, hasRecord, memberNamed } from './config.ts';
 import {
   bucketThere,
   canTakeOver,
+  connectedHellos,
   helloOf,
   isKept,
   newcomers,
@@ -14,7 +15,7 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { mergingMembers, type Merging } from './merging.ts';
-import { isGuest, type Hello } from './messages/hello.ts';
+import { cannotWrite, isGuest, type Hello } from './messages/hello.ts';
 import { bucketsThatList, chainOf, epochOf, isRetired, newestOf } from './record/record.ts';
 import type { ClusterState, OpenRequest, Peer, StepContext } from './state.ts';
 
@@ -142,8 +143,12 @@ export function explainUnfinished(state: ClusterState, open: OpenRequest, nowMs:
   }
   const [heir] = heirs(state, own);
   if (!hasRecord(own, record)) return [];
-  if (heir === undefined) return [...running.keys()].flatMap((bucket) => explainUnstarted(state, own, bucket));
   const stops = `${record.name} stops without a hand-over`;
+  if (heir === undefined) {
+    const wouldBe = connectedHellos(state).filter((h) => !isGuest(h) && !h.stopping && !memberNamed(own, h.name));
+    const full = wouldBe.filter(cannotWrite).map(({ name }) => `${stops}, as ${name} cannot write to its disk`);
+    return [...full.slice(0, 1), ...[...running.keys()].flatMap((bucket) => explainUnstarted(state, own, bucket))];
+  }
   if (unsaved !== null) return [`${stops}, as it cannot save its boot record`];
   return nowMs >= open.until ? [`${stops}: the members did not agree in time to give its seat to ${heir.name}`] : [];
 }

@@ -33,7 +33,7 @@ export function knowPeer(state: ClusterState, name: NodeName): Peer {
   return peer;
 }
 
-/** Names that belong to this cluster, whether anybody uses them now or not; this node's own is among them. */
+/** Names that belong to this cluster, or shall get a seat, whether anybody uses them now or not; also the own one. */
 export const lastingNames: (state: ClusterState) => ReadonlySet<NodeName> = remembered((state) => {
   const { record, settings, join } = state;
   const names = new Set([record.name, ...settings.founders, ...join]);
@@ -41,6 +41,7 @@ export const lastingNames: (state: ClusterState) => ReadonlySet<NodeName> = reme
     const newest = newestOf(chain);
     for (const { name } of [...(newest?.members ?? []), ...(newest?.prev?.members ?? [])]) names.add(name);
   }
+  for (const { request } of state.requests) if (request.kind === 'replaceMember') names.add(request.joining);
   return names;
 });
 

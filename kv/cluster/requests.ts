@@ -26,6 +26,7 @@ import { askHeirs, explainUnfinished, isSourceOfJoiner, isSourceOfMerge, newlySe
 import { explainMerging, mergingMembers, type Merging } from './merging.ts';
 import { cannotWrite, isGuest } from './messages/hello.ts';
 import { isSeatPassing } from './passing.ts';
+import { knowPeer } from './peers.ts';
 import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
 import type {
   ClusterEffect,
@@ -68,6 +69,8 @@ export function openRequest(
       if (own !== null && !isGuest(state.settings)) askHeirs(state, own);
     }
   }
+  // a dial tells what keeps it away
+  if (request.kind === 'replaceMember') knowPeer(state, request.joining);
   state.requests.push({
     id,
     request,

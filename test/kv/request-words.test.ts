@@ -1,7 +1,7 @@
 /** What an operator is told whose change of the cluster has to wait. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from '../../kv/index.ts';
+import { Cluster, createMemoryStorage } from '../../kv/index.ts';
 import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
@@ -14,4 +14,24 @@ test('not to start a member that runs with another cookie, nor to reset by force
     const told = await first?.node.run(() => Cluster.resizeCluster(3, { timeoutMs: 300 }).catch(String));
     assert.match(String(told), /n2@\S+ runs with another cookie/);
     assert.doesNotMatch(String(told), /start n2|force-reset/);
+  }));
+
+test('that a newcomer runs with another cookie, although no list has its name', () =>
+  withInside(async (cluster) => {
+    const [first] = await cluster.startSettledWith({ clusterSize: 2 }, 1, 2);
+    await cluster.start(7, { clusterSize: 2, cookie: 'another' });
+    const replace = (): Promise<void> => Cluster.replaceMember('n2@127.0.0.1', 'n7@127.0.0.1', { timeoutMs: 1000 });
+    const told = async (): Promise<string> => String(await first?.node.run(() => replace().catch(String)));
+    await until(async () => /n7@\S+ runs with another cookie/.test(await told()));
+  }));
+
+test('a member that stops says so when its only heir cannot write', () =>
+  withInside(async (cluster) => {
+    const [alone, log] = [{ clusterSize: 1, founders: ['n1@127.0.0.1'] }, [] as string[]];
+    const recordStorage = { ...createMemoryStorage() };
+    const old = await cluster.start(1, alone);
+    await Promise.all([old.ready(), (await cluster.start(2, { ...alone, recordStorage })).ready()]);
+    recordStorage.save = () => Promise.reject(new Error('ENOSPC'));
+    await old.on('log', (_level, text) => log.push(text)).stop();
+    assert.match(log.join(), /n1@\S+ stops without a hand-over, as n2@\S+ cannot write/);
   }));
