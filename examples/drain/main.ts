@@ -49,7 +49,8 @@ await onThreeNodes(import.meta.url, async (quorate) => {
     await delay(500); // what takes its time
     response.end(`visit ${count}\n`);
   });
-  process.once('SIGTERM', () => drain(quorate, server));
+  // not `once`: through npm it may come twice, and the second would end the program
+  void new Promise((resolve) => process.on('SIGTERM', resolve)).then(() => drain(quorate, server));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
   console.log(`curl http://127.0.0.1:${port}, and kill ${process.pid}`);

@@ -32,7 +32,7 @@ function createApp(quorate: Quorate): FastifyInstance {
   });
 
   app.addHook('onClose', () => quorate.stop());
-  process.once('SIGTERM', () => void app.close());
+  process.on('SIGTERM', () => void app.close());
   return app;
 }
 

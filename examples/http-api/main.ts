@@ -16,7 +16,8 @@ const DRAIN_MS = 10_000;
 async function serve(options: ServeOptions): Promise<void> {
   const { name, cookie, host, port, join, founders, clusterSize, stateDir, timeoutMs } = options;
   const stopping = new Promise<void>((resolve) => {
-    process.once('SIGTERM', resolve).once('SIGINT', resolve);
+    // not `once`: through npm a signal may come twice, and the second would end the program
+    process.on('SIGTERM', resolve).on('SIGINT', resolve);
   });
   // The port first: a node that cannot serve should not become a member of anything.
   const { promise: started, resolve: announce } = withResolver<Quorate>();

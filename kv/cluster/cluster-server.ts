@@ -32,6 +32,7 @@ import { refusalOf, type BucketUp, type ClusterCall } from './calls.ts';
 import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
 import { lackingWithoutThis } from './evidence.ts';
+import { Askers } from './askers.ts';
 import { Subscribers } from './subscribers.ts';
 import { explainOutOfHandles } from './absent.ts';
 import { sizeDifference } from './messages/hello.ts';
@@ -77,9 +78,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   /** Of what other nodes can have said again and again: messages that cannot be read, settings that differ. */
   #limit!: LogLimit;
   readonly #waits: WaitLog = new WaitLog();
-  /** Who waits for the answer to a request. */
-  readonly #asking: Map<number, { readonly from: From; readonly token: string | null }> = new Map();
-  #requests = 0;
+  #askers!: Askers;
   /** The names of the cluster that were told to the runtime; null: they are to be told again. */
   #reserved: string | null = null;
   /** Buckets that wait for the number of their boot, which cannot be saved. */
@@ -93,6 +92,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   protected override async begin(args: ClusterArgs): Promise<InitResult<null>> {
     this.#args = args;
     this.#subscribers = new Subscribers(this.self);
+    this.#askers = new Askers(this.self);
     const { env, options, storage } = args;
     this.#limit = new LogLimit(() => env.now());
     const name = this.self.node;
@@ -172,7 +172,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   protected override async onCast(message: ClusterCast): Promise<CastResult<null>> {
     if (message.kind === 'trouble') this.#logSparingly(message.text);
     else if (message.kind === 'said') this.#log(message.level, message.text);
-    else if (message.kind === 'withdraw') await this.#withdraw(message.token);
+    else if (message.kind === 'withdraw')
+      await this.#withdraw(this.#askers.take(({ token }) => token === message.token));
     else await this.#step(message);
     return Next.noreply(null);
   }
@@ -251,21 +252,15 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   /** It is kept for as long as who asks has said: that is bounded for other nodes, never for this one. */
   async #open(call: RequestOf<ClusterCall> & { kind: 'request' }, from: From): Promise<void> {
-    const refusal = from[0].node === this.self.node ? null : refusalOf(call, this.#asking.size);
+    const refusal = from[0].node === this.self.node ? null : refusalOf(call, this.#askers.size);
     if (refusal !== null) return GenServer.reply(from, refusal, { self: this.self });
-    this.#requests += 1;
-    this.#asking.set(this.#requests, { from, token: call.token ?? null });
+    const id = this.#askers.add(from, call.token);
     const until = this.#args.env.now() + call.timeoutMs;
-    await this.#step({ kind: 'request', id: this.#requests, request: call.request, until });
+    await this.#step({ kind: 'request', id, request: call.request, until });
   }
 
-  async #withdraw(token: string): Promise<void> {
-    for (const [id, asking] of this.#asking) {
-      if (asking.token !== token) continue;
-      this.#asking.delete(id);
-      await this.#step({ kind: 'withdraw', id });
-      return;
-    }
+  async #withdraw(id: number | null): Promise<void> {
+    if (id !== null) await this.#step({ kind: 'withdraw', id });
   }
 
   #seemsToRun(bucket: string): boolean {
@@ -305,7 +300,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   async #onDown(ref: string): Promise<void> {
     this.#subscribers.onDown(ref);
     const owner = this.#owners.get(ref);
-    if (owner === undefined) return;
+    if (owner === undefined) return this.#withdraw(this.#askers.take(({ monitor }) => monitor.key === ref));
     this.#owners.delete(ref);
     if (this.#args.running.get(owner.bucket)?.bucket.boot === owner.boot) this.#args.running.delete(owner.bucket);
     await this.#step({ kind: 'bucketDown', bucket: owner.bucket, boot: owner.boot });
@@ -347,12 +342,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return this.#log(effect.level, effect.text);
       case 'dataLost':
         return this.#subscribers.tellNews({ kind: 'dataLost', bucket: effect.bucket });
-      case 'answer': {
-        const asking = this.#asking.get(effect.id);
-        this.#asking.delete(effect.id);
-        if (asking !== undefined) GenServer.reply(asking.from, effect.answer, { self: this.self });
-        return;
-      }
+      case 'answer':
+        return this.#askers.answer(effect.id, effect.answer);
     }
   }
 

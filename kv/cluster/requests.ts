@@ -71,13 +71,7 @@ export function openRequest(
   }
   // a dial tells what keeps it away
   if (request.kind === 'replaceMember') knowPeer(state, request.joining);
-  state.requests.push({
-    id,
-    request,
-    until,
-    sinceMs: context.now,
-    seats: own?.seats ?? null,
-  });
+  state.requests.push({ id, request, until, sinceMs: context.now, seats: own?.seats ?? null });
 }
 
 /** Who was asked for it is gone: all who know of it go on, and the steps are the same for all. */
@@ -313,7 +307,7 @@ export function explainRequest(state: ClusterState, request: Request): string {
   if (own.seats < request.clusterSize) return explainGrowth(state, own, what);
   return reachable.length === own.members.length
     ? `${what} waits for a member to stop: all ${own.members.length} are connected; stop the one that shall go`
-    : `${what} waits for enough members: ${own.members.length} members would have to be a quorum of ${own.seats - 1} seats and connected`;
+    : `${what} waits for the votes of the members on giving up a seat`;
 }
 
 function explainGrowth(state: ClusterState, own: Config, what: string): string {

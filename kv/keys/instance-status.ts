@@ -3,13 +3,11 @@
  * waits.
  */
 import { collectInstance } from '../bucket/collect-keys.ts';
-import { isBucketHere } from '../bucket/client.ts';
-import { noBucket, noQuorum } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { readStatusOptions, type StatusOptions } from '../operations/kv-options.ts';
 import { asFailed, type Failed, type Refused } from '../operations/results.ts';
 import { entryStatus, type InstanceStatus } from '../roles/roles.ts';
-import { presentScheduler } from '../operations/run-request.ts';
+import { presentScheduler, refuseUnanswered } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 
 export type ReplicaStatus =
@@ -40,7 +38,7 @@ async function findStatus(key: unknown, options: StatusOptions): Promise<StatusR
   const { bucket, timeoutMs } = read.value;
   const at = presentScheduler();
   const held = await within(collectInstance(at, bucket, encoded.value), at.env, timeoutMs, options.signal);
-  if (held === null) throw isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket);
+  if (held === null) return refuseUnanswered(at, bucket);
   const all = [...held].map(([name, entry]): readonly [string, ReplicaStatus] => {
     if (entry === null) return [name, { kind: 'unknown' }];
     const { value: _value, ...status } = { value: null, ...entryStatus(entry) };

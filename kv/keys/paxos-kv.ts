@@ -12,10 +12,9 @@
 import { presentEnv } from '../../runtime/node/default.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { isBucketHere } from '../bucket/client.ts';
 import { streamKeys, type Asker } from '../bucket/collect-keys.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
-import { aborted, noBucket, noQuorum, StoreError, writeOnce } from '../errors.ts';
+import { aborted, StoreError, writeOnce } from '../errors.ts';
 import { instanceStatus } from './instance-status.ts';
 import { fenced, lossOf } from '../operations/holding.ts';
 import { decodeValue, encodeKey, encodeValue } from '../key.ts';
@@ -36,7 +35,7 @@ import {
 import { withLifetime } from '../operations/lifetime.ts';
 import { asFailed, found, NOT_FOUND, toFailed } from '../operations/results.ts';
 import type { Done, Found, GetResult, KeysResult, PutResult, Style } from '../operations/results.ts';
-import { inStyle, presentScheduler, runRequest } from '../operations/run-request.ts';
+import { inStyle, presentScheduler, refuseUnanswered, runRequest } from '../operations/run-request.ts';
 import { isOfVersions } from './versions.ts';
 import { within } from '../operations/within.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
@@ -164,7 +163,7 @@ async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions)
     throw new StoreError('timeout', 'not-applied', text);
   }
   if (all !== null || !isStrict(options)) return all ?? [];
-  throw isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket);
+  return refuseUnanswered(at, bucket);
 }
 
 /** Null: too few members answer. `late`: the time is up; unless it was given, each part has all of it. */
@@ -210,7 +209,7 @@ async function* scanFrom(at: Scheduler, bucket: string, options: ScanOptions): A
     const next = await within(parts.next(), at.env, Infinity, options.signal);
     if (next?.done === true) return;
     const part = next?.value ?? null;
-    if (part === null) throw isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket);
+    if (part === null) return refuseUnanswered(at, bucket);
     for (const key of part) {
       if (options.signal?.aborted === true) throw aborted('not-applied');
       yield key;

@@ -1,15 +1,14 @@
 /** Who holds the locks of the cluster, and who waits for them, as the members have it now. */
 import type { Pid } from '../../runtime/term/pid.ts';
-import { isBucketHere } from '../bucket/client.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
 import { createPrefix } from '../bucket/selector.ts';
-import { noBucket, noQuorum, StoreError } from '../errors.ts';
+import { StoreError } from '../errors.ts';
 import { decodeKey } from '../key.ts';
 import { accepted, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
 import { tokenOf } from '../paxos/ballot.ts';
 import type { Ticket } from '../paxos/messages.ts';
 import { holdersOf, ticketsOf } from '../paxos/tickets.ts';
-import { presentScheduler } from '../operations/run-request.ts';
+import { presentScheduler, refuseUnanswered } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { SHARED } from './lock-options.ts';
 import { LOCK_BUCKET } from './messages.ts';
@@ -73,7 +72,7 @@ export async function listLocks(options: LockQueryOptions = {}): Promise<LockSta
       'not-applied',
       `${of}: ${timeoutMs} ms went by behind other listings, or a busy thread`,
     );
-  if (cells === null) throw isBucketHere(at, LOCK_BUCKET) ? noQuorum(LOCK_BUCKET) : noBucket(LOCK_BUCKET);
+  if (cells === null) return refuseUnanswered(at, LOCK_BUCKET);
   return [...cells].flatMap(([key, cell]) => {
     const tickets = ticketsOf(cell);
     if (tickets.length === 0) return [];

@@ -312,7 +312,7 @@ class LockClient implements Tidings {
       case 'released':
         this.#forget(id);
         // without its asking for that: the node stops
-        if (known.hold === null && !this.#isLeftWaiting(wanted)) known.fail(nodeStops());
+        if (known.hold === null && !this.#isLeftWaiting(wanted)) this.env.yieldTurn(() => known.fail(nodeStops()));
         return known.onReleased?.();
       default:
         // it has crossed the release, which is not answered before there is a quorum

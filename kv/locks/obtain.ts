@@ -1,4 +1,5 @@
 /** Waiting for a lock, and giving up. */
+import { hasCode } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
@@ -22,7 +23,10 @@ export function obtain(
   ask = (): Asked => askForLock(of, at, { timeoutMs: wait.timeoutMs, ...wanted }),
 ): Promise<TicketHold | null> {
   const hold = asOperation(LOCK_BUCKET, 'lock', wanted.key, () => waitFor(of, at, wait, wanted, ask));
-  return wanted.manner === 'ifAvailable' ? hold.catch((error: unknown) => refuseNextTurn(at.env, error)) : hold;
+  return hold.catch((error: unknown) => {
+    if (wanted.manner === 'ifAvailable' || hasCode(error, 'no_bucket')) return refuseNextTurn(at.env, error);
+    throw error;
+  });
 }
 
 /** Waits no longer than that for what was asked for. Rejects with `timeout` and `aborted`. */

@@ -18,7 +18,13 @@ import { clusterChild, openStorage } from './cluster-tree.ts';
 import type { ClusterNews } from '../cluster/calls.ts';
 import { createKept } from '../cluster/cluster-args.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
-import { checkClusterOptions, type CheckedClusterOptions, type ClusterOptions } from '../cluster/options.ts';
+import { isId } from '../cluster/messages/system-shape.ts';
+import {
+  checkClusterOptions,
+  isDialable,
+  type CheckedClusterOptions,
+  type ClusterOptions,
+} from '../cluster/options.ts';
 import { randomId } from '../cluster/random-id.ts';
 import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import type { Request } from '../cluster/state.ts';
@@ -147,6 +153,12 @@ async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
 }
 
 /** @throws `badarg` */
+function checkNames(what: string, names: unknown): void {
+  if (Array.isArray(names) && names.length <= SEATS_MAX && names.every(isDialable)) return;
+  throw new BadArgumentError(`${what} must be node names like 'n1@127.0.0.1', not ${describeValue(names, 200)}`);
+}
+
+/** @throws `badarg` */
 function checkResize(clusterSize: number): void {
   if (Number.isInteger(clusterSize) && clusterSize >= 1 && clusterSize <= SEATS_MAX) return;
   throw new BadArgumentError(
@@ -226,8 +238,19 @@ export const Cluster: {
     checkResize(clusterSize);
     await request({ kind: 'resize', clusterSize }, options);
   },
-  replaceMember: (leaving, joining, options) => request({ kind: 'replaceMember', leaving, joining }, options),
-  forceReset: ({ cluster, members }) => request({ kind: 'force', cluster, members }),
+  async replaceMember(leaving, joining, options) {
+    checkNames('replaceMember: leaving and joining', [leaving, joining]);
+    await request({ kind: 'replaceMember', leaving, joining }, options);
+  },
+  async forceReset(reset) {
+    const { cluster, members } = Object(reset) as typeof reset;
+    if (!isId(cluster))
+      throw new BadArgumentError(
+        `forceReset: cluster must be the id that status() shows, not ${describeValue(cluster)}`,
+      );
+    checkNames('forceReset: members', members);
+    await request({ kind: 'force', cluster, members });
+  },
   status,
   childSpec(options = {}) {
     const kept = createKept();

@@ -382,8 +382,10 @@ class RunningQuorate implements Quorate {
   stop({ endsProgram = false } = {}): Promise<void> {
     this.#stopping.begin(endsProgram);
     if (endsProgram) leaveWaiting(this.node.scheduler);
-    this.#stopped ??= forgetAfter(this, this.#env === undefined ? holdErrorsUntil(this.#stop()) : this.#stop());
-    return this.#stopped;
+    if (this.#stopped !== null) return this.#stopped;
+    const onExit = (): void => this.#stopping.tellCutShort((text) => tellListeners(this.#events, 'log', 'error', text));
+    const stopped = this.#env === undefined ? holdErrorsUntil(this.#stop(), onExit) : this.#stop();
+    return (this.#stopped = forgetAfter(this, stopped));
   }
 
   async #stop(): Promise<void> {

@@ -8,18 +8,12 @@ import { isMainThread } from 'node:worker_threads';
 import { realEnv } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
-
-interface Stoppable {
-  /** `endsProgram`: what waits for the node need not hear of its end. */
-  stop(how?: { readonly endsProgram: boolean }): Promise<void>;
-}
+import { ECHO_MS, lastStops as running, type Stoppable } from '../../supervisors/application/last-stops.ts';
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
-const ECHO_MS = 1000;
 /** Of a container: the system drops the signals that it does not listen for. */
 const IS_FIRST = process.pid === 1;
-const running: Set<Stoppable> = new Set();
 let hasSignalCome = false;
 let stopCount = 0;
 const held: unknown[] = [];
@@ -81,12 +75,14 @@ function onSignal(signal: NodeJS.Signals): void {
 
 /**
  * What a stop aborts, the program may not catch. That ends it as it would have, but not in the middle of the hand-over:
- * the first error is thrown again when all stops are over.
+ * the first error is thrown again when all stops are over. Against `process.exit` nothing helps: `onExit` can say so.
  */
-export function holdErrorsUntil(stopped: Promise<void>): Promise<void> {
+export function holdErrorsUntil(stopped: Promise<void>, onExit: () => void): Promise<void> {
   if (!isMainThread) return stopped;
+  process.on('exit', onExit);
   if (stopCount++ === 0 && process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', hold);
   return stopped.finally(() => {
+    process.off('exit', onExit);
     if (--stopCount > 0) return;
     process.off('uncaughtException', hold);
     const errors = held.splice(0);

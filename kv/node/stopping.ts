@@ -2,6 +2,7 @@
 import { QuorateError } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
+import { refuseNextTurn } from '../operations/in-turn.ts';
 
 export class Stopping {
   readonly #controller: AbortController = new AbortController();
@@ -18,11 +19,17 @@ export class Stopping {
     this.#controller.abort();
   }
 
+  /** The program exits before the stop is over. A node without others has nothing to hand over. */
+  tellCutShort(tell: (text: string) => void): void {
+    if (this.#node.isStopping || this.#node.nodes().length === 0) return;
+    tell('the program exits during the hand-over, which is as if it were killed: await stop() before process.exit');
+  }
+
   /** What is asked for, or `stopped` when the node is stopped before it is there. */
   async unless<T>(what: string, ask: () => Promise<T>): Promise<T> {
     const { signal } = this.#controller;
     const stopped = (): QuorateError => new QuorateError('stopped', `${what}: ${this.#node.name} was stopped`);
-    if (signal.aborted) throw stopped();
+    if (signal.aborted) return refuseNextTurn(this.#node.scheduler.env, stopped());
     let unlisten = (): void => undefined;
     const isStopped = new Promise<never>((_, reject) => (unlisten = onAbort(signal, () => reject(stopped()))));
     try {

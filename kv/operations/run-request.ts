@@ -15,7 +15,7 @@ import { isBucketHere, runElsewhere, type Cancel } from '../bucket/client.ts';
 import { localOf } from '../bucket/local.ts';
 import type { LocalProposer } from '../bucket/partition.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../bucket/requests.ts';
-import { aborted, noBucket, stopped, StoreError, unknownOutcome } from '../errors.ts';
+import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { decodeKey } from '../key.ts';
 import { inTurn, refuseNextTurn } from './in-turn.ts';
 import type { CommonOptions } from './kv-options.ts';
@@ -145,6 +145,11 @@ export async function inStyle<T>(work: Promise<T>, { refuse }: Style<T>, options
     if (error instanceof StoreError) return refuse(error, options.noQuorum === 'fail');
     throw error;
   }
+}
+
+/** Rejects for a question that too few members have answered. */
+export function refuseUnanswered(at: Scheduler, bucket: string): Promise<never> {
+  return refuseNextTurn(at.env, isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket));
 }
 
 /** The scheduler of the caller. @throws `no_node` */

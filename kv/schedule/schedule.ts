@@ -10,14 +10,14 @@ import { tuple } from '../../runtime/term/tuple.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { createPrefix } from '../bucket/selector.ts';
-import { aborted, findUnknownOption, noBucket, noQuorum, refuseOption, stopped, StoreError } from '../errors.ts';
+import { aborted, findUnknownOption, noBucket, refuseOption, stopped, StoreError } from '../errors.ts';
 import { decodeKey, invalid } from '../key.ts';
 import { accepted, type WatchOptions } from '../operations/kv-options.ts';
 import { keepsLocks } from '../locks/lock-client.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
-import { pause as pauseFor, presentScheduler } from '../operations/run-request.ts';
+import { pause as pauseFor, presentScheduler, refuseUnanswered } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
 import { stateOfHolder } from '../../supervisors/start/holder.ts';
 import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
@@ -255,7 +255,7 @@ async function list(): Promise<ScheduleStatus[]> {
   const at = presentScheduler();
   const ofSchedules = accepted('Schedule.list', createPrefix(tuple(SCHEDULE), 'prefix'));
   const cells = await collectCells(at, LOCK_BUCKET, ofSchedules);
-  if (cells === null) throw isBucketHere(at, LOCK_BUCKET) ? noQuorum(LOCK_BUCKET) : noBucket(LOCK_BUCKET);
+  if (cells === null) return refuseUnanswered(at, LOCK_BUCKET);
   const read = (key: Key): Promise<ScheduleRecord | null> => getRecord(decodeKey(key));
   const records = await Promise.all(Array.from(cells.keys(), read));
   return records

@@ -11,8 +11,8 @@
  *
  * On the first SIGTERM or SIGINT the trees drain: of the last started first `prepareStop`, then its children in reverse
  * order of their start, each within its `shutdown` time, the tree within `stopTimeoutMs`; what is left then is killed.
- * A second signal ends the program at once. Signals are listened to from the end of the start on. Of several
- * applications the slowest is waited for.
+ * Another signal, more than a second later, ends the program at once. Signals are listened to from the end of the start
+ * on. Of several applications the slowest is waited for. A node of `startQuorate` that still runs then hands over.
  *
  * Exit codes: 0 drained after a signal; 1 a tree ended by itself, or had to be killed, or a hook failed (how a child
  * ends is its supervisor's to log); 128 + the signal's number after a second signal. `application.stop()` leaves the
@@ -33,6 +33,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import { ApplicationTrees, type ApplicationSpec, type StopReport } from './application-trees.ts';
+import { ECHO_MS, lastStops } from './last-stops.ts';
 
 export interface ApplicationOptions {
   /** Which signals drain and end the program. Default SIGTERM and SIGINT; an empty list for none. */
@@ -85,6 +86,7 @@ export class Application {
   #self: Self | null = null;
   #cause: Cause | null = null;
   #signalled = false;
+  #signalledMs = 0;
   #treesDown: Promise<StopReport> | null = null;
   /** Its node was stopped under it. */
   #isCutShort = false;
@@ -160,12 +162,15 @@ export class Application {
   }
 
   #signal(signal: NodeJS.Signals): void {
+    const nowMs = this.#scheduler.env.now();
     if (this.#signalled) {
+      if (nowMs < this.#signalledMs + ECHO_MS) return;
       this.#log('warn', `${signal} again: ending at once`);
       this.#exit(SIGNAL_BASE + constants.signals[signal]);
       return;
     }
     this.#signalled = true;
+    this.#signalledMs = nowMs;
     draining.add(this);
     this.#log('info', `${signal}: stopping`);
     this.#tellToStop({ cause: 'signal', reason: signal });
@@ -228,6 +233,8 @@ export class Application {
     // with its node the program may have lost all that keeps it running
     if (this.#options.exit === undefined) process.exitCode = code;
     if (this.#isCutShort) await sleep(this.#scheduler.env, NODE_STOP_MS, true);
+    if (this.#options.exit === undefined)
+      await Promise.allSettled(Array.from(lastStops, (one) => one.stop({ endsProgram: true })));
     this.#scheduler.env.yieldTurn(() => this.#exit(code));
   }
 

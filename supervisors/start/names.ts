@@ -219,7 +219,7 @@ export function keptTerm(ref: ViaName | GlobalName): unknown {
 
 /** A name as it can be sent to another thread. @throws `badarg` for a registry without `module` */
 export function packName(name: ServerName | undefined): unknown {
-  if (name === undefined || !isKeptName(name) || 'global' in name) return name;
+  if (name === undefined || !isKeptName(name) || !('via' in name)) return name;
   assertOwn(name.via, 'a registry of names');
   const { module, name: own, exported = own } = name.via;
   if (module !== undefined && exported !== undefined) return { via: { module, exported }, name: name.name };

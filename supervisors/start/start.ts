@@ -67,8 +67,8 @@ export type StartResult =
   | { readonly kind: 'error'; readonly reason: unknown };
 
 /**
- * Whom a starting process tells that it is ready, and its parent: true for that same process, which is linked to it, or
- * a pid that it is to link to. Can be sent.
+ * Whom a starting process tells that it is ready, and its parent: true for that same process, which has made a link or
+ * a monitor, or a pid that it is to link to. Can be sent.
  */
 export type Starter = TupleOf<readonly [Pid, Ref, boolean | Pid]>;
 
@@ -82,13 +82,13 @@ export interface AwaitStartOptions {
   readonly timeoutMs?: number | undefined;
   /** A process other than the starter to be its parent. */
   readonly parent?: Pid | undefined;
-  /** Takes over the monitor of a process that runs. */
+  /** Takes over the monitor of a process that runs. As with OTP's `start_monitor`, the starter is its parent. */
   readonly onMonitor?: ((monitor: Ref) => void) | undefined;
 }
 
 /**
- * The parent of a process that was started so, linked to it. Who was started without a link is its own parent, as OTP
- * has it.
+ * The parent of a process that was started so. Who was started without a link or a monitor is its own
+ * parent, as OTP has it.
  */
 export function parentOf(self: Self, starter: Starter): Pid {
   const parent = starter[2];
@@ -145,7 +145,7 @@ export async function startAndWait(
   const ackRef = self.makeRef();
   const inner = innerOf(self);
   const mark = inner.expectReply();
-  const spawned = spawn(tuple3(self.pid, ackRef, parent ?? link) as Starter);
+  const spawned = spawn(tuple3(self.pid, ackRef, parent ?? (link || onMonitor !== undefined)) as Starter);
   const [pid, monitor] = isPid(spawned) ? [spawned, self.monitor(spawned)] : await spawned;
   const isDownOfIt = isDown(monitor);
   const isAckOrDown = (message: unknown): message is readonly unknown[] =>

@@ -35,3 +35,12 @@ test('a member that stops says so when its only heir cannot write', () =>
     await old.on('log', (_level, text) => log.push(text)).stop();
     assert.match(log.join(), /n1@\S+ stops without a hand-over, as n2@\S+ cannot write/);
   }));
+
+test('names that no node can have are refused at once', async () => {
+  const refusal = { code: 'badarg', message: /must be node names like/ };
+  for (const name of ['n4', '', 'n4@127.0.0.1:4369', `${'n'.repeat(300)}@host`, 4] as string[]) {
+    await assert.rejects(Cluster.replaceMember('n1@127.0.0.1', name), refusal);
+    await assert.rejects(Cluster.forceReset({ cluster: 'id', members: [name] }), refusal);
+  }
+  await assert.rejects(Cluster.forceReset(undefined as never), { code: 'badarg', message: /the id that status/ });
+});

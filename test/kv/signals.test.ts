@@ -128,3 +128,20 @@ for (const [then, ended] of [
     void (async () => { for (;;) await Paxtor.withLock('other', () => new Promise(setImmediate)); })();`;
     assert.match((await end(t, own)).join(), ended);
   });
+
+test('an application stops the node before it ends the program', async (t) => {
+  const trees = `const { Application } = await import('${new URL('../../supervisors/index.js', import.meta.url).href}');
+    await Application.start([{ name: 'empty', children: [] }], { logger: false });`;
+  assert.deepEqual(await end(t, trees), [0, 'works\nis told\n']);
+});
+
+test('an exit during the stop of a node that has others is logged', async (t) => {
+  const exits = `const { LocalNode } = await import('${new URL('../../runtime/index.js', import.meta.url).href}');
+    const resolve = () => ({ host: '127.0.0.1', port: quorate.node.port });
+    const other = await LocalNode.start({ name: 'other@127.0.0.1', cookie: 'secret', threads: 0, resolve });
+    await other.connect(quorate.node.name);
+    while (quorate.node.nodes().length === 0) await new Promise(setImmediate);
+    quorate.on('log', (_level, text) => console.log(text));
+    process.on('SIGTERM', () => (quorate.stop(), process.exit(0)));`;
+  assert.match((await end(t, exits)).join(), /^0,.*exits during the hand-over/s);
+});

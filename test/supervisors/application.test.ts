@@ -73,12 +73,14 @@ test('a hook that hangs uses up the time of its tree and no more', async (t) => 
   assert.match(program.output(), /end b\nend a\nfirst is down/);
 });
 
-test('a second signal ends the program at once with 128 and its number', async (t) => {
+test('a second signal ends the program at once with 128 and its number; not the echo of the first', async (t) => {
   const program = startApplication(t, 'slowHook');
   await program.printed(/^ready$/m);
   program.kill('SIGTERM');
   await program.printed(/^second prepares$/m);
-  program.kill('SIGINT');
+  program.kill('SIGTERM');
+  const again = setInterval(() => program.kill('SIGINT'), 300);
+  t.after(() => clearInterval(again));
   assert.equal(await program.ended(), 130);
   assert.doesNotMatch(program.output(), /first is down/);
 });

@@ -164,6 +164,15 @@ test('a server started without a link is its own parent: an EXIT in its own name
     assert.equal((await self.receive(isExit(linked), PATIENCE)).reason, 'y');
   }));
 
+test('one that is started with a monitor has its starter for its parent, without a link', () =>
+  node.run(async (self: Self) => {
+    const { pid, ref } = await Listener.startMonitor();
+    assert.ok((await getStatus(pid)).parent.equals(self.pid));
+    assert.deepEqual(self.processInfo().links, []);
+    self.send(pid, tuple(atom('EXIT'), self.pid, 'y'));
+    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, 'y');
+  }));
+
 class Clock extends GenStateMachine<string, readonly unknown[], Call<'told', unknown>> {
   override init(): MachineInit<string, readonly unknown[]> {
     return Transition.start('on', []);

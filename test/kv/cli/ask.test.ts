@@ -64,6 +64,15 @@ test('status shows members, epochs and what is waited for, to people and as JSON
   assert.match(refused.stderr, /resizing to 5 waits for a node to take the new seat: .*; start the new node first/);
 });
 
+test('a resize that is interrupted is wanted no more', async (context) => {
+  const machine = await Machine.create(context);
+  await startThree(machine);
+  const resize = machine.start(['resize', '2', '--wait', '600000']);
+  await untilStatus(machine, 1, ({ waits }) => waits.join().includes('resizing to 2 waits'));
+  resize.child.kill('SIGINT');
+  assert.equal((await untilStatus(machine, 1, ({ waits }) => waits.length === 0)).clusterSize, 3);
+});
+
 test(
   'two members are lost for good: the status says what helps, and force-reset goes on with what the third holds',
   { skip: unlessThorough },

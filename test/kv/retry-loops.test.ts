@@ -1,0 +1,77 @@
+/** Who asks again at once after each refusal must leave the thread its turns: a stop needs them to come to its end. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import * as kv from '../../kv/index.ts';
+import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../supervisors/index.ts';
+import { freePort } from '../kit/ports.ts';
+
+const { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions } = kv;
+/** More than the scheduler answers in one turn. */
+const IN_A_TURN_MAX = 3000;
+
+class Echo extends GenServer<null, Call<1, 1>> {
+  override init(): InitResult<null> {
+    return Next.ok(null);
+  }
+
+  override handleCall(): CallResult<null, 1> {
+    return Next.reply(1, null);
+  }
+}
+
+async function first(events: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of events) return;
+}
+
+const callsOf = (quorate: kv.Quorate): Record<string, () => Promise<unknown>> => ({
+  get: () => PaxosKV.get('key'),
+  set: () => Register.set('register', 1),
+  change: () => Register.change('register', () => 1),
+  boundSet: () => quorate.registers.set('register', 1),
+  append: () => Versions.append('versions', 1),
+  keys: () => PaxosKV.keys(),
+  scan: () => first(PaxosKV.scan()),
+  watch: () => first(PaxosKV.watch('register')),
+  waitForBucket: () => kv.waitForBucket(kv.DEFAULT_BUCKET, { timeoutMs: 100 }),
+  withLock: () => Paxtor.withLock('lock', () => undefined),
+  withLocks: () => Paxtor.withLocks(['a', 'b'], () => undefined),
+  query: () => Paxtor.query(),
+  webLock: () => kv.locks.request('web', () => undefined),
+  campaign: async () => (await Leader.campaign('office', 1)).resign(),
+  observe: () => first(Leader.observe('office')),
+  once: () => kv.once('once', () => 1),
+  schedules: () => Schedule.list(),
+  singleton: () => GenServer.call(Paxtor.name('echo', Echo), 1),
+  whereis: () => Paxtor.whereis(Paxtor.name('echo', Echo)),
+  status: () => Cluster.status(),
+  ready: () => quorate.ready(),
+  waitForQuorum: () => quorate.waitForQuorum(),
+});
+
+for (const threads of [0, 1])
+  test(`no loop of refused calls keeps the thread, while the node stops; threads: ${threads}`, async () => {
+    const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false } as const;
+    const epmd = { port: await freePort() };
+    const quorate = await kv.startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', epmd, threads, ...alone });
+    await quorate.ready();
+    const refusals = new Map<string, number>();
+    let isOver = false;
+    const keeps = async ([name, call]: [string, () => Promise<unknown>]): Promise<string[]> => {
+      while (!isOver) {
+        try {
+          await call();
+          await nextTurn();
+        } catch (error) {
+          refusals.set(name, (refusals.get(name) ?? 0) + 1);
+          if (refusals.get(name) === IN_A_TURN_MAX) return [`${name}: ${String(error)}`];
+        }
+      }
+      return [];
+    };
+    const kept = Promise.all(Object.entries(callsOf(quorate)).map(keeps));
+    const stopped = quorate.stop().finally(() => (isOver = true));
+    while (!isOver) await nextTurn().then(() => refusals.clear());
+    await stopped;
+    assert.deepEqual((await kept).flat(), []);
+  });
