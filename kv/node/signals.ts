@@ -88,7 +88,7 @@ export function holdErrorsUntil(stopped: Promise<void>, onExit: () => void): Pro
     const errors = held.splice(0);
     if (errors.length === 0) return;
     // who has waited for the stop goes first, and may end the program in his own way
-    setImmediate(() => {
+    realEnv.yieldTurn(() => {
       throw errors[0];
     });
   });
