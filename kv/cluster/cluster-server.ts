@@ -37,7 +37,7 @@ import { Subscribers } from './subscribers.ts';
 import { explainOutOfHandles } from './absent.ts';
 import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
-import { knowPeer, lastingNames } from './peers.ts';
+import { joiningNames, knowPeer, lastingNames } from './peers.ts';
 import { randomId } from './random-id.ts';
 import { resetCommandFor } from './record/record-file.ts';
 import { RecordKeeper } from './record/record-keeper.ts';
@@ -204,7 +204,9 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
    * one is away, and once more.
    */
   async #reserveNames(): Promise<void> {
-    const names = [...lastingNames(this.#state)];
+    // one that is connected may be an Erlang node, named by mistake: that would lose its connection
+    const joining = joiningNames(this.#state).filter((name) => !this.self.nodes().includes(name));
+    const names = [...new Set([...lastingNames(this.#state), ...joining])];
     const { peers, unreachable } = this.#state;
     const hasTwins = [...unreachable.values()].includes('name_twice');
     const isUnsettled = hasTwins || names.some((name) => peers.get(name)?.hello === null);

@@ -24,10 +24,10 @@ export const ownHello: (state: ClusterState) => Hello = remembered((state) => {
   return describeSelf(state.record, state.settings, { ...state, resizing: resizingTo(state) }, known);
 });
 
-/** How many seats this node was asked to make of them, if it is at that. */
+/** How many seats this node was asked to make of them, if it is at that, and not at a replacement before it. */
 export function resizingTo({ requests }: ClusterState): number | null {
-  for (const { request } of requests) if (request.kind === 'resize') return request.clusterSize;
-  return null;
+  const first = requests.find(({ request, wasSeated }) => request.kind !== 'leave' && wasSeated !== true)?.request;
+  return first?.kind === 'resize' ? first.clusterSize : null;
 }
 
 /** Every connected node that fits, without this one. */

@@ -33,7 +33,7 @@ export function knowPeer(state: ClusterState, name: NodeName): Peer {
   return peer;
 }
 
-/** Names that belong to this cluster, or shall get a seat, whether anybody uses them now or not; also the own one. */
+/** Names that belong to this cluster, whether anybody uses them now or not; this node's own is among them. */
 export const lastingNames: (state: ClusterState) => ReadonlySet<NodeName> = remembered((state) => {
   const { record, settings, join } = state;
   const names = new Set([record.name, ...settings.founders, ...join]);
@@ -41,9 +41,13 @@ export const lastingNames: (state: ClusterState) => ReadonlySet<NodeName> = reme
     const newest = newestOf(chain);
     for (const { name } of [...(newest?.members ?? []), ...(newest?.prev?.members ?? [])]) names.add(name);
   }
-  for (const { request } of state.requests) if (request.kind === 'replaceMember') names.add(request.joining);
   return names;
 });
+
+/** Those that an operator wants to give a seat. */
+export function joiningNames({ requests }: ClusterState): readonly NodeName[] {
+  return requests.flatMap(({ request }) => (request.kind === 'replaceMember' ? request.joining : []));
+}
 
 /**
  * The peers to say Hello to now: those that are away, and those that merge. Strangers that did not answer are
@@ -54,7 +58,7 @@ export function peersToTry(state: ClusterState, now: number): readonly Peer[] {
   const isDue = (peer: Peer): boolean => now >= peer.tryAt && (peer.hello === null || merging.has(peer.name));
   const due = [...state.peers.values()].filter(isDue);
   if (due.length === 0) return due;
-  const lasting = lastingNames(state);
+  const lasting = new Set([...lastingNames(state), ...joiningNames(state)]);
   return due.filter((peer) => {
     if (peer.hello !== null) {
       peer.tryAt = now + RETRY_MIN_MS;

@@ -35,7 +35,7 @@ function factsOf(state: ClusterState): readonly unknown[] {
   for (const bucket of state.leaving) facts.push(bucket);
   for (const here of state.running.values()) facts.push(here);
   for (const late of state.late.values()) facts.push(late);
-  for (const { request, seats } of state.requests) facts.push(request, seats);
+  for (const { request, seats, wasSeated } of state.requests) facts.push(request, seats, wasSeated);
   for (const { name, hello, refusal, hasLeft } of state.peers.values()) facts.push(name, hello, refusal, hasLeft);
   return facts;
 }

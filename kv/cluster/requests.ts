@@ -76,7 +76,7 @@ export function openRequest(
 
 /** Who was asked for it is gone: all who know of it go on, and the steps are the same for all. */
 export function finishResize(state: ClusterState, clusterSize: number | null, { now }: StepContext): void {
-  if (clusterSize === null || resizingTo(state) !== null) return;
+  if (clusterSize === null || state.requests.some(({ request }) => request.kind === 'resize')) return;
   const request = { kind: 'resize', clusterSize } as const;
   state.requests.push({ id: NOBODY, request, until: now + RESUMED_MS, sinceMs: now, seats: null });
 }
@@ -301,8 +301,9 @@ export function explainRequest(state: ClusterState, request: Request): string {
     return `${what} waits for ${request.joining}, which had a seat before: it can take one again when everything has followed`;
   }
   const first = resizingTo(state);
-  if (request.kind === 'resize' && first !== null && first !== request.clusterSize)
-    return `${what} waits until resizing to ${first}, which was asked for before, is done or given up`;
+  const earlier = first === null ? 'a replacement' : `resizing to ${first}`;
+  if (request.kind === 'resize' && first !== request.clusterSize)
+    return `${what} waits until ${earlier}, which was asked for before, is done or given up`;
   if (request.kind !== 'resize' || own.seats === request.clusterSize) return `${what} waits for other members`;
   if (own.seats < request.clusterSize) return explainGrowth(state, own, what);
   return reachable.length === own.members.length

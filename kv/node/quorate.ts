@@ -54,7 +54,7 @@ import type { ObserveOptions } from '../observe/options.ts';
 import { Register } from '../keys/register.ts';
 import { startNamesServer } from '../singletons/names-server.ts';
 import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
-import { endOnSignals, forget, forgetAfter, holdErrorsUntil, stopOnSignals } from './signals.ts';
+import { endOnSignals, forget, forgetAfter, holdErrorsUntil, stopAtEnd } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
@@ -175,7 +175,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
     onStarted?.();
-    if (takesSignals) stopOnSignals(running);
+    if (options.env === undefined) stopAtEnd(running, takesSignals);
   } catch (error) {
     await running?.stop();
     probes?.close();

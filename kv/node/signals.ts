@@ -8,19 +8,23 @@ import { isMainThread } from 'node:worker_threads';
 import { realEnv } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
-import { ECHO_MS, lastStops as running, type Stoppable } from '../../supervisors/application/last-stops.ts';
+import { ECHO_MS, lastStops, type Stoppable } from '../../supervisors/application/last-stops.ts';
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
 /** Of a container: the system drops the signals that it does not listen for. */
 const IS_FIRST = process.pid === 1;
+const running: Set<Stoppable> = new Set();
 let hasSignalCome = false;
+/** The library ends the program when the stops are over. */
+let isEnding = false;
 let stopCount = 0;
 const held: unknown[] = [];
 
-/** Until `forget`. */
-export function stopOnSignals(node: Stoppable): void {
-  if (!isMainThread) return;
+/** Before an `Application` ends the program, and before a signal does if it `takesSignals`. Until `forget`. */
+export function stopAtEnd(node: Stoppable, takesSignals: boolean): void {
+  lastStops.add(node);
+  if (!isMainThread || !takesSignals) return;
   // first of all: those who listen once are no longer there when they have been called
   if (running.size === 0) for (const signal of SIGNALS) process.prependListener(signal, onSignal);
   running.add(node);
@@ -29,7 +33,7 @@ export function stopOnSignals(node: Stoppable): void {
 /** Until the result is called a signal ends the program at once, also as the first of a container. */
 export function endOnSignals(): () => void {
   const nothing = { stop: () => Promise.resolve() };
-  if (IS_FIRST) stopOnSignals(nothing);
+  if (IS_FIRST) stopAtEnd(nothing, true);
   return () => forget(nothing);
 }
 
@@ -40,6 +44,7 @@ export function forgetAfter(node: Stoppable, stopped: Promise<void>): Promise<vo
 }
 
 export function forget(node: Stoppable): void {
+  lastStops.delete(node);
   if (running.delete(node) && running.size === 0) for (const signal of SIGNALS) process.off(signal, onSignal);
 }
 
@@ -94,15 +99,23 @@ export function holdErrorsUntil(stopped: Promise<void>, onExit: () => void): Pro
   });
 }
 
+/** From here on what the stop causes is not thrown again: the program is ended in order. */
+export function noteEnding(): void {
+  isEnding = true;
+}
+
 function hold(error: unknown): void {
-  if (held.length === 0) held.push(error);
+  if (held.length === 0 && !(isEnding && isOfStop(error))) held.push(error);
   outlive(error);
 }
 
 /** What the stop has not caused is shown at once: the program may end without an error, as by the signal. */
 function outlive(error: unknown): void {
-  const isOfStop = [error, (error as Error | null)?.cause].some((one) => OF_STOP.some((code) => hasCode(one, code)));
-  if (!isOfStop) writeOrLose(`${inspect(error)}\n`);
+  if (!isOfStop(error)) writeOrLose(`${inspect(error)}\n`);
+}
+
+function isOfStop(error: unknown): boolean {
+  return [error, (error as Error | null)?.cause].some((one) => OF_STOP.some((code) => hasCode(one, code)));
 }
 
 /** Of `signal-exit` 3 and 4, as in execa and many others: like ours, they leave it to whoever else listens. */

@@ -3,6 +3,7 @@ import { QuorateError } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { refuseNextTurn } from '../operations/in-turn.ts';
+import { noteEnding } from './signals.ts';
 
 export class Stopping {
   readonly #controller: AbortController = new AbortController();
@@ -13,9 +14,10 @@ export class Stopping {
     this.#node = node;
   }
 
-  /** `endsProgram`: a signal told it to end. */
+  /** `endsProgram`: a signal, or an application, told it to end. */
   begin(endsProgram: boolean): void {
     this.#endsProgram ||= endsProgram;
+    if (endsProgram) noteEnding();
     this.#controller.abort();
   }
 

@@ -40,7 +40,7 @@ export interface ApplicationOptions {
   readonly signals?: readonly NodeJS.Signals[];
   /** After the trees, unless their node has stopped: as `() => node.stop()`. Its failure makes the exit code 1. */
   readonly afterStop?: () => unknown;
-  /** Ends the program; default `process.exit`. */
+  /** Ends the program; default `process.exit`, after the stop of a node of `startQuorate`, which is else yours. */
   readonly exit?: (code: number) => void;
   /** Told what happens, one line each: a function, or a logger as pino's; default: to stderr. False: nobody. */
   readonly logger?: Logger | false;
@@ -220,9 +220,12 @@ export class Application {
     const cause = this.#cause ?? { cause: 'stop', reason: undefined };
     const clean = cause.cause !== 'tree' && killed.length === 0 && failures.length === 0;
     const end: ApplicationEnd = { ...cause, killed, exitCode: clean ? 0 : FAILED };
-    for (const signal of this.#options.signals ?? SIGNALS) process.off(signal, this.#onSignal);
     // Once the program was told to end by a signal, or has lost a tree that it needs, it ends.
-    if (cause.cause !== 'stop' || this.#signalled) void this.#exitWithOthers();
+    const exits = cause.cause !== 'stop' || this.#signalled;
+    if (exits) void this.#exitWithOthers();
+    // else the echo of the signal may still come, while the node hands over
+    if (!exits || this.#options.exit !== undefined)
+      for (const signal of this.#options.signals ?? SIGNALS) process.off(signal, this.#onSignal);
     return end;
   }
 

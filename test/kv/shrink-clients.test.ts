@@ -32,6 +32,17 @@ test('so do seats without which those who stay would be no quorum', () =>
     assert.equal(await shrink(cluster, 'n1', 3, ['n3', 'n4']), 'n1,n2,n5'),
   ));
 
+test('and that which a shrink cannot take, as it waits behind a replacement', () =>
+  simulate({ seed: 1, nodes: 4, clusterSize: 3 }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    await n1.run(() => void Cluster.replaceMember('n2@127.0.0.1', 'n9@127.0.0.1').catch(() => undefined));
+    const resize = n1.run(() => Cluster.resizeCluster(2, { timeoutMs: 3000 }).catch(String));
+    await cluster.advance(500);
+    await cluster.stop('n3');
+    assert.ok(n1.quorate.status?.members.includes('n4@127.0.0.1'));
+    assert.match(String(await resize), /waits until a replacement, which was asked for before, is done/);
+  }));
+
 test('a client gets the seat when the shrink is given up', () =>
   simulate({ seed: 1, nodes: 4, clusterSize: 3 }, async (cluster) => {
     await assert.rejects(

@@ -129,9 +129,14 @@ for (const [then, ended] of [
     assert.match((await end(t, own)).join(), ended);
   });
 
-test('an application stops the node before it ends the program', async (t) => {
+test('an application stops the node, and ends with 0 in spite of an echo and of work that is aborted', async (t) => {
   const trees = `const { Application } = await import('${new URL('../../supervisors/index.js', import.meta.url).href}');
-    await Application.start([{ name: 'empty', children: [] }], { logger: false });`;
+    await Application.start([{ name: 'empty', children: [] }], { logger: false });
+    const { setTimeout: delay } = await import('node:timers/promises');
+    await new Promise((held) => void Paxtor.withLock('aborted', ({ signal }) => {
+      signal.onabort = () => process.kill(process.pid, 'SIGTERM');
+      return delay(60_000, held(), { signal });
+    }));`;
   assert.deepEqual(await end(t, trees), [0, 'works\nis told\n']);
 });
 
