@@ -4,7 +4,7 @@
  */
 import { realEnv } from '../../runtime/env.ts';
 import { StoreError } from '../errors.ts';
-import { Schedule } from '../schedule/schedule.ts';
+import { Schedule, tellIfUntaken } from '../schedule/schedule.ts';
 import { explainUntaken, UNTAKEN_MS, type PastTick, type ScheduleStatus } from '../schedule/status.ts';
 import type { SchedulesCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
@@ -20,7 +20,9 @@ export async function runSchedulesCommand({ act, json, ...asked }: SchedulesComm
     if (act?.kind === 'run') {
       if ((await Schedule.list()).some(({ name }) => name === act.name))
         tell(`${act.name} is to run now, on an instance that has started it; this command waits for its end`);
-      assertDone(await Schedule.run(act.name));
+      const over = new AbortController();
+      void tellIfUntaken(guest.node.scheduler, act.name, over.signal, tell);
+      assertDone(await Schedule.run(act.name).finally(() => over.abort()));
     } else if (act !== undefined) await Schedule[act.kind](act.name);
     const all = await Schedule.list();
     const shown = act === undefined ? all : all.filter(({ name }) => name === act.name);

@@ -128,7 +128,8 @@ function defaultFounders(nodeName: NodeName, clusterSize: number): readonly Node
   if (base === undefined || rest === undefined) {
     if (clusterSize === 1) return [nodeName];
     throw new BadArgumentError(
-      `the founders of a cluster cannot be told from the name ${nodeName}: give them, or end the names in numbers (n1@host, n2@host, ...)`,
+      `the founders of a cluster cannot be told from the name ${nodeName}: give them, or end the names in numbers ` +
+        '(n1@host, n2@host, ...); for a cluster that runs, name a node of it in join',
     );
   }
   return Array.from({ length: clusterSize }, (_, i) => `${base}${i + 1}${rest}`);

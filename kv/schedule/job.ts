@@ -29,7 +29,10 @@ export interface ScheduledRun {
    * came and `overlap` is `replace`.
    */
   readonly signal: AbortSignal;
-  /** The lock of the schedule. With `{ holding: lock }` what is written by a run that was taken for dead is refused. */
+  /**
+   * The lock of the schedule. With `{ holding: lock }` what is written by a run that was taken for dead is refused.
+   * With `overlap: 'allow'` it is this run's own: a key that another run has written takes `lock.fence(key)` first.
+   */
   readonly lock: Hold;
 }
 

@@ -185,19 +185,25 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
       `${of}: ${name} runs again when this run, which asked for it, has ended`,
     );
   const over = new AbortController();
-  void tellIfUntaken(presentScheduler(), name, over.signal);
+  const at = presentScheduler();
+  void tellIfUntaken(at, name, over.signal, (why) => tellTrouble(at, `Schedule.run waits: ${why}`));
   return endOf(name, id, options).finally(() => over.abort());
 }
 
 /** At the second look in a row: after the death of one instance it takes a moment until another goes on. */
-async function tellIfUntaken(at: Scheduler, name: string, signal: AbortSignal): Promise<void> {
+export async function tellIfUntaken(
+  at: Scheduler,
+  name: string,
+  signal: AbortSignal,
+  tell: (why: string) => void,
+): Promise<void> {
   for (let looks = 0; looks < 2;) {
     await pauseFor(at.env, UNTAKEN_MS / 2, signal);
     if (signal.aborted) return;
     // without a quorum that is what the run waits for, and the log says it
     looks = (await isUntaken(at, name).catch(() => false)) ? looks + 1 : 0;
   }
-  if (!signal.aborted) tellTrouble(at, `Schedule.run waits: ${explainUntaken(name)}`);
+  if (!signal.aborted) tell(explainUntaken(name));
 }
 
 async function isUntaken(at: Scheduler, name: string): Promise<boolean> {

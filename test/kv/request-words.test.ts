@@ -1,7 +1,9 @@
 /** What an operator is told whose change of the cluster has to wait. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, createMemoryStorage } from '../../kv/index.ts';
+import { Cluster, createMemoryStorage, startQuorate } from '../../kv/index.ts';
+import { freePort } from '../kit/ports.ts';
+import { hasErlang, startErlang } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
@@ -25,6 +27,18 @@ test('that a newcomer runs with another cookie, although no list has its name', 
     await until(async () => /n7@\S+ runs with another cookie/.test(await told()));
   }));
 
+test('an Erlang node that is named as the newcomer by mistake stays connected', async (t) => {
+  if (!hasErlang(t)) return;
+  const [name, cookie, epmdPort] = ['e@127.0.0.1', 'secret', await freePort()];
+  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', threads: 0, logger: false } as const;
+  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie, epmd: { port: epmdPort }, ...alone });
+  t.after(() => quorate.stop());
+  await startErlang(t, { name, cookie, epmdPort, run: 'io:format("ready~n").' }).printed(/ready/);
+  assert.ok(await quorate.node.connect(name));
+  await assert.rejects(Cluster.replaceMember(quorate.node.name, name, { timeoutMs: 1500 }), { code: 'timeout' });
+  assert.deepEqual(quorate.node.nodes(), [name]);
+});
+
 test('a member that stops says so when its only heir cannot write', () =>
   withInside(async (cluster) => {
     const [alone, log] = [{ clusterSize: 1, founders: ['n1@127.0.0.1'] }, [] as string[]];
@@ -44,3 +58,21 @@ test('names that no node can have are refused at once', async () => {
   }
   await assert.rejects(Cluster.forceReset(undefined as never), { code: 'badarg', message: /the id that status/ });
 });
+
+test('nodes that each name the others as founders are told that', () =>
+  withInside(async (cluster) => {
+    const others = (own: number): string[] => [1, 2, 3].filter((n) => n !== own).map((n) => cluster.name(n));
+    const [first] = await Promise.all([1, 2, 3].map((n) => cluster.start(n, { founders: others(n) })));
+    await until(() => /is a founder here, and not in its own list/.test(String(first?.status?.waits)));
+  }));
+
+test('founders that are all on the host of the node may be a guess, unless that is loopback', () =>
+  withInside(async (cluster) => {
+    const waitsOf = async (n: number, name: string): Promise<string> => {
+      const node = await cluster.start(n, { name, listen: { host: '127.0.0.1' } });
+      await until(() => node.status !== null);
+      return String(node.status?.waits);
+    };
+    assert.match(await waitsOf(1, 'a1@10.0.0.1'), /start a2@10.0.0.1 and .*give all of them those as founders/);
+    assert.doesNotMatch(await waitsOf(2, 'b1@127.0.0.1'), /as founders/);
+  }));

@@ -1,4 +1,5 @@
 /** What the cluster and its buckets wait for, in words for a person: names, and what would help. */
+import { isLoopback } from '../../../runtime/transport/loopback.ts';
 import type { Config, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { hasMember, hasRecord, memberNamed, resetsOf, vacantSeats } from '../config.ts';
@@ -23,7 +24,7 @@ import { counted, list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
 import { partitionsRefusal } from '../partitions.ts';
 import { keptSeats, mayHearOfCluster } from '../plan.ts';
-import { howToForget } from '../messages/hello.ts';
+import { isFounder, howToForget } from '../messages/hello.ts';
 import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.ts';
 import { remembered, rememberedByBucket } from '../remembered.ts';
 import { explainRequest } from '../requests.ts';
@@ -118,10 +119,7 @@ function explainFounding(state: ClusterState): string {
     if (there.length > 0)
       return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet${foundersText(state)}`;
     if (joined.length === 0 && state.lookupFailure !== null) return `${name} waits for a node of the cluster`;
-    const hint =
-      joined.length > 0 || founders.includes(name)
-        ? ''
-        : '; if the nodes have other names, give all of them those as founders';
+    const hint = joined.length > 0 || founders.includes(name) ? '' : OTHER_NAMES;
     return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet${obstaclesText(state, known)}${hint}`;
   }
   const needed = quorumSize(clusterSize);
@@ -130,8 +128,13 @@ function explainFounding(state: ClusterState): string {
   if (here.length >= needed) return `${there}, and ${explainUnsaved(state) ?? `about to found it${unless}`}`;
   const missing = founders.filter((founder) => !here.includes(founder));
   if (missing.length === 0) return `${there}, ${needed} nodes are needed; start others that name this founder`;
-  return `${there}, ${needed} are needed${startText(state, missing)}`;
+  // as when they were made from this node's own name, for want of a list
+  const isGuess = !isLoopback(hostOf(name)) && founders.every((one) => hostOf(one) === hostOf(name));
+  return `${there}, ${needed} are needed${startText(state, missing)}${isGuess ? OTHER_NAMES : ''}`;
 }
+
+const OTHER_NAMES = '; if the nodes have other names, give all of them those as founders';
+const hostOf = (name: NodeName): string => name.slice(name.indexOf('@') + 1);
 
 /** As when nodes have new names at each deploy, and all have stopped. */
 function foundersText(state: ClusterState): string {
@@ -141,6 +144,9 @@ function foundersText(state: ClusterState): string {
       "; it founds none, as it has bootstrap: 'join' or has lost a record in memory with its thread: " +
       'if the cluster is gone, start the founders again as at first'
     );
+  const unaware = connectedHellos(state).find((hello) => founders.includes(hello.name) && !isFounder(hello));
+  if (unaware !== undefined)
+    return `; ${unaware.name} is a founder here, and not in its own list: give all nodes the same founders, each with its own name`;
   const gone = 'only if those and their cluster are gone for good, give all nodes one list of founders that run';
   return `; that is for its founders, ${list(founders)}: ${gone}`;
 }

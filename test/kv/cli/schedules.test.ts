@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
+import { until } from '../../kit/wait.ts';
 import { Machine } from './command.ts';
 
 test('schedules are listed, run by hand, paused and resumed', async (context) => {
@@ -61,4 +62,8 @@ test('a schedule that no instance runs any more is shown as overdue', async (con
     /gone/,
   );
   assert.match((await machine.run(['schedules'])).stdout, /overdue: no instance seems to have started schedule left/);
+  const run = machine.start(['schedules', 'run', 'left']);
+  let said = '';
+  run.child.stderr?.on('data', (text) => (said += String(text)));
+  await until(() => said.includes('no instance seems to have started'), 'the run to say why it waits', 60_000);
 });
