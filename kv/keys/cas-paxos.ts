@@ -9,6 +9,7 @@
  *   present cell, and the function runs again.
  * - null stands for "nothing is there", for the function and for what it gives: a change to null ends the key.
  */
+import { findScheduler } from '../../runtime/node/default.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { applyChange, changeOf, refusedBy, type Applied, type ChangeFunction } from '../operations/apply-change.ts';
@@ -21,7 +22,7 @@ import { liveCell, withLifetime } from '../operations/lifetime.ts';
 import { newestChange, type Expected, type Written } from '../paxos/change.ts';
 import type { Cell, Guard, Key, Lifetime } from '../paxos/messages.ts';
 import { plain, type Done } from '../operations/results.ts';
-import { asOperation, pause, presentScheduler, runHere, runRequest } from '../operations/run-request.ts';
+import { asOperation, pause, refuseNoNode, runHere, runRequest } from '../operations/run-request.ts';
 import { ThreadCache } from './thread-cache.ts';
 import { Turn } from './turns.ts';
 
@@ -93,7 +94,7 @@ export async function changeRegister(
   return asOperation(bucket, 'change', key, async () => {
     const applied = await withLifetime(read, options, async ({ lifetime: given, timeoutMs }) => {
       const lifetime = given ?? 'kept';
-      const at = presentScheduler();
+      const at = findScheduler() ?? (await refuseNoNode());
       const deadline = at.env.now() + timeoutMs;
       const request = { kind: 'change', key: encoded, change: changeOf(change, lifetime, guard), timeoutMs } as const;
       const done = await runHere(bucket, request, options, asApplied);

@@ -2,12 +2,13 @@
  * How far a key is on each member of its bucket, for those who want to see the protocol at work, or why an operation
  * waits.
  */
+import { findScheduler } from '../../runtime/node/default.ts';
 import { collectInstance } from '../bucket/collect-keys.ts';
 import { encodeKey } from '../key.ts';
 import { readStatusOptions, type StatusOptions } from '../operations/kv-options.ts';
 import { asFailed, type Failed, type Refused } from '../operations/results.ts';
 import { entryStatus, type InstanceStatus } from '../roles/roles.ts';
-import { presentScheduler, refuseUnanswered } from '../operations/run-request.ts';
+import { refuseNoNode, refuseUnanswered } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 
 export type ReplicaStatus =
@@ -36,7 +37,7 @@ async function findStatus(key: unknown, options: StatusOptions): Promise<StatusR
   const encoded = encodeKey(key);
   if (!encoded.ok) return encoded;
   const { bucket, timeoutMs } = read.value;
-  const at = presentScheduler();
+  const at = findScheduler() ?? (await refuseNoNode());
   const held = await within(collectInstance(at, bucket, encoded.value), at.env, timeoutMs, options.signal);
   if (held === null) return refuseUnanswered(at, bucket);
   const all = [...held].map(([name, entry]): readonly [string, ReplicaStatus] => {

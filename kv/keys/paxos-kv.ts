@@ -9,7 +9,7 @@
  *
  * On the bucket's own thread a call costs no message; from another thread one there and one back.
  */
-import { presentEnv } from '../../runtime/node/default.ts';
+import { findScheduler, presentEnv } from '../../runtime/node/default.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { streamKeys, type Asker } from '../bucket/collect-keys.ts';
@@ -35,7 +35,7 @@ import {
 import { withLifetime } from '../operations/lifetime.ts';
 import { asFailed, found, NOT_FOUND, toFailed } from '../operations/results.ts';
 import type { Done, Found, GetResult, KeysResult, PutResult, Style } from '../operations/results.ts';
-import { inStyle, presentScheduler, refuseUnanswered, runRequest } from '../operations/run-request.ts';
+import { inStyle, presentScheduler, refuseNoNode, refuseUnanswered, runRequest } from '../operations/run-request.ts';
 import { isOfVersions } from './versions.ts';
 import { within } from '../operations/within.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
@@ -156,7 +156,7 @@ async function keys(options: KeysOptions = {}): Promise<unknown[] | KeysResult> 
 }
 
 async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions): Promise<unknown[]> {
-  const at = presentScheduler();
+  const at = findScheduler() ?? (await refuseNoNode());
   const all = await collectKeys(at, options, timeoutMs);
   if (all === 'late') {
     const text = `keys: bucket ${bucket} was not listed in ${timeoutMs} ms: give it more time, or use scan`;

@@ -7,7 +7,7 @@
  * key)`: a version is announced there before it is written, so that no written one is unknown, and later announcements
  * say which are known to be written. A writer that ended in between leaves a hole, which `latest` skips.
  */
-import { presentEnv } from '../../runtime/node/default.ts';
+import { findScheduler, presentEnv } from '../../runtime/node/default.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isTagged, tuple } from '../../runtime/term/tuple.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -19,7 +19,7 @@ import { accepted, registerOptions, TIMEOUT_MS_DEFAULT, type RegisterOptions } f
 import { liveCell } from '../operations/lifetime.ts';
 import type { Key } from '../paxos/messages.ts';
 import { plain } from '../operations/results.ts';
-import { presentScheduler, runRequest } from '../operations/run-request.ts';
+import { presentScheduler, refuseNoNode, runRequest } from '../operations/run-request.ts';
 import { isCount, listOf, object, optional, type Shape } from '../server/shape.ts';
 import { ThreadCache } from './thread-cache.ts';
 import { Turn } from './turns.ts';
@@ -191,7 +191,7 @@ class VersionsOf {
    * each would copy the list of the others. So the next one begins after this one, or in the thread's next turn.
    */
   async announce(ver: number | null): Promise<Head> {
-    const at = presentScheduler();
+    const at = findScheduler() ?? (await refuseNoNode());
     const turn = new Turn(at, this.#bucket, this.#keyOf(NONE));
     if (!turn.take() && !(await turn.wait(this.#leftMs, this.#options.signal)))
       throw missedTurn(this.#bucket, this.#options);

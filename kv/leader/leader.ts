@@ -2,6 +2,7 @@
  * Election of a leader: whoever campaigns waits until nobody else leads, and says something of itself that all can
  * observe. Leading is a lock, with all that a lock promises.
  */
+import { findScheduler } from '../../runtime/node/default.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { onAbort, withAnyOf } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
@@ -15,7 +16,7 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import { obtain } from '../locks/obtain.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
-import { presentScheduler } from '../operations/run-request.ts';
+import { presentScheduler, refuseNoNode } from '../operations/run-request.ts';
 import { observe } from './observe.ts';
 import { lockKeyOf, BYTES_MAX, KEPT_MAX, proclaimedKeyOf, readProclaimed, type Proclaimed } from './proclaimed.ts';
 
@@ -56,7 +57,7 @@ async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): 
   const ofCaller = (options.self ?? currentSelf())?.signal;
   const isFenced = options.takeover === 'fenced';
   const wanted = { key: lockKeyOf(election), owner: null, permits: 1, manner: 'wait', isFenced, onLost } as const;
-  const at = presentScheduler();
+  const at = findScheduler() ?? (await refuseNoNode());
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   for (;;) {
     const timeoutMs = Math.max(0, deadlineMs - at.env.now());

@@ -1,11 +1,12 @@
 /** Seeing who leads. */
+import { findScheduler } from '../../runtime/node/default.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { signalOption, withAnyOf } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { encodeKey } from '../key.ts';
 import { accepted, type WatchOptions } from '../operations/kv-options.ts';
-import { presentScheduler } from '../operations/run-request.ts';
+import { refuseNoNode } from '../operations/run-request.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { STOPPING } from '../server/cast.ts';
 import { queueOf } from '../locks/queue.ts';
@@ -61,7 +62,7 @@ async function* read<T>(
   events: Events,
   signals: readonly (AbortSignal | undefined)[],
 ): AsyncGenerator<Proclaimed<T>, undefined> {
-  const at = presentScheduler();
+  const at = findScheduler() ?? (await refuseNoNode());
   let last: Place;
   try {
     last = await withAnyOf(signals, (signal) => placeBefore(name, { signal }));

@@ -1,4 +1,5 @@
 /** Who holds the locks of the cluster, and who waits for them, as the members have it now. */
+import { findScheduler } from '../../runtime/node/default.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
 import { createPrefix } from '../bucket/selector.ts';
@@ -8,7 +9,7 @@ import { accepted, readWaitOptions, type WaitOptions } from '../operations/kv-op
 import { tokenOf } from '../paxos/ballot.ts';
 import type { Ticket } from '../paxos/messages.ts';
 import { holdersOf, ticketsOf } from '../paxos/tickets.ts';
-import { presentScheduler, refuseUnanswered } from '../operations/run-request.ts';
+import { refuseNoNode, refuseUnanswered } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { SHARED } from './lock-options.ts';
 import { LOCK_BUCKET } from './messages.ts';
@@ -60,7 +61,7 @@ export async function listLocks(options: LockQueryOptions = {}): Promise<LockSta
   const { prefix, ...rest } = { ...options };
   const { timeoutMs } = accepted(of, readWaitOptions(LOCK_BUCKET, rest));
   const selector = prefix === undefined ? null : accepted(of, createPrefix(prefix, 'options.prefix'));
-  const at = presentScheduler();
+  const at = findScheduler() ?? (await refuseNoNode());
   const over = new AbortController();
   let isBehindOthers = false;
   const asker = { signal: over.signal, stallsMsMax: Infinity, onWait: () => (isBehindOthers = true) };

@@ -1,5 +1,6 @@
 /** Code that runs while locks are held, one or several: for code outside of processes too. */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { findScheduler } from '../../runtime/node/default.ts';
 import { abortWith, signalOption } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -8,7 +9,7 @@ import type { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { KeyMap } from '../key-map.ts';
 import { accepted } from '../operations/kv-options.ts';
-import { presentScheduler } from '../operations/run-request.ts';
+import { refuseNoNode } from '../operations/run-request.ts';
 import type { Hold, TicketHold } from './hold.ts';
 import type { Wanted } from './lock-client.ts';
 import { readWithLockOptions, type WithLockOptions } from './lock-options.ts';
@@ -70,7 +71,7 @@ export async function runWithLocks<T>(
     await Promise.all(Array.from(held.values(), (hold) => hold.release()));
   };
   const run = async (): Promise<T> => {
-    const at = presentScheduler();
+    const at = findScheduler() ?? (await refuseNoNode());
     const hasAll = await take(at);
     if (loss !== null) return lost;
     if (hasAll) {

@@ -54,7 +54,7 @@ import type { ObserveOptions } from '../observe/options.ts';
 import { Register } from '../keys/register.ts';
 import { startNamesServer } from '../singletons/names-server.ts';
 import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
-import { endOnSignals, forget, forgetAfter, holdErrorsUntil, stopAtEnd } from './signals.ts';
+import { endOnSignals, forget, forgetAfter, guardStop, stopAtEnd } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
@@ -384,7 +384,7 @@ class RunningQuorate implements Quorate {
     if (endsProgram) leaveWaiting(this.node.scheduler);
     if (this.#stopped !== null) return this.#stopped;
     const onExit = (): void => this.#stopping.tellCutShort((text) => tellListeners(this.#events, 'log', 'error', text));
-    const stopped = this.#env === undefined ? holdErrorsUntil(this.#stop(), onExit) : this.#stop();
+    const stopped = this.#env === undefined ? guardStop(this.#stop(), onExit) : this.#stop();
     return (this.#stopped = forgetAfter(this, stopped));
   }
 

@@ -3,23 +3,14 @@
  * would have. So a plain `kill` of one node after the other costs no value, which it would if two died at once.
  */
 import { constants } from 'node:os';
-import { inspect } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
-import { realEnv } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import { writeOrLose } from '../../runtime/log.ts';
-import { ECHO_MS, lastStops, type Stoppable } from '../../supervisors/application/last-stops.ts';
+import { afterEcho, holdErrors, lastStops, outlive, type Stoppable } from '../../supervisors/application/ending.ts';
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
-const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
 /** Of a container: the system drops the signals that it does not listen for. */
 const IS_FIRST = process.pid === 1;
 const running: Set<Stoppable> = new Set();
 let hasSignalCome = false;
-/** The library ends the program when the stops are over. */
-let isEnding = false;
-let stopCount = 0;
-const held: unknown[] = [];
 
 /** Before an `Application` ends the program, and before a signal does if it `takesSignals`. Until `forget`. */
 export function stopAtEnd(node: Stoppable, takesSignals: boolean): void {
@@ -39,7 +30,7 @@ export function endOnSignals(): () => void {
 
 /** A signal waits for a stop that the program has begun; after one that the program has handled, only its echo. */
 export function forgetAfter(node: Stoppable, stopped: Promise<void>): Promise<void> {
-  if (hasSignalCome) realEnv.setTimer(ECHO_MS, () => forget(node), true);
+  if (hasSignalCome) afterEcho(() => forget(node));
   return stopped.finally(() => forget(node));
 }
 
@@ -58,11 +49,10 @@ function onSignal(signal: NodeJS.Signals): void {
   for (const one of SIGNALS) process.on(one, company);
   const part = (): void => SIGNALS.forEach((one) => process.off(one, company));
   let unlisten: (() => void) | undefined;
-  const afterEcho = (): void => {
+  afterEcho(() => {
     part();
     unlisten = endOnSignals();
-  };
-  realEnv.setTimer(ECHO_MS, afterEcho, true);
+  });
   if (process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', outlive);
   const stopped = Array.from(running, (node) => {
     // a later signal ends the program at once
@@ -78,44 +68,14 @@ function onSignal(signal: NodeJS.Signals): void {
   });
 }
 
-/**
- * What a stop aborts, the program may not catch. That ends it as it would have, but not in the middle of the hand-over:
- * the first error is thrown again when all stops are over. Against `process.exit` nothing helps: `onExit` can say so.
- */
-export function holdErrorsUntil(stopped: Promise<void>, onExit: () => void): Promise<void> {
-  if (!isMainThread) return stopped;
+/** No error that nobody catches cuts the stop short. Against `process.exit` nothing helps: `onExit` can say so. */
+export function guardStop(stopped: Promise<void>, onExit: () => void): Promise<void> {
+  const release = holdErrors(false);
   process.on('exit', onExit);
-  if (stopCount++ === 0 && process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', hold);
   return stopped.finally(() => {
     process.off('exit', onExit);
-    if (--stopCount > 0) return;
-    process.off('uncaughtException', hold);
-    const errors = held.splice(0);
-    if (errors.length === 0) return;
-    // who has waited for the stop goes first, and may end the program in his own way
-    realEnv.yieldTurn(() => {
-      throw errors[0];
-    });
+    release();
   });
-}
-
-/** From here on what the stop causes is not thrown again: the program is ended in order. */
-export function noteEnding(): void {
-  isEnding = true;
-}
-
-function hold(error: unknown): void {
-  if (held.length === 0 && !(isEnding && isOfStop(error))) held.push(error);
-  outlive(error);
-}
-
-/** What the stop has not caused is shown at once: the program may end without an error, as by the signal. */
-function outlive(error: unknown): void {
-  if (!isOfStop(error)) writeOrLose(`${inspect(error)}\n`);
-}
-
-function isOfStop(error: unknown): boolean {
-  return [error, (error as Error | null)?.cause].some((one) => OF_STOP.some((code) => hasCode(one, code)));
 }
 
 /** Of `signal-exit` 3 and 4, as in execa and many others: like ours, they leave it to whoever else listens. */

@@ -3,7 +3,6 @@ import { QuorateError } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { refuseNextTurn } from '../operations/in-turn.ts';
-import { noteEnding } from './signals.ts';
 
 export class Stopping {
   readonly #controller: AbortController = new AbortController();
@@ -17,7 +16,6 @@ export class Stopping {
   /** `endsProgram`: a signal, or an application, told it to end. */
   begin(endsProgram: boolean): void {
     this.#endsProgram ||= endsProgram;
-    if (endsProgram) noteEnding();
     this.#controller.abort();
   }
 

@@ -6,8 +6,7 @@
  */
 import { describeCopies } from '../../runtime/copies.ts';
 import type { Env } from '../../runtime/env.ts';
-import { QuorateError } from '../../runtime/errors.ts';
-import { presentEnv, scheduler } from '../../runtime/node/default.ts';
+import { findScheduler, presentEnv } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -60,12 +59,8 @@ export function asOperation<T>(bucket: string, what: string, key: unknown, fn: (
 }
 
 function runUnseen<T>(bucket: string, request: OperationRequest, options: CommonOptions, style: Style<T>): Promise<T> {
-  let at: Scheduler;
-  try {
-    at = presentScheduler();
-  } catch (error) {
-    return inStyle(refuseNextTurn(presentEnv(), error), style, options);
-  }
+  const at = findScheduler();
+  if (at === null) return inStyle(refuseNoNode(), style, options);
   if (options.noQuorum === 'retry' || options.signal !== undefined)
     return inStyle(runPatiently(at, bucket, request, options, style), style, options);
   return new Promise((resolve, reject) => {
@@ -152,18 +147,21 @@ export function refuseUnanswered(at: Scheduler, bucket: string): Promise<never> 
   return refuseNextTurn(at.env, isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket));
 }
 
+/** Rejects with `no_node` a turn later: who asks again and again after a stop must not keep the program from ending. */
+export function refuseNoNode(): Promise<never> {
+  return refuseNextTurn(presentEnv(), noNode());
+}
+
+function noNode(): StoreError {
+  const text = `no node runs in this thread: start one with startQuorate first, and await that${describeCopies()}`;
+  return new StoreError('no_node', 'not-applied', text);
+}
+
 /** The scheduler of the caller. @throws `no_node` */
 export function presentScheduler(): Scheduler {
-  try {
-    return scheduler();
-  } catch (error) {
-    if (!(error instanceof QuorateError)) throw error;
-    throw new StoreError(
-      'no_node',
-      'not-applied',
-      `no node runs in this thread: start one with startQuorate first${describeCopies()}`,
-    );
-  }
+  const at = findScheduler();
+  if (at === null) throw noNode();
+  return at;
 }
 
 /** Resolves after so many milliseconds, or as soon as the signal is aborted. */

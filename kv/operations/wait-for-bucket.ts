@@ -1,5 +1,5 @@
 /** Waiting until a bucket of this node works. */
-import { hasStopped } from '../../runtime/node/default.ts';
+import { findScheduler, hasStopped } from '../../runtime/node/default.ts';
 import type { Atom } from '../../runtime/term/atom.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
@@ -7,7 +7,7 @@ import { probeKeys, readiness } from '../bucket/routes.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
 import type { Style } from './results.ts';
-import { asOperation, pause, presentScheduler, RETRY_MS, runRequest } from './run-request.ts';
+import { asOperation, pause, refuseNoNode, RETRY_MS, runRequest } from './run-request.ts';
 import { within } from './within.ts';
 
 /** Each further probe gets twice as long: over a slow link none would be answered. */
@@ -33,7 +33,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
   if (!read.ok) throw new StoreError('invalid_value', 'not-applied', `waitForBucket: ${read.path}: ${read.message}`);
   const { bucket: name, timeoutMs } = read.value;
   const { signal } = options;
-  const at = presentScheduler();
+  const at = findScheduler() ?? (await refuseNoNode());
   const { env } = at;
   const deadline = env.now() + timeoutMs;
   let patienceMs = PROBE_MS;

@@ -1,4 +1,5 @@
 /** Work that is done once in the whole cluster, and whose result everybody gets. */
+import { findScheduler } from '../../runtime/node/default.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
@@ -16,7 +17,7 @@ import { runWithLocks } from '../locks/with-locks.ts';
 import { Register } from '../keys/register.ts';
 import { Turn } from '../keys/turns.ts';
 import { keepsLocks } from '../locks/lock-client.ts';
-import { presentScheduler } from '../operations/run-request.ts';
+import { refuseNoNode } from '../operations/run-request.ts';
 
 const OF = 'once';
 const WAITING = { bucket: LOCK_BUCKET, noQuorum: 'retry' } as const;
@@ -58,7 +59,7 @@ export async function once<T>(
   const key = copyTerm(name);
   if (typeof fn !== 'function') accepted(OF, invalid('fn', 'takes a function to run, after the name'));
   assertWait(OF, options);
-  const at = presentScheduler();
+  const at = findScheduler() ?? (await refuseNoNode());
   const self = currentSelf();
   const caller = self && at.find(self.pid);
   const { takeover: _, ...wait } = options;

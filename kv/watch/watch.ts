@@ -1,4 +1,5 @@
 /** Watching keys: what is chosen for them, as it happens. */
+import { presentEnv } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -7,6 +8,7 @@ import { createPrefix, type Selector } from '../bucket/selector.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey, type Checked } from '../key.ts';
 import { readWatchOptions, type WatchOptions } from '../operations/kv-options.ts';
+import { refuseNextTurn } from '../operations/in-turn.ts';
 import { presentScheduler } from '../operations/run-request.ts';
 import { spawnShut } from '../server/gate.ts';
 import { EventQueue } from './event-queue.ts';
@@ -70,7 +72,7 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
     } catch (error) {
       this.#queue = new EventQueue(1);
       this.#queue.end();
-      return Promise.reject(error as Error);
+      return refuseNextTurn(presentEnv(), error);
     }
     return this.#queue.take() as Promise<IteratorResult<WatchEvent<T>, undefined>>;
   }

@@ -34,6 +34,7 @@ import { newestChange } from '../paxos/change.ts';
 import type { Cell, Key } from '../paxos/messages.ts';
 import { sameIncarnation } from '../paxos/quorum.ts';
 import { plain } from '../operations/results.ts';
+import { refuseNextTurn } from '../operations/in-turn.ts';
 import { pause, runRequest } from '../operations/run-request.ts';
 import type { EventQueue } from './event-queue.ts';
 import { lookInTurn } from '../bucket/looks.ts';
@@ -247,7 +248,7 @@ export class Watcher {
         collectCells(this.#at, bucket, selector, { signal: this.#self.signal, stallsMsMax: Infinity }),
       );
       if (cells !== null) return this.#tracks.news(cells, isCalm);
-      if (!isBucketHere(this.#at, bucket)) throw noBucket(bucket);
+      if (!isBucketHere(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
       await this.#pause(10 * AGAIN_MS);
     }
   }
@@ -268,7 +269,7 @@ export class Watcher {
     const { bucket, selector } = this.#plan;
     for (const { monitor } of this.#feeders) this.#self.demonitor(monitor, { flush: true });
     this.#feeders = [];
-    if (!isBucketHere(this.#at, bucket)) throw noBucket(bucket);
+    if (!isBucketHere(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
     const layout = await layoutOf(this.#at, bucket);
     if (layout === null) return false;
     const { partitions, isForeign = false } = layout;

@@ -33,7 +33,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import { ApplicationTrees, type ApplicationSpec, type StopReport } from './application-trees.ts';
-import { ECHO_MS, lastStops } from './last-stops.ts';
+import { afterEcho, holdErrors, lastStops } from './ending.ts';
 
 export interface ApplicationOptions {
   /** Which signals drain and end the program. Default SIGTERM and SIGINT; an empty list for none. */
@@ -86,7 +86,9 @@ export class Application {
   #self: Self | null = null;
   #cause: Cause | null = null;
   #signalled = false;
-  #signalledMs = 0;
+  /** Until the echo of the first signal cannot come any more. */
+  #echo: Promise<void> | null = null;
+  #releaseErrors: (() => void) | undefined;
   #treesDown: Promise<StopReport> | null = null;
   /** Its node was stopped under it. */
   #isCutShort = false;
@@ -161,16 +163,19 @@ export class Application {
     for (const signal of this.#options.signals ?? SIGNALS) process.on(signal, this.#onSignal);
   }
 
+  #unlisten(): void {
+    for (const signal of this.#options.signals ?? SIGNALS) process.off(signal, this.#onSignal);
+  }
+
   #signal(signal: NodeJS.Signals): void {
-    const nowMs = this.#scheduler.env.now();
+    if (this.#echo !== null) return;
     if (this.#signalled) {
-      if (nowMs < this.#signalledMs + ECHO_MS) return;
       this.#log('warn', `${signal} again: ending at once`);
       this.#exit(SIGNAL_BASE + constants.signals[signal]);
       return;
     }
     this.#signalled = true;
-    this.#signalledMs = nowMs;
+    this.#echo = new Promise<void>(afterEcho).then(() => void (this.#echo = null));
     draining.add(this);
     this.#log('info', `${signal}: stopping`);
     this.#tellToStop({ cause: 'signal', reason: signal });
@@ -189,6 +194,8 @@ export class Application {
       this.#cause ??= { cause: 'tree', reason };
       this.#log('error', `the tree ${name} ended by itself: ${explainReason(reason).text}; stopping the others`);
     }
+    // calls to the trees fail from here on, and the node has still to hand over
+    if (lastStops.size > 0) this.#releaseErrors = holdErrors(this.#cause?.cause !== 'stop');
     return this.#trees.stop(self);
   }
 
@@ -221,11 +228,11 @@ export class Application {
     const clean = cause.cause !== 'tree' && killed.length === 0 && failures.length === 0;
     const end: ApplicationEnd = { ...cause, killed, exitCode: clean ? 0 : FAILED };
     // Once the program was told to end by a signal, or has lost a tree that it needs, it ends.
-    const exits = cause.cause !== 'stop' || this.#signalled;
-    if (exits) void this.#exitWithOthers();
-    // else the echo of the signal may still come, while the node hands over
-    if (!exits || this.#options.exit !== undefined)
-      for (const signal of this.#options.signals ?? SIGNALS) process.off(signal, this.#onSignal);
+    if (cause.cause !== 'stop' || this.#signalled) void this.#exitWithOthers();
+    else {
+      this.#releaseErrors?.();
+      this.#unlisten();
+    }
     return end;
   }
 
@@ -236,9 +243,15 @@ export class Application {
     // with its node the program may have lost all that keeps it running
     if (this.#options.exit === undefined) process.exitCode = code;
     if (this.#isCutShort) await sleep(this.#scheduler.env, NODE_STOP_MS, true);
-    if (this.#options.exit === undefined)
+    if (this.#options.exit === undefined) {
       await Promise.allSettled(Array.from(lastStops, (one) => one.stop({ endsProgram: true })));
-    this.#scheduler.env.yieldTurn(() => this.#exit(code));
+      this.#releaseErrors?.();
+    }
+    this.#scheduler.env.yieldTurn(() => {
+      void Promise.resolve(this.#echo).then(() => this.#unlisten());
+      this.#exit(code);
+      this.#releaseErrors?.(); // an `exit` that stops the node has begun with that
+    });
   }
 
   #log(level: LogLevel, line: string): void {

@@ -91,6 +91,18 @@ test('nonsense for its configuration makes it away, also while another one is', 
   await it.untilSaid(/waits for a quorum of its servers: 2 of 3/);
 });
 
+for (const [what, spoil] of [
+  ['was cut', (config) => config.slice(0, 40)],
+  ['has blanks for ids', (config) => config.replace(/ .*/, '    ')],
+  ['has one id for all', (config) => config.replace(/( \S+).*/, '$1$1$1')],
+] as [string, (config: string) => string][])
+  test(`the bucket goes on without one whose configuration ${what}`, { skip }, async (t) => {
+    const it = await Spoilt.start(t);
+    it.spoils = { status: (reply) => reply.with(5, spoil(String(reply[5]))) };
+    await it.untilSaid(/server 1: a configuration in a Redis server has the wrong form/);
+    assert.equal(await Register.set('d', 1, PATIENT), 1);
+  });
+
 test('nonsense for how it stands costs it no seat', { skip }, async (t) => {
   const it = await Spoilt.start(t);
   const before = await it.client(1).hGet(hash, 'config');
@@ -127,6 +139,7 @@ test('an entry that was cut is no vote for nothing', { skip }, async (t) => {
   const entry = String(await it.client(0).hGet(hash, field));
   for (let length = 0; length < entry.length; length++)
     assert.throws(() => readEntryText(entry.slice(0, length)), { code: 'bad_frame' }, `cut to ${length}`);
+  assert.throws(() => readEntryText(`${entry.slice(0, -1)}\u0141`), { code: 'bad_frame' });
   // as if the third had missed it; the second is the only other one that knows
   await Promise.all([it.client(0).hSet(hash, field, entry.slice(0, 147)), it.client(2).hDel(hash, field)]);
   await it.servers[1]?.kill();

@@ -150,3 +150,27 @@ test('an exit during the stop of a node that has others is logged', async (t) =>
     process.on('SIGTERM', () => (quorate.stop(), process.exit(0)));`;
   assert.match((await end(t, exits)).join(), /^0,.*exits during the hand-over/s);
 });
+
+const application = (spec: string): string => `
+  const { Application } = await import('${new URL('../../supervisors/index.js', import.meta.url).href}');
+  await Application.start([{ name: 'tree', children: [], ${spec} }], { logger: false });`;
+
+test('an error while its trees drain ends the program after that', async (t) => {
+  const fails = `prepareStop: () => new Promise((done) => { Promise.reject(new Error('a bug')); setImmediate(done); })`;
+  assert.match((await end(t, application(fails))).join(), /^1,.*is told.*Error: a bug/s);
+});
+
+test('an echo is known as that after the thread was busy for longer than it may take', async (t) => {
+  const busy = `prepareStop() {
+    process.kill(process.pid, 'SIGTERM');
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+  }`;
+  assert.deepEqual(await end(t, application(busy)), [0, 'works\nis told\n']);
+});
+
+test('loops that ask again at once do not keep it from ending the program', async (t) => {
+  const loops = `const { PaxosKV, Register } = await import('${KV}');
+    const calls = [() => Register.change('key', () => 1), () => Paxtor.withLock('other', () => 1), () => PaxosKV.watch('key').next()];
+    process.on('SIGTERM', () => calls.forEach(async (call) => { for (;;) await call().catch(() => undefined); }));`;
+  assert.equal((await end(t, application('') + loops))[0], 0);
+});

@@ -210,6 +210,7 @@ test('a signal ends the program also during a stop, and only when all applicatio
     20_000,
   );
   assert.deepEqual(lines, ['down', 'after', 'exit 0', 'exit 0']);
+  await until(() => process.listenerCount('SIGHUP') === 0, 'the time for an echo to be over');
 });
 
 test('a hook that ends by a link has failed; a time that is none is refused', async () => {

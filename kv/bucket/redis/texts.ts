@@ -92,6 +92,8 @@ function readEntry(text: string, readBytes: (bytes: Uint8Array) => Cell): Entry 
 }
 
 export function readEntryText(text: string): Entry {
+  // no byte is written so, and it would be read as another one
+  if (/[\u0100-\uffff]/.test(text)) throw malformed('an entry in a Redis server');
   return readEntry(text, (bytes) => readAll(bytes, readCell));
 }
 

@@ -1,0 +1,63 @@
+/** What an application and a node of the store agree on, as either may be the one that ends the program. */
+import { inspect } from 'node:util';
+import { isMainThread } from 'node:worker_threads';
+import { realEnv } from '../../runtime/env.ts';
+import { hasCode } from '../../runtime/errors.ts';
+import { writeOrLose } from '../../runtime/log.ts';
+
+const ECHO_MS = 1000;
+const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
+
+/**
+ * A signal soon after another is the same one, passed on by a parent in the same process group, as by npm. That time
+ * ends only when signals were read once more: the thread may have been busy since.
+ */
+export function afterEcho(then: () => void): void {
+  realEnv.setTimer(ECHO_MS, () => realEnv.yieldTurn(then), true);
+}
+
+export interface Stoppable {
+  /** `endsProgram`: what waits for it need not hear of its end. */
+  stop(how?: { readonly endsProgram: boolean }): Promise<void>;
+}
+
+/** What has to be stopped in order before the library ends the program. */
+export const lastStops: Set<Stoppable> = new Set();
+
+const holders: Set<{ readonly endsProgram: boolean }> = new Set();
+const held: unknown[] = [];
+
+/**
+ * What a stop aborts, the program may not catch. That ends it as it would have, but not in the middle of a hand-over:
+ * the first error is thrown again when all have called the result. Not one that only says that the node stops, where
+ * the library `endsProgram` anyway.
+ */
+export function holdErrors(endsProgram: boolean): () => void {
+  const holder = { endsProgram };
+  if (isMainThread && process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', hold);
+  holders.add(holder);
+  return () => {
+    if (!holders.delete(holder) || holders.size > 0) return;
+    process.off('uncaughtException', hold);
+    // who has waited for the stop goes first, and may end the program in his own way
+    for (const error of held.splice(0))
+      realEnv.yieldTurn(() => {
+        throw error;
+      });
+  };
+}
+
+function hold(error: unknown): void {
+  const isExcused = isOfStop(error) && [...holders].some(({ endsProgram }) => endsProgram);
+  if (held.length === 0 && !isExcused) held.push(error);
+  outlive(error);
+}
+
+/** What the stop has not caused is shown at once: the program may end without an error, as by the signal. */
+export function outlive(error: unknown): void {
+  if (!isOfStop(error)) writeOrLose(`${inspect(error)}\n`);
+}
+
+function isOfStop(error: unknown): boolean {
+  return [error, (error as Error | null)?.cause].some((one) => OF_STOP.some((code) => hasCode(one, code)));
+}
