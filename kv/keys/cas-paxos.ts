@@ -9,7 +9,7 @@
  *   present cell, and the function runs again.
  * - null stands for "nothing is there", for the function and for what it gives: a change to null ends the key.
  */
-import { findScheduler } from '../../runtime/node/default.ts';
+import { runningScheduler } from '../../runtime/node/default.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { applyChange, changeOf, refusedBy, type Applied, type ChangeFunction } from '../operations/apply-change.ts';
@@ -94,7 +94,7 @@ export async function changeRegister(
   return asOperation(bucket, 'change', key, async () => {
     const applied = await withLifetime(read, options, async ({ lifetime: given, timeoutMs }) => {
       const lifetime = given ?? 'kept';
-      const at = findScheduler() ?? (await refuseNoNode());
+      const at = runningScheduler() ?? (await refuseNoNode());
       const deadline = at.env.now() + timeoutMs;
       const request = { kind: 'change', key: encoded, change: changeOf(change, lifetime, guard), timeoutMs } as const;
       const done = await runHere(bucket, request, options, asApplied);

@@ -2,7 +2,7 @@
  * How far a key is on each member of its bucket, for those who want to see the protocol at work, or why an operation
  * waits.
  */
-import { findScheduler } from '../../runtime/node/default.ts';
+import { runningScheduler } from '../../runtime/node/default.ts';
 import { collectInstance } from '../bucket/collect-keys.ts';
 import { encodeKey } from '../key.ts';
 import { readStatusOptions, type StatusOptions } from '../operations/kv-options.ts';
@@ -37,7 +37,7 @@ async function findStatus(key: unknown, options: StatusOptions): Promise<StatusR
   const encoded = encodeKey(key);
   if (!encoded.ok) return encoded;
   const { bucket, timeoutMs } = read.value;
-  const at = findScheduler() ?? (await refuseNoNode());
+  const at = runningScheduler() ?? (await refuseNoNode());
   const held = await within(collectInstance(at, bucket, encoded.value), at.env, timeoutMs, options.signal);
   if (held === null) return refuseUnanswered(at, bucket);
   const all = [...held].map(([name, entry]): readonly [string, ReplicaStatus] => {

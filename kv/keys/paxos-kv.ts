@@ -9,7 +9,7 @@
  *
  * On the bucket's own thread a call costs no message; from another thread one there and one back.
  */
-import { findScheduler, presentEnv } from '../../runtime/node/default.ts';
+import { runningScheduler, presentEnv } from '../../runtime/node/default.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { streamKeys, type Asker } from '../bucket/collect-keys.ts';
@@ -156,7 +156,7 @@ async function keys(options: KeysOptions = {}): Promise<unknown[] | KeysResult> 
 }
 
 async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions): Promise<unknown[]> {
-  const at = findScheduler() ?? (await refuseNoNode());
+  const at = runningScheduler() ?? (await refuseNoNode());
   const all = await collectKeys(at, options, timeoutMs);
   if (all === 'late') {
     const text = `keys: bucket ${bucket} was not listed in ${timeoutMs} ms: give it more time, or use scan`;

@@ -7,7 +7,7 @@
  * key)`: a version is announced there before it is written, so that no written one is unknown, and later announcements
  * say which are known to be written. A writer that ended in between leaves a hole, which `latest` skips.
  */
-import { findScheduler, presentEnv } from '../../runtime/node/default.ts';
+import { runningScheduler, presentEnv } from '../../runtime/node/default.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isTagged, tuple } from '../../runtime/term/tuple.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -191,7 +191,7 @@ class VersionsOf {
    * each would copy the list of the others. So the next one begins after this one, or in the thread's next turn.
    */
   async announce(ver: number | null): Promise<Head> {
-    const at = findScheduler() ?? (await refuseNoNode());
+    const at = runningScheduler() ?? (await refuseNoNode());
     const turn = new Turn(at, this.#bucket, this.#keyOf(NONE));
     if (!turn.take() && !(await turn.wait(this.#leftMs, this.#options.signal)))
       throw missedTurn(this.#bucket, this.#options);

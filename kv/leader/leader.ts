@@ -2,7 +2,7 @@
  * Election of a leader: whoever campaigns waits until nobody else leads, and says something of itself that all can
  * observe. Leading is a lock, with all that a lock promises.
  */
-import { findScheduler } from '../../runtime/node/default.ts';
+import { runningScheduler } from '../../runtime/node/default.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { onAbort, withAnyOf } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
@@ -57,7 +57,7 @@ async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): 
   const ofCaller = (options.self ?? currentSelf())?.signal;
   const isFenced = options.takeover === 'fenced';
   const wanted = { key: lockKeyOf(election), owner: null, permits: 1, manner: 'wait', isFenced, onLost } as const;
-  const at = findScheduler() ?? (await refuseNoNode());
+  const at = runningScheduler() ?? (await refuseNoNode());
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   for (;;) {
     const timeoutMs = Math.max(0, deadlineMs - at.env.now());

@@ -1,5 +1,5 @@
 /** Seeing who leads. */
-import { findScheduler } from '../../runtime/node/default.ts';
+import { runningScheduler } from '../../runtime/node/default.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { signalOption, withAnyOf } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
@@ -62,7 +62,7 @@ async function* read<T>(
   events: Events,
   signals: readonly (AbortSignal | undefined)[],
 ): AsyncGenerator<Proclaimed<T>, undefined> {
-  const at = findScheduler() ?? (await refuseNoNode());
+  const at = runningScheduler() ?? (await refuseNoNode());
   let last: Place;
   try {
     last = await withAnyOf(signals, (signal) => placeBefore(name, { signal }));

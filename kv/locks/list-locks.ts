@@ -1,5 +1,5 @@
 /** Who holds the locks of the cluster, and who waits for them, as the members have it now. */
-import { findScheduler } from '../../runtime/node/default.ts';
+import { runningScheduler } from '../../runtime/node/default.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
 import { createPrefix } from '../bucket/selector.ts';
@@ -61,7 +61,7 @@ export async function listLocks(options: LockQueryOptions = {}): Promise<LockSta
   const { prefix, ...rest } = { ...options };
   const { timeoutMs } = accepted(of, readWaitOptions(LOCK_BUCKET, rest));
   const selector = prefix === undefined ? null : accepted(of, createPrefix(prefix, 'options.prefix'));
-  const at = findScheduler() ?? (await refuseNoNode());
+  const at = runningScheduler() ?? (await refuseNoNode());
   const over = new AbortController();
   let isBehindOthers = false;
   const asker = { signal: over.signal, stallsMsMax: Infinity, onWait: () => (isBehindOthers = true) };

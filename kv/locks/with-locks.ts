@@ -1,6 +1,6 @@
 /** Code that runs while locks are held, one or several: for code outside of processes too. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { findScheduler } from '../../runtime/node/default.ts';
+import { runningScheduler } from '../../runtime/node/default.ts';
 import { abortWith, signalOption } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -71,7 +71,7 @@ export async function runWithLocks<T>(
     await Promise.all(Array.from(held.values(), (hold) => hold.release()));
   };
   const run = async (): Promise<T> => {
-    const at = findScheduler() ?? (await refuseNoNode());
+    const at = runningScheduler() ?? (await refuseNoNode());
     const hasAll = await take(at);
     if (loss !== null) return lost;
     if (hasAll) {

@@ -70,7 +70,7 @@ function onSignal(signal: NodeJS.Signals): void {
 
 /** No error that nobody catches cuts the stop short. Against `process.exit` nothing helps: `onExit` can say so. */
 export function guardStop(stopped: Promise<void>, onExit: () => void): Promise<void> {
-  const release = holdErrors(false);
+  const release = holdErrors();
   process.on('exit', onExit);
   return stopped.finally(() => {
     process.off('exit', onExit);

@@ -6,7 +6,7 @@
  */
 import { describeCopies } from '../../runtime/copies.ts';
 import type { Env } from '../../runtime/env.ts';
-import { findScheduler, presentEnv } from '../../runtime/node/default.ts';
+import { runningScheduler, presentEnv } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -59,7 +59,7 @@ export function asOperation<T>(bucket: string, what: string, key: unknown, fn: (
 }
 
 function runUnseen<T>(bucket: string, request: OperationRequest, options: CommonOptions, style: Style<T>): Promise<T> {
-  const at = findScheduler();
+  const at = runningScheduler();
   if (at === null) return inStyle(refuseNoNode(), style, options);
   if (options.noQuorum === 'retry' || options.signal !== undefined)
     return inStyle(runPatiently(at, bucket, request, options, style), style, options);
@@ -159,7 +159,7 @@ function noNode(): StoreError {
 
 /** The scheduler of the caller. @throws `no_node` */
 export function presentScheduler(): Scheduler {
-  const at = findScheduler();
+  const at = runningScheduler();
   if (at === null) throw noNode();
   return at;
 }

@@ -1,5 +1,5 @@
 /** Waiting until a bucket of this node works. */
-import { findScheduler, hasStopped } from '../../runtime/node/default.ts';
+import { runningScheduler, hasStopped } from '../../runtime/node/default.ts';
 import type { Atom } from '../../runtime/term/atom.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
@@ -33,7 +33,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
   if (!read.ok) throw new StoreError('invalid_value', 'not-applied', `waitForBucket: ${read.path}: ${read.message}`);
   const { bucket: name, timeoutMs } = read.value;
   const { signal } = options;
-  const at = findScheduler() ?? (await refuseNoNode());
+  const at = runningScheduler() ?? (await refuseNoNode());
   const { env } = at;
   const deadline = env.now() + timeoutMs;
   let patienceMs = PROBE_MS;

@@ -1,5 +1,5 @@
 /** Work that is done once in the whole cluster, and whose result everybody gets. */
-import { findScheduler } from '../../runtime/node/default.ts';
+import { runningScheduler } from '../../runtime/node/default.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
@@ -59,7 +59,7 @@ export async function once<T>(
   const key = copyTerm(name);
   if (typeof fn !== 'function') accepted(OF, invalid('fn', 'takes a function to run, after the name'));
   assertWait(OF, options);
-  const at = findScheduler() ?? (await refuseNoNode());
+  const at = runningScheduler() ?? (await refuseNoNode());
   const self = currentSelf();
   const caller = self && at.find(self.pid);
   const { takeover: _, ...wait } = options;

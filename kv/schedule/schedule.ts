@@ -2,6 +2,7 @@
  * Schedules: a job that runs once in the whole cluster at each planned time, on whichever instance comes first. No
  * instance is more than the others, and none of them has to be there for the next tick.
  */
+import { runningScheduler } from '../../runtime/node/default.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import { abortWith, onAbort } from '../../runtime/on-abort.ts';
 import { addTo, removeFrom } from '../../runtime/sets.ts';
@@ -17,7 +18,7 @@ import { keepsLocks } from '../locks/lock-client.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
-import { pause as pauseFor, presentScheduler, refuseUnanswered } from '../operations/run-request.ts';
+import { pause as pauseFor, presentScheduler, refuseNoNode, refuseUnanswered } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
 import { stateOfHolder } from '../../supervisors/start/holder.ts';
 import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
@@ -166,7 +167,8 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
   const of = 'Schedule.run';
   const unknown = findUnknownOption(options, ['signal']);
   if (unknown !== null) throw refuseOption(of, unknown.name, unknown.text);
-  const nowMs = presentScheduler().env.systemTime();
+  const at = runningScheduler() ?? (await refuseNoNode());
+  const nowMs = at.env.systemTime();
   if (options.signal?.aborted) throw aborted('not-applied');
   // an instance may have it already when the change is known to be done
   const agreed = await new Promise<ScheduleRecord>((resolve, reject) => {
@@ -185,7 +187,6 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
       `${of}: ${name} runs again when this run, which asked for it, has ended`,
     );
   const over = new AbortController();
-  const at = presentScheduler();
   void tellIfUntaken(at, name, over.signal, (why) => tellTrouble(at, `Schedule.run waits: ${why}`));
   return endOf(name, id, options).finally(() => over.abort());
 }
@@ -258,7 +259,7 @@ function remove(name: string, options: Pick<ScheduleOptions, 'keptIn'> = {}): Pr
  * still for 30 s, and `no_bucket` where the node keeps no locks.
  */
 async function list(): Promise<ScheduleStatus[]> {
-  const at = presentScheduler();
+  const at = runningScheduler() ?? (await refuseNoNode());
   const ofSchedules = accepted('Schedule.list', createPrefix(tuple(SCHEDULE), 'prefix'));
   const cells = await collectCells(at, LOCK_BUCKET, ofSchedules);
   if (cells === null) return refuseUnanswered(at, LOCK_BUCKET);

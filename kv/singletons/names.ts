@@ -2,7 +2,7 @@
  * Singletons: one process of a name in the whole cluster. Who uses the name first, on any node, has the process started
  * on one of them. What runs holds the lock of its name, so there are never two.
  */
-import { findScheduler } from '../../runtime/node/default.ts';
+import { runningScheduler } from '../../runtime/node/default.ts';
 import { definedOf } from '../../runtime/process/assert-options.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -145,7 +145,7 @@ export function whereis<Server>(given: NameOfServer<Server>): Promise<ServerPid<
 export function whereis(given: ViaName): Promise<Pid>;
 export async function whereis(given: ViaName): Promise<Pid> {
   const named = namedOf('Paxtor.whereis', given);
-  const at = findScheduler() ?? (await refuseNoNode());
+  const at = runningScheduler() ?? (await refuseNoNode());
   // whoever has just heard of the end of the one before wants the next one: let this thread hear of it too
   await new Promise<void>((resolve) => at.env.yieldTurn(resolve));
   return whereIs(at, named);

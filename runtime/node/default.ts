@@ -34,10 +34,16 @@ export function findScheduler(): Scheduler | null {
   return self === undefined ? defaultScheduler : innerOf(self).scheduler;
 }
 
+/** The same, unless that has stopped: a process may lend its context for longer than it lives. */
+export function runningScheduler(): Scheduler | null {
+  const found = findScheduler();
+  return found === null || stopped.has(found) ? null : found;
+}
+
 /** The scheduler of the calling process, or of the thread's node. @throws `no_node` */
 export function scheduler(): Scheduler {
-  const found = findScheduler();
-  if (found === null || stopped.has(found)) {
+  const found = runningScheduler();
+  if (found === null) {
     const what =
       'no node runs in this thread: start one first, with startQuorate, or with LocalNode.start for processes alone';
     throw new QuorateError('no_node', what + describeCopies());

@@ -89,6 +89,8 @@ export class Application {
   /** Until the echo of the first signal cannot come any more. */
   #echo: Promise<void> | null = null;
   #releaseErrors: (() => void) | undefined;
+  /** Rejects at an error that would have ended the program: whatever threw it may never come to its end. */
+  #uncaught: Promise<never> = new Promise(() => undefined);
   #treesDown: Promise<StopReport> | null = null;
   /** Its node was stopped under it. */
   #isCutShort = false;
@@ -195,8 +197,16 @@ export class Application {
       this.#log('error', `the tree ${name} ended by itself: ${explainReason(reason).text}; stopping the others`);
     }
     // calls to the trees fail from here on, and the node has still to hand over
-    if (lastStops.size > 0) this.#releaseErrors = holdErrors(this.#cause?.cause !== 'stop');
+    if (lastStops.size > 0) this.#holdErrors();
     return this.#trees.stop(self);
+  }
+
+  #holdErrors(): void {
+    this.#uncaught = new Promise((_, reject) => {
+      const endsProgram = (): boolean => this.#cause?.cause !== 'stop' || this.#signalled;
+      this.#releaseErrors = holdErrors({ endsProgram, onHeld: () => reject(new Error('an error was not caught')) });
+    });
+    this.#uncaught.catch(() => undefined);
   }
 
   async #runUntilStopped(self: Self): Promise<ApplicationEnd> {
@@ -214,7 +224,7 @@ export class Application {
     // `afterStop` may stop the node, which the others need
     if (this.#signalled) for (const other of draining) await other.#treesDown;
     try {
-      if (!this.#isCutShort) await this.#options.afterStop?.();
+      if (!this.#isCutShort) await Promise.race([this.#uncaught, this.#options.afterStop?.()]);
     } catch (error) {
       failures.push(error);
     }

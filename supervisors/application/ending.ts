@@ -24,16 +24,21 @@ export interface Stoppable {
 /** What has to be stopped in order before the library ends the program. */
 export const lastStops: Set<Stoppable> = new Set();
 
-const holders: Set<{ readonly endsProgram: boolean }> = new Set();
+interface Holder {
+  /** Will the library end the program anyway? */
+  endsProgram?(): boolean;
+  onHeld?(): void;
+}
+
+const holders: Set<Holder> = new Set();
 const held: unknown[] = [];
 
 /**
  * What a stop aborts, the program may not catch. That ends it as it would have, but not in the middle of a hand-over:
  * the first error is thrown again when all have called the result. Not one that only says that the node stops, where
- * the library `endsProgram` anyway.
+ * the library ends the program anyway.
  */
-export function holdErrors(endsProgram: boolean): () => void {
-  const holder = { endsProgram };
+export function holdErrors(holder: Holder = {}): () => void {
   if (isMainThread && process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', hold);
   holders.add(holder);
   return () => {
@@ -48,9 +53,10 @@ export function holdErrors(endsProgram: boolean): () => void {
 }
 
 function hold(error: unknown): void {
-  const isExcused = isOfStop(error) && [...holders].some(({ endsProgram }) => endsProgram);
-  if (held.length === 0 && !isExcused) held.push(error);
+  if (isOfStop(error) && [...holders].some((holder) => holder.endsProgram?.())) return;
+  if (held.length === 0) held.push(error);
   outlive(error);
+  for (const holder of holders) holder.onHeld?.();
 }
 
 /** What the stop has not caused is shown at once: the program may end without an error, as by the signal. */

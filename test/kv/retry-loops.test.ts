@@ -1,5 +1,6 @@
 /** Who asks again at once after each refusal must leave the thread its turns: a stop needs them to come to its end. */
 import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as kv from '../../kv/index.ts';
@@ -75,3 +76,18 @@ for (const threads of [0, 1])
     await stopped;
     assert.deepEqual((await kept).flat(), []);
   });
+
+test('code that has outlived its process and its node is told that there is none', async () => {
+  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false, threads: 0 } as const;
+  const quorate = await kv.startQuorate({
+    name: 'n1@127.0.0.1',
+    cookie: 'secret',
+    epmd: { port: await freePort() },
+    ...alone,
+  });
+  const inProcess = await quorate.node.run(() => AsyncLocalStorage.snapshot());
+  await quorate.stop();
+  const calls = callsOf(quorate);
+  for (const name of ['change', 'keys', 'watch', 'withLock', 'campaign', 'once', 'schedules'])
+    await assert.rejects(inProcess(calls[name] ?? assert.fail()), { code: 'no_node' }, name);
+});

@@ -151,13 +151,19 @@ test('an exit during the stop of a node that has others is logged', async (t) =>
   assert.match((await end(t, exits)).join(), /^0,.*exits during the hand-over/s);
 });
 
-const application = (spec: string): string => `
+const application = (spec: string, options = ''): string => `
   const { Application } = await import('${new URL('../../supervisors/index.js', import.meta.url).href}');
-  await Application.start([{ name: 'tree', children: [], ${spec} }], { logger: false });`;
+  await Application.start([{ name: 'tree', children: [], ${spec} }], { logger: false, ${options} });`;
 
 test('an error while its trees drain ends the program after that', async (t) => {
   const fails = `prepareStop: () => new Promise((done) => { Promise.reject(new Error('a bug')); setImmediate(done); })`;
   assert.match((await end(t, application(fails))).join(), /^1,.*is told.*Error: a bug/s);
+});
+
+test('one in afterStop too, although that never ends, and an exit of the program is given 1', async (t) => {
+  const hangs = `afterStop: () => new Promise(() => setImmediate(() => { throw new Error('a bug'); }))`;
+  assert.match((await end(t, application('', hangs))).join(), /^1,.*Error: a bug.*is told/s);
+  assert.equal((await end(t, application('', `${hangs}, exit: (code) => process.exit(10 + code)`)))[0], 11);
 });
 
 test('an echo is known as that after the thread was busy for longer than it may take', async (t) => {
