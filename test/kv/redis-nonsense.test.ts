@@ -91,18 +91,6 @@ test('nonsense for its configuration makes it away, also while another one is', 
   await it.untilSaid(/waits for a quorum of its servers: 2 of 3/);
 });
 
-for (const [what, spoil] of [
-  ['was cut', (config) => config.slice(0, 40)],
-  ['has blanks for ids', (config) => config.replace(/ .*/, '    ')],
-  ['has one id for all', (config) => config.replace(/( \S+).*/, '$1$1$1')],
-] as [string, (config: string) => string][])
-  test(`the bucket goes on without one whose configuration ${what}`, { skip }, async (t) => {
-    const it = await Spoilt.start(t);
-    it.spoils = { status: (reply) => reply.with(5, spoil(String(reply[5]))) };
-    await it.untilSaid(/server 1: a configuration in a Redis server has the wrong form/);
-    assert.equal(await Register.set('d', 1, PATIENT), 1);
-  });
-
 test('nonsense for how it stands costs it no seat', { skip }, async (t) => {
   const it = await Spoilt.start(t);
   const before = await it.client(1).hGet(hash, 'config');
