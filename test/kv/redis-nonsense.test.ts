@@ -91,6 +91,37 @@ test('nonsense for its configuration makes it away, also while another one is', 
   await it.untilSaid(/waits for a quorum of its servers: 2 of 3/);
 });
 
+for (const [what, spoil] of [
+  ['was cut', (config) => config.slice(0, 40)],
+  ['has blanks for ids', (config) => config.replace(/ .*/, '    ')],
+  ['has one id for all', (config) => config.replace(/( \S+).*/, '$1$1$1')],
+] as [string, (config: string) => string][])
+  test(`the bucket goes on without one whose configuration ${what}`, { skip }, async (t) => {
+    const it = await Spoilt.start(t);
+    it.spoils = { status: (reply) => reply.with(5, spoil(String(reply[5]))) };
+    await it.untilSaid(/server 1: a configuration in a Redis server has the wrong form/);
+    assert.equal(await Register.set('d', 1, PATIENT), 1);
+  });
+
+test('the bucket goes on beside one whose configuration lacks a whole member', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  it.spoils = { status: (reply) => reply.with(5, String(reply[5]).replace(/ .*/, ` ${String(reply[1])}`)) };
+  await it.untilSaid(/server 1: /);
+  assert.equal(await Register.set('d', 1, PATIENT), 1);
+});
+
+test('control characters of a server are in no error', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  const start = (name: string, sendCommand: () => Promise<unknown>): Promise<unknown> =>
+    Bucket.startLink({ bucket: name, storage: redis([{ sendCommand }, it.client(1), it.client(2)]) });
+  await assert.rejects(
+    start('Refused', () => Promise.resolve(['appendonly', '\u001b[2J'])),
+    /is \\u001b\[2J/,
+  );
+  await start('Waiting', () => Promise.reject(new Error('ERR \u001b[2J')));
+  await assert.rejects(PaxosKV.waitForBucket('Waiting', { timeoutMs: 500 }), /ERR \\u001b\[2J/);
+});
+
 test('nonsense for how it stands costs it no seat', { skip }, async (t) => {
   const it = await Spoilt.start(t);
   const before = await it.client(1).hGet(hash, 'config');

@@ -3,10 +3,12 @@
  * scripts.ts; a server that does not know it gets its text.
  */
 import type { Env } from '../../../runtime/env.ts';
+import { plainText } from '../../../runtime/plain-text.ts';
+import type { Config } from '../../paxos/messages.ts';
 import { readReplyOf, type Reply } from './replies.ts';
 import { hasText, RedisSettingsError, SETTINGS } from './settings.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
-import { malformed, readConfigText, readEntryText } from './texts.ts';
+import { idsOf, malformed, readConfigText, readEntryText } from './texts.ts';
 
 /** As `redis` (node-redis) has it: one command as a list of strings. */
 export interface SendingClient {
@@ -148,7 +150,7 @@ export class RedisServer {
 
   lose(why: string): void {
     this.standing = null;
-    this.trouble = why;
+    this.trouble = plainText(why);
   }
 
   /** Until it is looked at again. */
@@ -184,11 +186,20 @@ function readStanding(reply: Reply): Standing {
   const [run = '', id = '', awake, epoch, active, config = '', claim = '', accepted = ''] = reply as string[];
   const [isAwake, isActive] = [awake === '1', active === '1'];
   const next = accepted === '' ? '' : ((readEntryText(accepted).cell?.value as string | undefined) ?? '');
-  if (next !== '') readConfigText(next);
   const isMember = isAwake || isActive || epoch !== '';
-  if ((isMember && (id === '' || config === '')) || (!isAwake && claim === ''))
+  const own = config === '' ? null : readWholeConfig(config);
+  if (next !== '') readWholeConfig(next);
+  const isListed = own !== null && own.epoch === Number(epoch) && idsOf(own).includes(id);
+  if (((isMember || own !== null) && !isListed) || (!isAwake && claim === ''))
     throw malformed('how a Redis server stands');
   return { run, id, isAwake, epoch: Number(epoch), isActive, config, claim, next };
+}
+
+/** Each id is a run and the digits of a claim, and is there once. */
+function readWholeConfig(text: string): Config {
+  const config = readConfigText(text);
+  if (new Set(idsOf(config).filter((id) => /^\w+-\w{16}$/.test(id))).size === config.seats) return config;
+  throw malformed('a configuration in a Redis server');
 }
 
 /** Of the hash that has a bucket, in each server. */

@@ -5,6 +5,7 @@
  */
 import { sleep, type Env, type TimerHandle } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
+import { plainText } from '../../../runtime/plain-text.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
 import { SWEEP_TIMES, type SweepTimes } from '../table.ts';
 import type { BucketView } from '../../cluster/messages/view.ts';
@@ -238,7 +239,7 @@ export class RedisMembers implements ForeignMembers {
       // what has changed nothing is not hurried again
       isBusy = mayBeMore && isNew;
     } catch (error) {
-      this.waits = (error as Error).message;
+      this.waits = plainText((error as Error).message);
       this.#show();
     }
     this.#tellLasting();

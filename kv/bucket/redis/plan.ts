@@ -52,9 +52,10 @@ export function newestSeen(seen: readonly Seen[], known: Config | null): Config 
   return most ? (configs.filter((one) => isKin(one, most)).toSorted((a, b) => b.epoch - a.epoch)[0] ?? null) : null;
 }
 
-/** Of one founding. The first builds did not name it: there only a member in common tells. */
+/** Of one founding, and so of one size. The first builds did not name it: there only a member in common tells. */
 function isKin(a: Config, b: Config): boolean {
-  return a.cluster === b.cluster && (a.cluster !== '' || idsOf(a).some((id) => idsOf(b).includes(id)));
+  if (a.cluster !== b.cluster || a.seats !== b.seats) return false;
+  return a.cluster !== '' || idsOf(a).some((id) => idsOf(b).includes(id));
 }
 
 /** It has values of another bucket of this name: another installation's, or an earlier one's. It is left alone. */

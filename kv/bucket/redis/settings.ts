@@ -2,6 +2,7 @@
  * What a server must be set to, so that it forgets nothing that it has answered: looked at once for each of its runs.
  */
 import { QuorateError } from '../../../runtime/errors.ts';
+import { plainText } from '../../../runtime/plain-text.ts';
 
 type Send = (command: string, ...args: string[]) => Promise<unknown>;
 
@@ -12,7 +13,7 @@ export function hasText(error: unknown, text: string): boolean {
 /** A server whose settings would lose votes. `code` is `redis_settings`. */
 export class RedisSettingsError extends QuorateError {
   constructor(setting: string, value: string, why: string) {
-    super('redis_settings', `${setting} is ${value}: ${why}`);
+    super('redis_settings', `${setting} is ${plainText(value, 100)}: ${why}`);
     this.name = 'RedisSettingsError';
   }
 }

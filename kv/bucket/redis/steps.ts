@@ -23,13 +23,13 @@ function partsOf(message: RegisterRequest): readonly [string, string] {
   }
 }
 
-/** What may be answered to each: the first part, and how many there are. */
-const ANSWERS: Readonly<Record<RegisterRequest['kind'], readonly string[]>> = {
-  prepare: ['taken 2', 'promise 4', 'nack 4'],
-  accept: ['accepted 2', 'nack 4'],
-  read: ['state 4'],
-  chosen: [' 0'],
-  forget: [' 0'],
+/** What may be answered to each: the first part, and how many there are. Null: nothing. */
+const ANSWERS: Readonly<Record<RegisterRequest['kind'], Readonly<Record<string, number>> | null>> = {
+  prepare: { taken: 2, promise: 4, nack: 4 },
+  accept: { accepted: 2, nack: 4 },
+  read: { state: 4 },
+  chosen: null,
+  forget: null,
 };
 
 /** Null: none is due. */
@@ -38,10 +38,10 @@ export function readReply(
   to: RegisterRequest['kind'],
   asked: Omit<Answering, 'clock'>,
 ): RegisterReply | null {
-  const [kind, clock = '', first = '', second = ''] = answer;
-  if (!ANSWERS[to].includes(`${kind ?? ''} ${answer.length}`))
-    throw malformed(`the answer of a Redis server to '${to}'`);
-  if (kind === undefined) return null;
+  const [kind = '', clock = '', first = '', second = ''] = answer;
+  const lengths = ANSWERS[to];
+  if (lengths === null && answer.length === 0) return null;
+  if (lengths?.[kind] !== answer.length) throw malformed(`the answer of a Redis server to '${to}'`);
   const answering: Answering = { ...asked, clock: readRoundText(clock) };
   switch (kind) {
     case 'taken':

@@ -8,6 +8,8 @@ import type { SimulatedRedis } from './server.ts';
 import type { RedisWorld } from './world.ts';
 
 const OTHERS_EPOCH = 99;
+/** In the form of real ids: a server with others is refused for that, whoever it belongs to. */
+const othersId = (place: number): string => `other${place}-${'0'.repeat(16)}`;
 
 export class Members {
   readonly counts = { configurations: 0, foundings: 0 };
@@ -45,8 +47,8 @@ export class Members {
   /** A server of another installation that has a bucket of the same name, and is further on. */
   createOthers(site: Site, isAwake: boolean): SimulatedRedis {
     const server = this.#world.createServer(site);
-    const config = { ...firstConfig(this.#world.sites.map(({ place }) => `other${place}`)), epoch: OTHERS_EPOCH };
-    const fields = { id: 'other0', run: isAwake ? server.run : '', epoch: epochText(OTHERS_EPOCH), active: '1' };
+    const config = { ...firstConfig(this.#world.sites.map(({ place }) => othersId(place))), epoch: OTHERS_EPOCH };
+    const fields = { id: othersId(0), run: isAwake ? server.run : '', epoch: epochText(OTHERS_EPOCH), active: '1' };
     const hash = new Map(Object.entries({ ...fields, config: configText(config) }));
     server.restore(new Map([[hashOf(this.#world.bucket), hash]]));
     this.#others.add(server);
@@ -70,7 +72,7 @@ export class Members {
   }
 
   #checkOthers(server: SimulatedRedis): void {
-    if (this.hashOf(server).get('id') !== 'other0')
+    if (this.hashOf(server).get('id') !== othersId(0))
       this.#world.fail(new Violation('a server of others was taken over'));
   }
 
