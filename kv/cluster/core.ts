@@ -9,6 +9,7 @@
 import {
   bucketsThatList,
   chainOf,
+  changeBuckets,
   CLUSTER_CHAIN,
   completeSince,
   epochOf,
@@ -25,7 +26,14 @@ import {
 import type { BootRecord } from './record/record.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { isSalvaged } from './config.ts';
-import { helloRefusal, sizeDifference, type Hello, type RunningBucket, type Settings } from './messages/hello.ts';
+import {
+  helloRefusal,
+  sizeDifference,
+  type BucketHello,
+  type Hello,
+  type RunningBucket,
+  type Settings,
+} from './messages/hello.ts';
 import { answerSnapshot, joinStep, takeSnapshot } from './join.ts';
 import { connectedHellos, hangsOnJoiner, hasMergedQuorum, hasVotingQuorum } from './evidence.ts';
 import { noteLate } from './late.ts';
@@ -177,10 +185,10 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
     effects.push({ kind: 'log', level: 'error', text: peer.refusal });
   if (peer.refusal === null) {
     learn(state, CLUSTER_CHAIN, hello.configs, effects);
-    for (const [bucket, there] of Object.entries(hello.buckets)) {
-      learn(state, bucket, there.configs, effects);
-      state.record = recordChain(state.record, bucket, there);
-    }
+    state.record = changeBuckets(state.record, Object.keys(hello.buckets), (alone, bucket) => {
+      const there = hello.buckets[bucket] as BucketHello;
+      return recordChain(learnOfBucket(alone, bucket, there.configs, effects), bucket, there);
+    });
     for (const name of hello.knows) if (name !== state.record.name) knowPeer(state, name);
   }
   if (wasBlank && newestOf(state.record.system) !== null) {
@@ -236,28 +244,44 @@ function withVotes(here: RunningBucket, input: ClusterInput & { kind: 'bucketAct
 
 /** Records decided configurations, in order. What that means for rounds and Hellos is seen at the end of the step. */
 function learn(state: ClusterState, chain: string, configs: readonly Config[], effects: ClusterEffect[]): void {
+  if (chain !== CLUSTER_CHAIN) state.record = learnOfBucket(state.record, chain, configs, effects);
   // a configuration of the cluster seals this node's votes under the one before
-  if (chain === CLUSTER_CHAIN && state.unsaved !== null) return;
+  else if (state.unsaved === null) learnOfCluster(state, configs, effects);
+}
+
+function learnOfCluster(state: ClusterState, configs: readonly Config[], effects: ClusterEffect[]): void {
   for (const config of configs) {
-    const known = newestOf(chainOf(state.record, chain));
-    const next = recordDecided(state.record, chain, config);
+    const known = newestOf(state.record.system);
+    const next = recordDecided(state.record, CLUSTER_CHAIN, config);
     if (next === state.record) continue;
     state.record = next;
-    if (chain === CLUSTER_CHAIN) {
-      state.snapshots.clear();
-      state.snapshotsAskedAt = 0;
-      refuseStrangers(state, effects);
-      const difference = config.forced && config === configs.at(-1) ? sizeDifference(next, state.settings) : null;
-      if (difference !== null && known !== null) effects.push({ kind: 'log', level: 'error', text: difference });
-      for (const member of config.members) knowPeer(state, member.name);
-    } else if (config.forced) {
-      effects.push({ kind: 'log', level: 'error', text: forcedText(config) });
-      if (known !== null) effects.push({ kind: 'dataLost', bucket: chain, config });
-    } else if (config.fresh && known !== null) {
-      effects.push({ kind: 'log', level: config.seats === 1 ? 'info' : 'error', text: freshText(config) });
-      effects.push({ kind: 'dataLost', bucket: chain, config });
-    }
+    state.snapshots.clear();
+    state.snapshotsAskedAt = 0;
+    refuseStrangers(state, effects);
+    const difference = config.forced && config === configs.at(-1) ? sizeDifference(next, state.settings) : null;
+    if (difference !== null && known !== null) effects.push({ kind: 'log', level: 'error', text: difference });
+    for (const member of config.members) knowPeer(state, member.name);
   }
+}
+
+function learnOfBucket(
+  before: BootRecord,
+  bucket: string,
+  configs: readonly Config[],
+  effects: ClusterEffect[],
+): BootRecord {
+  let record = before;
+  for (const config of configs) {
+    const known = newestOf(chainOf(record, bucket));
+    const next = recordDecided(record, bucket, config);
+    if (next === record) continue;
+    record = next;
+    if (config.forced) effects.push({ kind: 'log', level: 'error', text: forcedText(config) });
+    else if (config.fresh && known !== null)
+      effects.push({ kind: 'log', level: config.seats === 1 ? 'info' : 'error', text: freshText(config) });
+    if ((config.forced || config.fresh) && known !== null) effects.push({ kind: 'dataLost', bucket, config });
+  }
+  return record;
 }
 
 function forcedText(config: Config): string {
@@ -302,11 +326,15 @@ function renewRecord(state: ClusterState, context: StepContext): void {
 
 /** A quorum of a bucket's members was seen active in its newest configuration. */
 function noteComplete(state: ClusterState): void {
-  for (const [bucket, chain] of Object.entries(state.record.buckets)) {
+  const complete = Object.keys(state.record.buckets).filter((bucket) => {
+    const chain = chainOf(state.record, bucket);
     const newest = newestOf(chain);
-    if (newest === null || completeSince(chain) === newest.epoch || !hasVotingQuorum(state, bucket, newest)) continue;
-    if (!hangsOnJoiner(state, bucket, newest)) state.record = recordComplete(state.record, bucket, epochOf(chain));
-  }
+    if (newest === null || completeSince(chain) === newest.epoch) return false;
+    return hasVotingQuorum(state, bucket, newest) && !hangsOnJoiner(state, bucket, newest);
+  });
+  state.record = changeBuckets(state.record, complete, (alone, bucket) =>
+    recordComplete(alone, bucket, epochOf(chainOf(alone, bucket))),
+  );
 }
 
 /** Before that node is told of any bucket, and so before it can have a lock (PROTOCOL.md, 10.11). */

@@ -3,12 +3,20 @@ import { test } from 'node:test';
 import { foundConfig, nextConfig } from '../../kv/cluster/config.ts';
 import { createCluster, stepCluster } from '../../kv/cluster/core.ts';
 import { ownHello } from '../../kv/cluster/evidence.ts';
-import { chainOf, completeSince, createRecord, NO_VOTE } from '../../kv/cluster/record/record.ts';
+import {
+  chainOf,
+  completeSince,
+  createRecord,
+  mergeSystem,
+  NO_VOTE,
+  type BootRecord,
+} from '../../kv/cluster/record/record.ts';
 import type { ClusterEffect, ClusterInput, ClusterState } from '../../kv/cluster/state.ts';
 import { helloFor, type Hello } from '../../kv/cluster/messages/hello.ts';
 import type { Incarnation } from '../../kv/paxos/messages.ts';
 import { Subscribers } from '../../kv/cluster/subscribers.ts';
 import { LocalNode } from '../../runtime/index.ts';
+import { assertLinearFar } from '../supervisors/linear.ts';
 import { configOf } from './paxos/small-cluster.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
@@ -148,3 +156,25 @@ test('nothing is founded while a node to join has not been heard of, for three s
   for (const names of [[], ['n1'], ['g1']])
     assert.equal(foundedAt({ listensFirst: true }, { kind: 'discovered', names, failure: null }), 3000);
 });
+
+function recordWith(count: number): BootRecord {
+  const members = NAMES.map((name) => ({ name, id: name, boot: 1 }));
+  const chains = Array.from({ length: count }, (_, i) => {
+    const configs = [foundConfig({ cluster: 'c', clusterSize: 3, members, bucket: `b${i}` })];
+    return [`b${i}`, { configs, vote: NO_VOTE }] as const;
+  });
+  return { ...createRecord('n2', 'n2'), buckets: Object.fromEntries(chains) };
+}
+
+test('a Hello with many new buckets takes linear time', () =>
+  assertLinearFar(300, async (count) => {
+    const hello = ownHello(createCluster({ ...OPTIONS, record: recordWith(count) }));
+    const effects = createNode('n1')({ kind: 'message', from: 'n2', message: { kind: 'hello', hello, ask: true } });
+    assert.equal(Object.keys(hellosTo('n2', effects)[0]?.hello.buckets ?? {}).length, count);
+  }));
+
+test('a merge of many buckets takes linear time', () =>
+  assertLinearFar(300, async (count) => {
+    const merged = mergeSystem(createRecord('n1', 'n1'), [recordWith(count).buckets]);
+    assert.equal(Object.keys(merged.buckets).length, count);
+  }));

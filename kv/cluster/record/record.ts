@@ -309,13 +309,32 @@ export type SystemSnapshot = Readonly<Record<string, Chain>>;
  * snapshots that stand at them. The joiner becomes active.
  */
 export function mergeSystem(record: BootRecord, snapshots: readonly SystemSnapshot[]): BootRecord {
-  let merged = record;
-  for (const name of new Set(snapshots.flatMap((s) => Object.keys(s)))) {
+  const all = changeBuckets(record, new Set(snapshots.flatMap((s) => Object.keys(s))), (alone, name) => {
+    let merged = alone;
     const chains = snapshots.flatMap((s) => (Object.hasOwn(s, name) ? [s[name] as Chain] : []));
     for (const chain of [...chains].sort((a, b) => epochOf(a) - epochOf(b))) merged = recordChain(merged, name, chain);
-    merged = withVote(merged, name, mergedVote(chainOf(merged, name), chains));
+    return withVote(merged, name, mergedVote(chainOf(merged, name), chains));
+  });
+  return { ...all, active: true, sealed: false };
+}
+
+/**
+ * Changes the chains of many buckets, and nothing else. `change` gets a record that has only the one: each change
+ * copies all that a record has.
+ */
+export function changeBuckets(
+  record: BootRecord,
+  buckets: Iterable<string>,
+  change: (alone: BootRecord, bucket: string) => BootRecord,
+): BootRecord {
+  const changed: [string, Chain][] = [];
+  for (const bucket of buckets) {
+    if (bucket === CLUSTER_CHAIN) continue;
+    const alone = { ...record, buckets: { [bucket]: chainOf(record, bucket) } };
+    const next = change(alone, bucket);
+    if (next !== alone) changed.push([bucket, chainOf(next, bucket)]);
   }
-  return { ...merged, active: true, sealed: false };
+  return changed.length === 0 ? record : { ...record, buckets: { ...record.buckets, ...Object.fromEntries(changed) } };
 }
 
 function mergedVote(own: Chain, others: readonly Chain[]): Vote {
