@@ -9,6 +9,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node
 import { availableParallelism, tmpdir } from 'node:os';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { forTests } from './tooling/environment.ts';
 import { JOINED } from './tooling/repository.ts';
 
 const HELP = `npm test -- [WORD...] [options]
@@ -121,6 +122,7 @@ async function runBundled(files: readonly string[], run: (placed: readonly strin
 function runTests(files: readonly string[], options: readonly string[], filesAtOnce: number): Outcome {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-tests-'));
   const failedFile = join(folder, 'failed');
+  const env = forTests(join(folder, 'compiled'));
   const args = [
     '--test',
     '--test-reporter=spec',
@@ -133,7 +135,7 @@ function runTests(files: readonly string[], options: readonly string[], filesAtO
     ...files,
   ];
   try {
-    const { status, signal, error } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' });
+    const { status, signal, error } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit', env });
     if (error !== undefined) throw error;
     if (signal !== null) console.error(`the test runner was ended by ${signal}`);
     // it is not there when the runner refused an option

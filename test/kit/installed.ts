@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { forNpm } from '../tooling/environment.ts';
 import { stagedPackage } from './package.ts';
 import { pack, stageRepository } from '../tooling/package-check.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
@@ -38,7 +39,11 @@ export async function installPackage(
   write('package.json', '{ "private": true }');
   const args = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error'];
   const tarball = packed ?? pack(stagedPackage ?? (await stageRepository(join(folder, 'staged'))), folder);
-  const { status, stderr } = spawnSync('npm', [...args, ...options, tarball], { cwd: folder, encoding: 'utf8' });
+  const { status, stderr } = spawnSync('npm', [...args, ...options, tarball], {
+    cwd: folder,
+    encoding: 'utf8',
+    env: forNpm(),
+  });
   assert.equal(status, 0, stderr);
   for (const tool of tools) {
     symlinkSync(join(repositoryRoot, 'node_modules', tool), join(folder, 'node_modules', tool));

@@ -9,6 +9,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symli
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { forNpm } from './environment.ts';
 import { bundlePackage } from './bundle.ts';
 import { repositoryRoot } from './repository.ts';
 
@@ -28,7 +29,8 @@ interface Manifest {
 class PackageProblem extends Error {}
 
 function run(what: string, cwd: string, program: string, args: readonly string[]): string {
-  const { status, stdout, stderr, error } = spawnSync(program, args, { cwd, encoding: 'utf8' });
+  const env = program === 'npm' ? forNpm() : process.env;
+  const { status, stdout, stderr, error } = spawnSync(program, args, { cwd, encoding: 'utf8', env });
   if (error !== undefined) throw new PackageProblem(`${what}: ${error.message}`);
   if (status !== 0) throw new PackageProblem(`${what} ended with ${status}:\n${stdout}${stderr}`);
   return stdout;

@@ -36,7 +36,7 @@ export function createErlangPeers(oracle: string): { start: StartPeer; cleanUp()
   return {
     start: ({ name, cookie, epmdPort }) =>
       spawn('erl', ['-name', name, '-setcookie', cookie, ...fixed, '-pa', ebin, '-s', 'conf_agent', 'boot_peer'], {
-        env: { ...process.env, ERL_EPMD_PORT: String(epmdPort), ERL_AFLAGS: '+S 1:1' },
+        env: { ...process.env, ERL_EPMD_PORT: String(epmdPort), ERL_FLAGS: '+S 1:1' },
         stdio: ['pipe', 'ignore', 'inherit'],
       }),
     cleanUp: () => rmSync(ebin, { recursive: true, force: true }),

@@ -62,16 +62,21 @@ const MODULES = [
 ] as const;
 const PARTS = ['runtime', 'supervisors', 'kv'] as const;
 const COMPILED = fileURLToPath(new URL('../../../', import.meta.url));
+const CONTEXT = 'runtime/process/context.js';
+
+const isRun = (path: string): boolean => !/\.(?:map|d\.ts)$/.test(path);
 
 export async function loadSystem(replacements: readonly ModuleReplacement[] = []): Promise<System> {
   if (replacements.length === 0) return importFrom(COMPILED);
   const folder = mkdtempSync(join(tmpdir(), 'quorate-system-'));
   try {
-    for (const part of PARTS) cpSync(join(COMPILED, part), join(folder, part), { recursive: true });
+    for (const part of PARTS) cpSync(join(COMPILED, part), join(folder, part), { recursive: true, filter: isRun });
     symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
     writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
     // several copies are meant here: nobody has to be warned
     writeFileSync(join(folder, 'runtime', 'copies.js'), "export const describeCopies = () => '';");
+    // on Node 20 each AsyncLocalStorage that was ever used makes every promise dearer: all copies have one
+    writeFileSync(join(folder, CONTEXT), `export * from ${JSON.stringify(pathToFileURL(join(COMPILED, CONTEXT)))};`);
     for (const { module, from, to } of replacements) replaceOnce(join(folder, `${module}.js`), from, to);
     return await importFrom(folder);
   } finally {
