@@ -82,6 +82,16 @@ export function sleep(env: Env, delayMs: number, unref?: boolean): Promise<void>
   return new Promise((resolve) => env.setTimer(delayMs, resolve, unref));
 }
 
+/** Resolves when I/O and timers have had their turn. */
+export function afterTurn(env: Env): Promise<void> {
+  return new Promise((resolve) => env.yieldTurn(resolve));
+}
+
+/** For a refusal that is known at once: who asks again and again must not keep the thread. */
+export function refuseNextTurn(env: Env, error: unknown): Promise<never> {
+  return new Promise((_, reject) => env.yieldTurn(() => reject(error as Error)));
+}
+
 /** How long somebody else has to answer. In two halves: a standstill of this thread takes only one of them away. */
 export function setPatience(env: Env, delayMs: number, fn: () => void): TimerHandle {
   let timer = env.setTimer(delayMs / 2, () => (timer = env.setTimer(delayMs / 2, fn)));

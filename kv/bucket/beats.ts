@@ -50,7 +50,7 @@ export function beatenTerm({ ticket, place, epoch, number, count, lives }: Beate
 }
 
 /** Is this another node's beat, by the look of it? Answers go to its sender, so it must be of the node that sends. */
-export function isBeatTerm(term: unknown, from: string): boolean {
+export function isBeatTerm(term: unknown, from: string | null): boolean {
   return isTuple(term) && term[1] === BEAT && isPid(term[2]) && term[2].node === from;
 }
 

@@ -7,7 +7,7 @@ import { describeCopies } from '../../runtime/copies.ts';
 import type { Env } from '../../runtime/env.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
-import { presentEnv, scheduler } from '../../runtime/node/default.ts';
+import { presentEnv, withScheduler } from '../../runtime/node/default.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
@@ -163,11 +163,11 @@ export const Bucket: {
   },
   async destroy(given) {
     const { bucket } = checkBucketOptions({ bucket: given });
-    if ((await layoutOf(scheduler(), bucket))?.isForeign === true)
+    if ((await withScheduler(async (at) => layoutOf(at, bucket)))?.isForeign === true)
       throw new QuorateError(
         'bucket_runs',
         `bucket ${bucket} is in Redis servers: stop it on all nodes, then delete the key ${hashOf(bucket)} on each server`,
       );
-    await runShielded(scheduler(), (self) => destroyKept(self, bucket));
+    await withScheduler((at) => runShielded(at, (self) => destroyKept(self, bucket)));
   },
 };

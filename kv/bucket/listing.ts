@@ -1,5 +1,5 @@
 /** What a member says of its keys to whoever lists them: everything but the values. */
-import type { Env } from '../../runtime/env.ts';
+import { afterTurn, type Env } from '../../runtime/env.ts';
 import type { Cell, Config, Holding, Key, KeyedEntry } from '../paxos/messages.ts';
 import { knownChosen, quorumSize, type Choice } from '../paxos/quorum.ts';
 import { readEntries, writeEntry } from './entry-fields.ts';
@@ -44,7 +44,7 @@ export async function gatherPart(walk: Iterator<KeyedEntry, number>, env: Env): 
   const entries: KeyedEntry[] = [];
   for (let step = walk.next(); ; step = walk.next()) {
     if (step.done === true) return { next: step.value, entries };
-    if (entries.push(step.value) % ENTRIES_A_TURN === 0) await new Promise<void>((resolve) => env.yieldTurn(resolve));
+    if (entries.push(step.value) % ENTRIES_A_TURN === 0) await afterTurn(env);
   }
 }
 
@@ -108,7 +108,7 @@ export class Lister {
       }
       this.#bytes -= bytesOf(selector);
       if (env.now() - this.#turnMs < TURN_MS) continue;
-      await new Promise<void>((resolve) => env.yieldTurn(resolve));
+      await afterTurn(env);
       this.#turnMs = env.now();
     }
   }

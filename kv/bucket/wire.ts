@@ -129,7 +129,7 @@ export interface ReplyBatch {
  * Is this a message of another node's proposer, by the look of it? Answers go to it, so it must be of the node that
  * sends.
  */
-export function isRequestTerm(term: unknown, from: string): boolean {
+export function isRequestTerm(term: unknown, from: string | null): boolean {
   return isTuple(term) && term[1] === REQUEST && isPid(term[2]) && term[2].node === from;
 }
 

@@ -2,6 +2,7 @@
  * How commands reach a running cluster: a node of their own, hidden and without a seat, connects with the cookie of the
  * state folder to the first node that answers.
  */
+import { hostOf } from '../../runtime/dist/node-name.ts';
 import type { ResolveNode } from '../../runtime/dist/node-directory.ts';
 import { hostname } from 'node:os';
 import { isHeldUp } from '../../runtime/dist/epmd-client.ts';
@@ -77,10 +78,6 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     await stop();
     throw error;
   }
-}
-
-function hostOf(name: string): string {
-  return name.slice(name.indexOf('@') + 1);
 }
 
 /** The program of this environment. */

@@ -1,6 +1,6 @@
 /** The options of a node's part in a cluster, checked before anything starts. */
 import { resolve } from 'node:path';
-import { parseNodeName } from '../../runtime/dist/node-name.ts';
+import { hostOf, parseNodeName } from '../../runtime/dist/node-name.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { isLoopback } from '../../runtime/transport/loopback.ts';
 import type { NodeName } from '../paxos/messages.ts';
@@ -102,7 +102,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
     stateDir: typeof stateDir === 'string' ? resolve(stateDir) : stateDir,
     mayFound: bootstrap !== 'join',
     // not on loopback: tests and first steps found many clusters, and there folders outlive their programs
-    listensFirst: looksUp || (bootstrap !== 'new' && !isLoopback(nodeName.split('@')[1] ?? '')),
+    listensFirst: looksUp || (bootstrap !== 'new' && !isLoopback(hostOf(nodeName))),
     takesAnySize: isJoiner && options.clusterSize === undefined,
   };
 }

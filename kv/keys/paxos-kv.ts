@@ -9,6 +9,7 @@
  *
  * On the bucket's own thread a call costs no message; from another thread one there and one back.
  */
+import { afterTurn } from '../../runtime/env.ts';
 import { runningScheduler, presentEnv } from '../../runtime/node/default.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -35,7 +36,7 @@ import {
 import { withLifetime } from '../operations/lifetime.ts';
 import { asFailed, found, NOT_FOUND, toFailed } from '../operations/results.ts';
 import type { Done, Found, GetResult, KeysResult, PutResult, Style } from '../operations/results.ts';
-import { inStyle, presentScheduler, refuseNoNode, refuseUnanswered, runRequest } from '../operations/run-request.ts';
+import { inStyle, refuseNoNode, refuseUnanswered, runRequest } from '../operations/run-request.ts';
 import { isOfVersions } from './versions.ts';
 import { within } from '../operations/within.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
@@ -162,8 +163,7 @@ async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions)
     const text = `keys: bucket ${bucket} was not listed in ${timeoutMs} ms: give it more time, or use scan`;
     throw new StoreError('timeout', 'not-applied', text);
   }
-  if (all !== null || !isStrict(options)) return all ?? [];
-  return refuseUnanswered(at, bucket);
+  return all ?? (isStrict(options) ? refuseUnanswered(at, bucket) : afterTurn(at.env).then(() => []));
 }
 
 /** Null: too few members answer. `late`: the time is up; unless it was given, each part has all of it. */
@@ -201,10 +201,11 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
  */
 function scan(options: ScanOptions = {}): AsyncGenerator<unknown, void> {
   const { bucket } = accepted('scan', readScanOptions(options));
-  return scanFrom(presentScheduler(), bucket, options);
+  return scanFrom(runningScheduler(), bucket, options);
 }
 
-async function* scanFrom(at: Scheduler, bucket: string, options: ScanOptions): AsyncGenerator<unknown, void> {
+async function* scanFrom(at: Scheduler | null, bucket: string, options: ScanOptions): AsyncGenerator<unknown, void> {
+  if (at === null) return refuseNoNode();
   for (const parts = partsOf(at, options, { signal: options.signal }); ;) {
     const next = await within(parts.next(), at.env, Infinity, options.signal);
     if (next?.done === true) return;

@@ -1,10 +1,10 @@
 /** Waiting for a lock, and giving up. */
+import { refuseNextTurn } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { StoreError } from '../errors.ts';
-import { refuseNextTurn } from '../operations/in-turn.ts';
 import { asOperation } from '../operations/run-request.ts';
 import type { TicketHold } from './hold.ts';
 import { askForLock, type Asked, type Wanted } from './lock-client.ts';

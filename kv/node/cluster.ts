@@ -5,7 +5,7 @@ import { realEnv } from '../../runtime/env.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
 import { writeOrLose } from '../../runtime/log.ts';
-import { scheduler } from '../../runtime/node/default.ts';
+import { withScheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { isCleanExit } from '../../runtime/process/crash.ts';
@@ -138,7 +138,7 @@ async function request(wanted: Request, options: RequestOptions = {}): Promise<v
 /** Asks from a process of its own: the caller may be one that waits for something else. */
 async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
   try {
-    return await runShielded(scheduler(), ask);
+    return await withScheduler((at) => runShielded(at, ask));
   } catch (error) {
     if (!(error instanceof CallError) || error.code === 'timeout') throw error;
     if (error.code !== 'noproc') {
@@ -154,7 +154,9 @@ async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
 
 /** @throws `badarg` */
 function checkNames(what: string, names: unknown): void {
-  if (Array.isArray(names) && names.length <= SEATS_MAX && names.every(isDialable)) return;
+  if (Array.isArray(names) && names.length > SEATS_MAX)
+    throw new BadArgumentError(`${what} are ${names.length}, and a cluster has ${SEATS_MAX} at most`);
+  if (Array.isArray(names) && names.every(isDialable)) return;
   throw new BadArgumentError(`${what} must be node names like 'n1@127.0.0.1', not ${describeValue(names, 200)}`);
 }
 

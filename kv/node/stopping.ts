@@ -1,8 +1,8 @@
 /** Whether a node is being stopped, for those who wait for something of it. */
+import { refuseNextTurn } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
-import { refuseNextTurn } from '../operations/in-turn.ts';
 
 export class Stopping {
   readonly #controller: AbortController = new AbortController();

@@ -1,5 +1,4 @@
 /** Some answers need no I/O. Who asks for these in a loop must not keep the thread for ever. */
-import type { Env } from '../../runtime/env.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Settle, Settled } from '../bucket/requests.ts';
 
@@ -17,9 +16,4 @@ export function inTurn(at: Scheduler, settled: Settled, settle: Settle): void {
     for (const [give, answer] of all) give(answer);
     waiting.delete(at);
   });
-}
-
-/** For a refusal that is known at once, and may be over later. */
-export function refuseNextTurn(env: Env, error: unknown): Promise<never> {
-  return new Promise((_, reject) => env.yieldTurn(() => reject(error as Error)));
 }

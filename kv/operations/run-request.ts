@@ -4,9 +4,8 @@
  * without a quorum, and waiting for a proposer that is being restarted. A bucket that does not run on this node rejects
  * with `no_bucket`.
  */
-import { describeCopies } from '../../runtime/copies.ts';
-import type { Env } from '../../runtime/env.ts';
-import { runningScheduler, presentEnv } from '../../runtime/node/default.ts';
+import { refuseNextTurn, type Env } from '../../runtime/env.ts';
+import { explainNoNode, presentEnv, runningScheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -16,7 +15,7 @@ import type { LocalProposer } from '../bucket/partition.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../bucket/requests.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { decodeKey } from '../key.ts';
-import { inTurn, refuseNextTurn } from './in-turn.ts';
+import { inTurn } from './in-turn.ts';
 import type { CommonOptions } from './kv-options.ts';
 import type { Key } from '../paxos/messages.ts';
 import { failureOf, isDone, type Style } from './results.ts';
@@ -153,8 +152,7 @@ export function refuseNoNode(): Promise<never> {
 }
 
 function noNode(): StoreError {
-  const text = `no node runs in this thread: start one with startQuorate first, and await that${describeCopies()}`;
-  return new StoreError('no_node', 'not-applied', text);
+  return new StoreError('no_node', 'not-applied', explainNoNode('start one with startQuorate first, and await that'));
 }
 
 /** The scheduler of the caller. @throws `no_node` */

@@ -3,9 +3,10 @@
  * cookie could otherwise end what holds votes with one wrong message. What is refused is counted, and logged at the
  * 1st, 10th, 100th ... time; a call gets an error.
  */
+import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode } from '../../runtime/errors.ts';
-import { scheduler } from '../../runtime/node/default.ts';
+import { withScheduler } from '../../runtime/node/default.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -32,8 +33,8 @@ export const REFUSED: unknown = tuple2(nameAtom('error'), nameAtom('badarg'));
 export interface Taken {
   /** What is asked in calls. */
   readonly calls?: (request: unknown) => boolean;
-  /** Other messages; `from` is the node that they come from. */
-  readonly messages?: (message: unknown, from: string) => boolean;
+  /** Other messages; `from` is the node that they come from, null where the way that they came does not tell. */
+  readonly messages?: (message: unknown, from: string | null) => boolean;
 }
 
 /** A pid and a reference, with the longest name of a node. */
@@ -46,14 +47,16 @@ export function guard(self: Self, what: string, { calls = NOTHING, messages = NO
   const refused = new Refusals(self, what);
   // a peer that does not read, be it what it was refused, must not hold up the others
   self.setAsyncDist(true);
-  innerOf(self).gate = (message, from) => {
+  innerOf(self).gate = (message, giver) => {
+    // not by a name: a message could say that it is of that node
+    const from = giver === SOMEBODY ? null : giver.name;
     if (isTagged(message, GEN_CALL, 3)) {
       const caller = message[1];
       const isCaller = isAnswerable(caller);
       if (isCaller && calls(message[2])) return true;
       if (isCaller) replyTo(self, caller as unknown as From, REFUSED);
-    } else if (!isForEveryServer(message) && messages(message, from.name)) return true;
-    refused.add(from.name);
+    } else if (!isForEveryServer(message) && messages(message, from)) return true;
+    refused.add(from ?? 'a node that had it passed on');
     return false;
   };
 }
@@ -98,7 +101,7 @@ export async function inCallerOrShielded<T>(
 ): Promise<T> {
   const self = currentSelf();
   if (self !== undefined) return fn(self);
-  return runShielded(scheduler(), fn).catch((error: unknown) => {
+  return withScheduler((at) => runShielded(at, fn)).catch((error: unknown) => {
     throw hasCode(error, 'exited') ? stopped('Paxtor', ifStopped) : error;
   });
 }

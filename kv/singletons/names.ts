@@ -2,6 +2,7 @@
  * Singletons: one process of a name in the whole cluster. Who uses the name first, on any node, has the process started
  * on one of them. What runs holds the lock of its name, so there are never two.
  */
+import { afterTurn } from '../../runtime/env.ts';
 import { runningScheduler } from '../../runtime/node/default.ts';
 import { definedOf } from '../../runtime/process/assert-options.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
@@ -147,7 +148,7 @@ export async function whereis(given: ViaName): Promise<Pid> {
   const named = namedOf('Paxtor.whereis', given);
   const at = runningScheduler() ?? (await refuseNoNode());
   // whoever has just heard of the end of the one before wants the next one: let this thread hear of it too
-  await new Promise<void>((resolve) => at.env.yieldTurn(resolve));
+  await afterTurn(at.env);
   return whereIs(at, named);
 }
 

@@ -1,4 +1,5 @@
 /** Watching keys: what is chosen for them, as it happens. */
+import { refuseNextTurn } from '../../runtime/env.ts';
 import { presentEnv } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
@@ -8,7 +9,6 @@ import { createPrefix, type Selector } from '../bucket/selector.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey, type Checked } from '../key.ts';
 import { readWatchOptions, type WatchOptions } from '../operations/kv-options.ts';
-import { refuseNextTurn } from '../operations/in-turn.ts';
 import { presentScheduler } from '../operations/run-request.ts';
 import { spawnShut } from '../server/gate.ts';
 import { EventQueue } from './event-queue.ts';

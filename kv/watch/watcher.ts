@@ -6,6 +6,7 @@
  * Order matters: first it is fed, then it looks, so that nothing falls between the two. Where it hears the same twice
  * its tracks tell.
  */
+import { refuseNextTurn } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -34,7 +35,6 @@ import { newestChange } from '../paxos/change.ts';
 import type { Cell, Key } from '../paxos/messages.ts';
 import { sameIncarnation } from '../paxos/quorum.ts';
 import { plain } from '../operations/results.ts';
-import { refuseNextTurn } from '../operations/in-turn.ts';
 import { pause, runRequest } from '../operations/run-request.ts';
 import type { EventQueue } from './event-queue.ts';
 import { lookInTurn } from '../bucket/looks.ts';
@@ -112,7 +112,9 @@ export class Watcher {
     // fed by learners and answered by them, here and elsewhere
     guard(self, 'a watcher', {
       messages: (message, from) =>
-        this.#asked.has(from) && (isLearnedTerm(message) || (isTuple(message) && message.length === 2)),
+        from !== null &&
+        this.#asked.has(from) &&
+        (isLearnedTerm(message) || (isTuple(message) && message.length === 2)),
     });
   }
 

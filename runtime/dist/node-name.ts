@@ -30,3 +30,7 @@ export function assertNodeName(name: string): NodeNameParts {
   if (parts !== null) return parts;
   throw new BadArgumentError(`'${name}' is not a node name: it must be name@host in ASCII, such as n1@127.0.0.1`);
 }
+
+export function hostOf(name: string): string {
+  return name.slice(name.indexOf('@') + 1);
+}

@@ -19,7 +19,7 @@ import type {
   Self,
   SpawnOptions,
 } from '../process/self.ts';
-import { scheduler, self } from './default.ts';
+import { scheduler, self, withScheduler } from './default.ts';
 import { offloadFrom, type OffloadOptions } from './offload.ts';
 import { sendFollowed } from '../process/follower.ts';
 import { runProcess } from '../process/run.ts';
@@ -56,7 +56,7 @@ export function spawn(
     return caller === undefined ? scheduler().spawn(what, options) : caller.spawn(what, options);
   }
   const start = (process: Self): Promise<Pid> => process.spawn(what, second as string, args, placed);
-  return caller === undefined ? runProcess(scheduler(), start) : start(caller);
+  return caller === undefined ? run(start) : start(caller);
 }
 
 /**
@@ -103,7 +103,7 @@ export function spawnMonitor(
  * Rejects with what `fn` throws, or with `exited` when others end the process first.
  */
 export function run<T>(fn: (self: Self) => T | Promise<T>, options?: SpawnOptions): Promise<T> {
-  return runProcess(scheduler(), fn, options);
+  return withScheduler((at) => runProcess(at, fn, options));
 }
 
 /**
@@ -123,7 +123,7 @@ export function offload(
   args: readonly unknown[] = [],
   options: OffloadOptions = {},
 ): Promise<unknown> {
-  return offloadFrom(scheduler(), currentSelf()?.signal, module, exported, args, options);
+  return withScheduler((at) => offloadFrom(at, currentSelf()?.signal, module, exported, args, options));
 }
 
 /**

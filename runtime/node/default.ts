@@ -1,6 +1,6 @@
 /** The scheduler that the free functions use outside of any process: that of the node which this thread belongs to. */
 import { describeCopies } from '../copies.ts';
-import { realEnv, type Env } from '../env.ts';
+import { realEnv, refuseNextTurn, type Env } from '../env.ts';
 import { QuorateError } from '../errors.ts';
 import { currentSelf } from '../process/context.ts';
 import { innerOf } from '../process/inner.ts';
@@ -10,6 +10,7 @@ import type { Self } from '../process/self.ts';
 let defaultScheduler: Scheduler | null = null;
 /** Code of their processes may go on, and is not to begin anything there. */
 const stopped: WeakSet<Scheduler> = new WeakSet();
+let hasOneStopped = false;
 
 export function setDefaultScheduler(scheduler: Scheduler): void {
   defaultScheduler = scheduler;
@@ -18,6 +19,7 @@ export function setDefaultScheduler(scheduler: Scheduler): void {
 /** Its node has stopped. */
 export function releaseDefaultScheduler(scheduler: Scheduler): void {
   stopped.add(scheduler);
+  hasOneStopped ||= scheduler.env === realEnv;
   if (defaultScheduler === scheduler) defaultScheduler = null;
 }
 
@@ -43,12 +45,24 @@ export function runningScheduler(): Scheduler | null {
 /** The scheduler of the calling process, or of the thread's node. @throws `no_node` */
 export function scheduler(): Scheduler {
   const found = runningScheduler();
-  if (found === null) {
-    const what =
-      'no node runs in this thread: start one first, with startQuorate, or with LocalNode.start for processes alone';
-    throw new QuorateError('no_node', what + describeCopies());
-  }
+  if (found === null) throw noNode();
   return found;
+}
+
+/** The same for who is waited for. `no_node` comes a turn later, or a loop that asks again would keep the thread. */
+export function withScheduler<T>(work: (at: Scheduler) => Promise<T>): Promise<T> {
+  const found = runningScheduler();
+  return found === null ? refuseNextTurn(presentEnv(), noNode()) : work(found);
+}
+
+function noNode(): QuorateError {
+  const advice = 'start one first, with startQuorate, or with LocalNode.start for processes alone';
+  return new QuorateError('no_node', explainNoNode(advice));
+}
+
+export function explainNoNode(howToStart: string): string {
+  const ifStopped = hasOneStopped ? 'one was stopped; end what uses it before that, or ' : '';
+  return `no node runs in this thread: ${ifStopped}${howToStart}${describeCopies()}`;
 }
 
 /**

@@ -16,6 +16,7 @@ import { isCast, isFrom } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
+import { assertSendable } from '../../runtime/term/sendable.ts';
 import { isTagged, Tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { BAD_RETURN_VALUE, EXIT, GEN_CALL, SYSTEM, TIMEOUT } from '../atoms.ts';
 import { replyTo } from './call.ts';
@@ -331,7 +332,9 @@ class ServerProcess implements ServerFace, SystemTarget {
     let handed: unknown;
     limitEnd(this.self, leaveMs, () => endHandedOver(this.self, from, handed, Exit.killed));
     try {
-      handed = await this.#server.handOver?.(this.state);
+      const given = await this.#server.handOver?.(this.state);
+      assertSendable(given, 'handOver()');
+      handed = given;
     } catch (thrown) {
       return this.#terminate(endReasonOf(thrown), thrown);
     }

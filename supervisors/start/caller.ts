@@ -4,7 +4,7 @@
  * link.
  */
 import { BadArgumentError } from '../../runtime/errors.ts';
-import { scheduler } from '../../runtime/node/default.ts';
+import { scheduler, withScheduler } from '../../runtime/node/default.ts';
 import { assertKnown, assertTimeout, type OptionNames } from '../../runtime/process/assert-options.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { keepFollowed } from '../../runtime/process/follower.ts';
@@ -42,7 +42,7 @@ export function inProcess<T>(
     // it is refused at once, and may try again and again
     if (self !== undefined) return givingWay(self, () => fn(self, false, message)) as Promise<T>;
     const copy = copyTerm(message);
-    return runProcess(scheduler(), (own) => fn(standIn(own), true, copy));
+    return withScheduler((at) => runProcess(at, (own) => fn(standIn(own), true, copy)));
   } catch (error) {
     return Promise.reject(error as Error);
   }

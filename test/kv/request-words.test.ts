@@ -56,6 +56,8 @@ test('names that no node can have are refused at once', async () => {
     await assert.rejects(Cluster.replaceMember('n1@127.0.0.1', name), refusal);
     await assert.rejects(Cluster.forceReset({ cluster: 'id', members: [name] }), refusal);
   }
+  const members = Array.from({ length: 31 }, (_, i) => `n${i}@host`);
+  await assert.rejects(Cluster.forceReset({ cluster: 'id', members }), /are 31, and a cluster has 30 at most/);
   await assert.rejects(Cluster.forceReset(undefined as never), { code: 'badarg', message: /the id that status/ });
 });
 
@@ -75,4 +77,13 @@ test('founders that are all on the host of the node may be a guess, unless that 
     };
     assert.match(await waitsOf(1, 'a1@10.0.0.1'), /start a2@10.0.0.1 and .*give all of them those as founders/);
     assert.doesNotMatch(await waitsOf(2, 'b1@127.0.0.1'), /as founders/);
+  }));
+
+test('a client that expects a larger cluster is advised one size', () =>
+  withInside(async (cluster) => {
+    const founders = ['n1@127.0.0.1'];
+    await (await cluster.start(1, { clusterSize: 1, founders })).ready();
+    const client = await cluster.start(2, { clusterSize: 3 });
+    await until(() => String(client.status?.waits).includes('is a client'));
+    assert.deepEqual([...new Set(JSON.stringify(client.status).match(/resize \d/g))], ['resize 3']);
   }));

@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as kv from '../../kv/index.ts';
+import { run } from '../../runtime/index.ts';
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 
@@ -45,16 +46,51 @@ const callsOf = (quorate: kv.Quorate): Record<string, () => Promise<unknown>> =>
   schedules: () => Schedule.list(),
   singleton: () => GenServer.call(Paxtor.name('echo', Echo), 1),
   whereis: () => Paxtor.whereis(Paxtor.name('echo', Echo)),
+  lookup: () => Paxtor.lookup(Paxtor.name('echo', Echo)),
+  pause: () => Schedule.pause('none'),
+  run: () => run(() => undefined),
   status: () => Cluster.status(),
   ready: () => quorate.ready(),
   waitForQuorum: () => quorate.waitForQuorum(),
 });
 
+async function startAlone(threads = 0): Promise<kv.Quorate> {
+  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false } as const;
+  return kv.startQuorate({
+    name: 'n1@127.0.0.1',
+    cookie: 'secret',
+    epmd: { port: await freePort() },
+    threads,
+    ...alone,
+  });
+}
+
+/** Asked again and again, whatever it answers. */
+async function leavesTurn(call: () => Promise<unknown>): Promise<boolean> {
+  let hadTurn = false;
+  setImmediate(() => (hadTurn = true));
+  for (let i = 0; i < IN_A_TURN_MAX && !hadTurn; i++) await Promise.allSettled([Promise.resolve().then(call)]);
+  return hadTurn;
+}
+
+test('no loop of calls keeps the thread after the stop, which the refusal names', async () => {
+  const quorate = await startAlone();
+  await quorate.stop();
+  const keeping: string[] = [];
+  for (const [name, call] of Object.entries(callsOf(quorate))) if (!(await leavesTurn(call))) keeping.push(name);
+  assert.deepEqual(keeping, []);
+  for (const ask of [() => Register.get('key'), () => Cluster.status()]) await assert.rejects(ask, /one was stopped/);
+});
+
+test('a loop over the keys of a bucket that is not there leaves the thread its turns', async (t) => {
+  const quorate = await startAlone();
+  t.after(() => quorate.stop());
+  assert.ok(await leavesTurn(() => PaxosKV.keys({ bucket: 'None' })));
+});
+
 for (const threads of [0, 1])
   test(`no loop of refused calls keeps the thread, while the node stops; threads: ${threads}`, async () => {
-    const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false } as const;
-    const epmd = { port: await freePort() };
-    const quorate = await kv.startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', epmd, threads, ...alone });
+    const quorate = await startAlone(threads);
     await quorate.ready();
     const refusals = new Map<string, number>();
     let isOver = false;
@@ -78,13 +114,7 @@ for (const threads of [0, 1])
   });
 
 test('code that has outlived its process and its node is told that there is none', async () => {
-  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false, threads: 0 } as const;
-  const quorate = await kv.startQuorate({
-    name: 'n1@127.0.0.1',
-    cookie: 'secret',
-    epmd: { port: await freePort() },
-    ...alone,
-  });
+  const quorate = await startAlone();
   const inProcess = await quorate.node.run(() => AsyncLocalStorage.snapshot());
   await quorate.stop();
   const calls = callsOf(quorate);

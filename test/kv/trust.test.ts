@@ -333,11 +333,11 @@ for (const [what, argsOf] of Object.entries(STARTS_BY_NAME)) {
     }));
 }
 
-test('nor by having rex pass a message on to it, which does not count as that of the node that asks', (t) =>
+test('nor by having rex pass a message on to it, which counts as that of no node that could be named', (t) =>
   withInside(async (cluster) => {
     const [{ node }, stranger] = [await startAlone(cluster), await cluster.stranger('x@127.0.0.1')];
     t.after(() => stranger.stop());
-    const messages = (_message: unknown, from: string): boolean => from === stranger.name;
+    const messages = (_message: unknown, from: string | null): boolean => from !== null;
     const guarded = node.spawn((self) => (guard(self, 'it', { messages }), self.receive()), { name: 'guarded' });
     await stranger.run((self) => {
       self.send(tuple(a('rex'), node.nodeAtom), tuple(self.pid, tuple(a('sbcast'), a('guarded'), 1)));

@@ -167,8 +167,8 @@ export function snapshotAskTerm({ from, config, page }: SnapshotAsk): unknown {
 }
 
 /** Is this a question for a snapshot, or a page of one, and of the node that it says it is of? */
-export function isSnapshotTerm(term: unknown, from: string): boolean {
-  if (!isTuple(term)) return false;
+export function isSnapshotTerm(term: unknown, from: string | null): boolean {
+  if (from === null || !isTuple(term)) return false;
   if (term[1] === SNAPSHOT_ASK) return isPid(term[2]) && term[2].node === from;
   const page = term[2] as { readonly from?: { readonly name?: unknown } } | null | undefined;
   return term[1] === SNAPSHOT && page?.from?.name === from;

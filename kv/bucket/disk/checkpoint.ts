@@ -1,6 +1,6 @@
 /** What a checkpoint holds: the whole table of an acceptor. */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import type { Env } from '../../../runtime/env.ts';
+import { afterTurn, type Env } from '../../../runtime/env.ts';
 import type { Folder } from '../../../runtime/files.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import type { Ballot } from '../../paxos/messages.ts';
@@ -67,7 +67,7 @@ export async function sizeOf(kept: Kept, env: Env): Promise<number> {
   let size = 0;
   for (const slice of slicesOf(kept)) {
     size += slice.length;
-    await new Promise<void>((resolve) => env.yieldTurn(resolve));
+    await afterTurn(env);
   }
   return size;
 }

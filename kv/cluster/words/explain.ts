@@ -1,4 +1,5 @@
 /** What the cluster and its buckets wait for, in words for a person: names, and what would help. */
+import { hostOf } from '../../../runtime/dist/node-name.ts';
 import { isLoopback } from '../../../runtime/transport/loopback.ts';
 import type { Config, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
@@ -79,7 +80,9 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   if (listed !== undefined) return `${name} lost its boot record and is about to take its seat again`;
   if (vacantSeats(own) === 0) {
     const seats = own.seats === 1 ? 'the only seat is' : `all ${own.seats} seats are`;
-    return `${name} is a client: ${seats} taken by ${list(own.members.map((m) => m.name))}; quorate resize ${own.seats + 1} gives it one`;
+    const { clusterSize, takesAnySize } = state.settings;
+    const size = Math.max(own.seats + 1, takesAnySize === true ? 0 : clusterSize);
+    return `${name} is a client: ${seats} taken by ${list(own.members.map((m) => m.name))}; quorate resize ${size} gives it one`;
   }
   const kept = keptSeats(state).filter((founder) => founder !== name);
   if (!keptSeats(state).includes(name) && kept.length >= vacantSeats(own)) {
@@ -134,7 +137,6 @@ function explainFounding(state: ClusterState): string {
 }
 
 const OTHER_NAMES = '; if the nodes have other names, give all of them those as founders';
-const hostOf = (name: NodeName): string => name.slice(name.indexOf('@') + 1);
 
 /** As when nodes have new names at each deploy, and all have stopped. */
 function foundersText(state: ClusterState): string {
