@@ -24,7 +24,7 @@ import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { constants } from 'node:os';
 import { sleep } from '../../runtime/env.ts';
 import { writeLog, writeOrLose, type Logger, type LogLevel } from '../../runtime/log.ts';
-import { scheduler } from '../../runtime/node/default.ts';
+import { withScheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -96,10 +96,15 @@ export class Application {
   #isCutShort = false;
   readonly #onSignal = (signal: NodeJS.Signals): void => this.#signal(signal);
 
-  private constructor(trees: ApplicationTrees, options: ApplicationOptions, started: (error: unknown) => void) {
+  private constructor(
+    at: Scheduler,
+    trees: ApplicationTrees,
+    options: ApplicationOptions,
+    started: (error: unknown) => void,
+  ) {
     this.#trees = trees;
     this.#options = options;
-    this.#scheduler = scheduler();
+    this.#scheduler = at;
     this.ended = new Promise((resolve) => {
       const run = async (self: Self): Promise<void> => {
         this.#self = self;
@@ -136,15 +141,17 @@ export class Application {
     const trees = new ApplicationTrees(
       Array.isArray(specs) ? (specs as ApplicationSpec[]) : [specs as ApplicationSpec],
     );
-    return new Promise((resolve, reject) => {
-      const application: Application = new Application(trees, options, (error) => {
-        if (error !== null) reject(error as Error);
-        else {
-          application.#listen();
-          resolve(application);
-        }
+    const begin = (at: Scheduler): Promise<Application> =>
+      new Promise((resolve, reject) => {
+        const application: Application = new Application(at, trees, options, (error) => {
+          if (error !== null) reject(error as Error);
+          else {
+            application.#listen();
+            resolve(application);
+          }
+        });
       });
-    });
+    return withScheduler(begin);
   }
 
   /** The supervisor of a tree, by the name of its spec. @throws `not_found` */

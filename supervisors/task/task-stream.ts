@@ -4,6 +4,7 @@
  * running, so that a slow consumer is never flooded.
  */
 import { availableParallelism } from 'node:os';
+import { refuseNextTurn } from '../../runtime/env.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { presentEnv, scheduler } from '../../runtime/node/default.ts';
@@ -77,7 +78,11 @@ export async function* streamTasks<Item, Result>(
   options: RunOptions,
 ): AsyncGenerator<TaskOutcome<Result>, void, undefined> {
   const stream = new Stream(items, fn, start, options);
-  stream.begin();
+  try {
+    stream.begin();
+  } catch (error) {
+    return refuseNextTurn(presentEnv(), error);
+  }
   try {
     for (;;) {
       const outcome = await stream.next();

@@ -1,8 +1,9 @@
 /** A real Redis server some of whose answers have the wrong form, beside others that are a quorum. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { readReplyOf } from '../../kv/bucket/redis/replies.ts';
 import { SCRIPTS, type ScriptName } from '../../kv/bucket/redis/scripts.ts';
-import { readEntryText } from '../../kv/bucket/redis/texts.ts';
+import { ballotText, readBallotText, readEntryText } from '../../kv/bucket/redis/texts.ts';
 import {
   Bucket,
   PaxosKV,
@@ -14,6 +15,7 @@ import {
   type RedisClient,
 } from '../../kv/index.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
+import { Supervisor } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
@@ -106,8 +108,34 @@ for (const [what, spoil] of [
 test('the bucket goes on beside one whose configuration lacks a whole member', { skip }, async (t) => {
   const it = await Spoilt.start(t);
   it.spoils = { status: (reply) => reply.with(5, String(reply[5]).replace(/ .*/, ` ${String(reply[1])}`)) };
-  await it.untilSaid(/server 1: /);
+  await until(() => it.count > 2, 'some looks', 20_000);
   assert.equal(await Register.set('d', 1, PATIENT), 1);
+});
+
+test('the claim of an emptied one that was cut does not get into the others', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  it.spoils = { status: (reply) => reply.with(6, String(reply[6]).slice(0, 50)) };
+  await it.client(0).del(hash);
+  await it.untilSaid(/server 1: how a Redis server stands has the wrong form/);
+  assert.equal(await Register.set('d', 1, PATIENT), 1);
+  it.spoils = {};
+  await it.untilAllVote();
+});
+
+test('a bucket starts beside one that answers nil to all', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  const storage = redis([{ sendCommand: () => Promise.resolve(null) }, it.client(1), it.client(2)]);
+  await Supervisor.stop(bucket);
+  await Bucket.startLink({ bucket, storage });
+  assert.deepEqual(await PaxosKV.get('a', PATIENT), { ok: true, value: 1 });
+  await it.untilSaid(/server 1: the answer of a Redis server to CONFIG GET/);
+});
+
+test('a cursor whose run was cut, and a ballot of nobody, have the wrong form', () => {
+  const id = `abcd-${'0'.repeat(16)}`;
+  readReplyOf('names', [id], ['page', [], `${id}dcba:1`]);
+  assert.throws(() => readReplyOf('names', [id], ['page', [], `${id}dcb:1`]), { code: 'bad_frame' });
+  assert.throws(() => readBallotText(ballotText({ epoch: 1, round: 1, proposer: 2 ** 53 })), { code: 'bad_frame' });
 });
 
 test('control characters of a server are in no error', { skip }, async (t) => {
@@ -200,13 +228,16 @@ for (const [what, spoil] of [
 ] as [string, Spoil][])
   test(`one that was emptied merges from the others beside nonsense for the ${what}`, { skip }, async (t) => {
     const it = await Spoilt.start(t, 5);
+    // not all are merged from: those with the lowest ids
+    const ids = await Promise.all(it.clients.map(async (client) => String(await client.hGet(hash, 'id'))));
+    it.spoilt = ids.indexOf(ids.toSpliced(1, 1).toSorted()[0] ?? '');
     it.spoils = { some: spoil };
     await it.client(1).flushAll();
     await it.untilAllVote();
     assert.match(String(await it.client(1).hGet(hash, 'clock')), /^\d{16}$/);
     const fields = await it.client(1).hKeys(hash);
     for (const key of KEYS) assert.ok(fields.includes(`k${canonicalKey(key)}`), key);
-    await it.untilSaid(/server 1: /);
+    await it.untilSaid(new RegExp(`server ${it.spoilt + 1}: `));
   });
 
 test('what a server has is swept up although the sweep of those before it fails', { skip }, async (t) => {

@@ -5,7 +5,15 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as kv from '../../kv/index.ts';
 import { run } from '../../runtime/index.ts';
-import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../supervisors/index.ts';
+import {
+  Application,
+  GenServer,
+  Next,
+  Task,
+  type Call,
+  type CallResult,
+  type InitResult,
+} from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 
 const { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions } = kv;
@@ -77,7 +85,12 @@ test('no loop of calls keeps the thread after the stop, which the refusal names'
   const quorate = await startAlone();
   await quorate.stop();
   const keeping: string[] = [];
-  for (const [name, call] of Object.entries(callsOf(quorate))) if (!(await leavesTurn(call))) keeping.push(name);
+  const calls = {
+    ...callsOf(quorate),
+    stream: () => first(Task.asyncStream([1], () => 1)),
+    application: () => Application.start({ name: 'app', children: [] }),
+  };
+  for (const [name, call] of Object.entries(calls)) if (!(await leavesTurn(call))) keeping.push(name);
   assert.deepEqual(keeping, []);
   for (const ask of [() => Register.get('key'), () => Cluster.status()]) await assert.rejects(ask, /one was stopped/);
 });

@@ -42,6 +42,8 @@ const SILENCE_MS = 1000;
 /** Whatever is not a vote may take longer. */
 const ANSWER_MS = 5000;
 const NONSENSE_MS = 10_000;
+/** A run, and random digits. */
+const ID = /^\w+-\w{16}$/;
 const NO_ANSWER = 'it does not answer';
 
 export class RedisServer {
@@ -190,15 +192,17 @@ function readStanding(reply: Reply): Standing {
   const own = config === '' ? null : readWholeConfig(config);
   if (next !== '') readWholeConfig(next);
   const isListed = own !== null && own.epoch === Number(epoch) && idsOf(own).includes(id);
-  if (((isMember || own !== null) && !isListed) || (!isAwake && claim === ''))
+  // it gets into the configuration of the others
+  const hasClaim = ID.test(claim) && claim.startsWith(`${run}-`);
+  if (((isMember || own !== null) && !isListed) || !(hasClaim || (isAwake && claim === '')))
     throw malformed('how a Redis server stands');
   return { run, id, isAwake, epoch: Number(epoch), isActive, config, claim, next };
 }
 
-/** Each id is a run and the digits of a claim, and is there once. */
+/** Each id is there once. */
 function readWholeConfig(text: string): Config {
   const config = readConfigText(text);
-  if (new Set(idsOf(config).filter((id) => /^\w+-\w{16}$/.test(id))).size === config.seats) return config;
+  if (new Set(idsOf(config).filter((id) => ID.test(id))).size === config.seats) return config;
   throw malformed('a configuration in a Redis server');
 }
 

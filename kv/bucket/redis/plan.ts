@@ -46,16 +46,17 @@ type Find = (is: (standing: Standing) => boolean) => number[];
  */
 export function newestSeen(seen: readonly Seen[], known: Config | null): Config | null {
   const configs = seen.flatMap(({ standing }) => (standing?.config ? [readConfigText(standing.config)] : []));
+  // no step changes the size: one that was cut between two ids must not speak for the others
+  const isLike = (a: Config, b: Config): boolean => isKin(a, b) && a.seats === b.seats;
   const weight = (one: Config): number =>
-    configs.filter((other) => isKin(one, other)).length + (known !== null && isKin(one, known) ? 0.5 : 0);
+    configs.filter((other) => isLike(one, other)).length + (known !== null && isLike(one, known) ? 0.5 : 0);
   const [most] = configs.toSorted((a, b) => weight(b) - weight(a));
-  return most ? (configs.filter((one) => isKin(one, most)).toSorted((a, b) => b.epoch - a.epoch)[0] ?? null) : null;
+  return most ? (configs.filter((one) => isLike(one, most)).toSorted((a, b) => b.epoch - a.epoch)[0] ?? null) : null;
 }
 
-/** Of one founding, and so of one size. The first builds did not name it: there only a member in common tells. */
+/** Of one founding. The first builds did not name it: there only a member in common tells. */
 function isKin(a: Config, b: Config): boolean {
-  if (a.cluster !== b.cluster || a.seats !== b.seats) return false;
-  return a.cluster !== '' || idsOf(a).some((id) => idsOf(b).includes(id));
+  return a.cluster === b.cluster && (a.cluster !== '' || idsOf(a).some((id) => idsOf(b).includes(id)));
 }
 
 /** It has values of another bucket of this name: another installation's, or an earlier one's. It is left alone. */

@@ -34,9 +34,11 @@ const areHeads = (all: readonly string[], [, , fields = '']: readonly string[]):
 
 const [PAGE, WORD, ID, FLAG] = [like(/^page$/), like(/^\S+$/), like(/^\S*$/), like(/^[01]$/)];
 
-/** A walk would begin again at any other, for ever. */
-const CURSOR: Check = (part, [id = '']) =>
-  part === '0' || (typeof part === 'string' && part.startsWith(id) && /^\w+:\d+$/.test(part.slice(id.length)));
+/** The id, a run as long as the one in that, and a place. A walk would begin again at any other, for ever. */
+const CURSOR: Check = (part, [id = '']) => {
+  if (typeof part !== 'string' || !part.startsWith(id)) return part === '0';
+  return /^(\w+):\d+$/.exec(part.slice(id.length))?.[1]?.length === id.indexOf('-');
+};
 
 const FORMS: Partial<Record<ScriptName, readonly Check[]>> = {
   status: [WORD, ID, FLAG, like(/^(\d{8})?$/), FLAG, orEmpty(readConfigText), ID, text(isEntry)],

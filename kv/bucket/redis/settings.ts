@@ -3,6 +3,7 @@
  */
 import { QuorateError } from '../../../runtime/errors.ts';
 import { plainText } from '../../../runtime/plain-text.ts';
+import { malformed } from './texts.ts';
 
 type Send = (command: string, ...args: string[]) => Promise<unknown>;
 
@@ -28,7 +29,8 @@ function config(name: string, wanted: string, why: string): (send: Send) => Prom
 
 function info(section: string, name: string, wanted: string, why: string): (send: Send) => Promise<void> {
   return async (send) => {
-    const value = new RegExp(`^${name}:(\\S*)`, 'm').exec(String(await send('INFO', section)))?.[1] ?? 'unknown';
+    const value = new RegExp(`^${name}:(\\S*)`, 'm').exec(String(await send('INFO', section)))?.[1];
+    if (value === undefined) throw malformed(`the answer of a Redis server to INFO ${section}, which lacks ${name},`);
     if (value !== wanted) throw new RedisSettingsError(name, value, `it must be ${wanted}, ${why}`);
   };
 }
@@ -44,7 +46,8 @@ export const SETTINGS: readonly ((send: Send) => Promise<void>)[] = [
 
 /** A list of name and value, or, with the newer protocol, a map or object. */
 function valueOf(reply: unknown): string {
+  if (typeof reply !== 'object' || reply === null) throw malformed('the answer of a Redis server to CONFIG GET');
   if (Array.isArray(reply)) return String(reply[1] ?? '');
-  const values = reply instanceof Map ? [...reply.values()] : Object.values((reply ?? {}) as object);
+  const values = reply instanceof Map ? [...reply.values()] : Object.values(reply);
   return String(values[0] ?? '');
 }

@@ -46,11 +46,12 @@ export function ballotText({ epoch, round, proposer }: Ballot): string {
 
 export function readBallotText(text: string, at = 0): Ballot {
   const digits = text.slice(at, at + BALLOT);
-  if (!/^\d{40}$/.test(digits)) throw malformed('a ballot in a Redis server');
+  const proposer = Number(digits.slice(-DIGITS));
+  if (!/^\d{40}$/.test(digits) || !Number.isSafeInteger(proposer)) throw malformed('a ballot in a Redis server');
   const epoch = Number(digits.slice(0, EPOCH_DIGITS));
   if (epoch === 0) return ZERO;
   const round = readRoundText(digits.slice(EPOCH_DIGITS, EPOCH_DIGITS + DIGITS));
-  return { epoch, round, proposer: Number(digits.slice(-DIGITS)) };
+  return { epoch, round, proposer };
 }
 
 /** What an acceptance brings: the part of an entry from its flags on. */
