@@ -5,13 +5,12 @@
  */
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
-import { FORCE_SALTS, hasMember, hasRecord, memberNamed, nextConfig, vacantSeats, type ConfigStep } from './config.ts';
+import { hasMember, hasRecord, memberNamed, vacantSeats, type ConfigStep } from './config.ts';
 import {
   hasHeir,
   helloOf,
   isComplete,
   isKept,
-  knownHolders,
   newcomers,
   ownBoot,
   presentMembers,
@@ -22,21 +21,24 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
+import { force } from './force.ts';
 import { askHeirs, explainUnfinished, isSourceOfJoiner, isSourceOfMerge, newlySeated, noteProgress } from './heirs.ts';
 import { explainMerging, mergingMembers, type Merging } from './merging.ts';
 import { cannotWrite, isGuest } from './messages/hello.ts';
 import { isSeatPassing } from './passing.ts';
 import { knowPeer } from './peers.ts';
-import { CLUSTER_CHAIN, chainOf, newestOf } from './record/record.ts';
-import type {
-  ClusterEffect,
-  ClusterInput,
-  ClusterState,
-  Learn,
-  OpenRequest,
-  Request,
-  RequestAnswer,
-  StepContext,
+import { chainOf, newestOf } from './record/record.ts';
+import {
+  DONE,
+  refusal,
+  type ClusterEffect,
+  type ClusterInput,
+  type ClusterState,
+  type Learn,
+  type OpenRequest,
+  type Request,
+  type RequestAnswer,
+  type StepContext,
 } from './state.ts';
 import { explainAbsent, explainNoQuorum, explainUnreachable, startText } from './absent.ts';
 
@@ -44,7 +46,6 @@ import { explainAbsent, explainNoQuorum, explainUnreachable, startText } from '.
 const NOBODY = 0;
 const RESUMED_MS = 15_000;
 
-const DONE: RequestAnswer = { ok: true };
 /** Until others that stop at the same time have said so: they must not all leave before anybody knows. */
 const GOODBYE_MS = 100;
 
@@ -165,6 +166,8 @@ function outcomeOf(state: ClusterState, open: OpenRequest, nowMs: number): Reque
     return isAwaited || mustStay(state, own, request.bucket, nowMs) ? null : DONE;
   }
   if (own === null) return null;
+  // without one, what this node knows may be long past
+  const hasQuorum = reachableMembers(state, own).length >= quorumSize(own.seats);
   switch (request.kind) {
     case 'resize': {
       const { clusterSize } = request;
@@ -174,11 +177,12 @@ function outcomeOf(state: ClusterState, open: OpenRequest, nowMs: number): Reque
         return refusal('resize_conflict', `resizing to ${clusterSize}: another resize made it ${own.seats} meanwhile`);
       }
       if (resizingTo(state) !== clusterSize) return null; // an earlier one is about to change it
-      return own.seats === clusterSize && haveFollowed(state, own, newlySeated(own)) ? DONE : null;
+      return hasQuorum && own.seats === clusterSize && haveFollowed(state, own, newlySeated(own)) ? DONE : null;
     }
     case 'replaceMember': {
       const { leaving, joining } = request;
       open.wasSeated ||= isSeated(own, request);
+      if (!hasQuorum) return null;
       if (open.wasSeated && memberNamed(own, joining) === undefined)
         return refusal('no_member', `${joining} got the seat of ${leaving}, and has lost it before it voted`);
       if (open.wasSeated)
@@ -330,67 +334,4 @@ function explainGrowth(state: ClusterState, own: Config, what: string): string {
 
 function describeReplace(request: Request): string {
   return request.kind === 'replaceMember' ? `replacing ${request.leaving} by ${request.joining}` : request.kind;
-}
-
-/**
- * The operator's unsafe step: taken by this node alone, as there is nobody left to agree with; the others adopt it when
- * they hear of it.
- */
-function force(
-  state: ClusterState,
-  { cluster, members }: Request & { kind: 'force' },
-  context: StepContext,
-  effects: ClusterEffect[],
-  learn: Learn,
-): RequestAnswer {
-  const own = newestOf(state.record.system);
-  if (own === null) return refusal('no_cluster', 'cannot reset by force: this node knows no cluster');
-  if (state.unsaved !== null) return refusal('state_unusable', `cannot reset by force: ${state.unsaved}`);
-  if (own.cluster !== cluster) {
-    return refusal(
-      'wrong_cluster',
-      `cannot reset by force: this cluster is ${own.cluster}, not ${cluster}; say the right one`,
-    );
-  }
-  const known = members.map((name) => connected(state, own, name));
-  const missing = members.filter((_, i) => known[i] === null);
-  if (missing.length > 0) {
-    const names = missing.join(', ');
-    return refusal(
-      'not_connected',
-      `cannot reset by force with ${names}: not connected to ${state.record.name}, or of another cluster`,
-    );
-  }
-  const M = known.filter((m) => m !== null);
-  if (M.length === 0 || new Set(members).size !== M.length || M.length > own.seats) {
-    return refusal(
-      'badarg',
-      `cannot reset by force with [${members.join(', ')}]: give 1 to ${own.seats} different nodes`,
-    );
-  }
-  const waste = explainWaste(state, members);
-  if (waste !== null) return refusal('badarg', `cannot reset by force with [${members.join(', ')}]: ${waste}`);
-  const salt = Math.floor(context.random() * FORCE_SALTS);
-  learn(state, CLUSTER_CHAIN, [nextConfig(own, { kind: 'force', members: M, salt })], effects);
-  return DONE;
-}
-
-/** A reset that would empty a bucket whose values are within reach. Locks are forgotten by any. */
-function explainWaste(state: ClusterState, members: readonly NodeName[]): string | null {
-  for (const bucket of Object.keys(state.record.buckets)) {
-    const holders = bucket === state.settings.locks?.bucket ? [] : knownHolders(state, bucket);
-    if (holders.length === 0 || holders.some((name) => members.includes(name))) continue;
-    return `the values of bucket ${bucket} are on ${holders.join(', ')} only, and would be deleted: name that among the members, or stop it first`;
-  }
-  return null;
-}
-
-function connected(state: ClusterState, own: Config, name: NodeName): Incarnation | null {
-  if (name === state.record.name) return { name, id: state.record.id, boot: 0 };
-  const hello = helloOf(state, name);
-  return hello?.cluster === own.cluster ? { name, id: hello.id, boot: 0 } : null;
-}
-
-function refusal(code: string, message: string): RequestAnswer {
-  return { ok: false, code, message };
 }

@@ -69,6 +69,12 @@ export interface OpenRequest {
 export type RequestAnswer =
   { readonly ok: true } | { readonly ok: false; readonly code: string; readonly message: string };
 
+export const DONE: RequestAnswer = { ok: true };
+
+export function refusal(code: string, message: string): RequestAnswer {
+  return { ok: false, code, message };
+}
+
 /** An attempt to decide the next configuration of a chain. */
 export interface Round {
   readonly plan: Plan;

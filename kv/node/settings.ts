@@ -74,12 +74,14 @@ function distance(one: string, other: string): number {
   return row[other.length] as number;
 }
 
-/** It is not trimmed: nodes that run with it would be shut out. */
+/** It is neither trimmed nor refused: nodes that run with it would be shut out. */
 export function explainCookie(cookie: unknown): readonly string[] {
-  if (typeof cookie !== 'string' || cookie === cookie.trim()) return [];
-  return [
-    'the cookie begins or ends with white space, which counts here, but not in a cookie file: who uses one is kept out',
-  ];
+  if (typeof cookie !== 'string') return [];
+  const spaced =
+    'the cookie begins or ends with white space, which counts here, but not in a cookie file: who uses one is kept out';
+  const binary =
+    'the cookie has bytes that are no UTF-8; these all count as the same, so it is easier to guess: take one in base64';
+  return [...(cookie === cookie.trim() ? [] : [spaced]), ...(cookie.includes('\uFFFD') ? [binary] : [])];
 }
 
 export function tlsOf(environment: NodeJS.ProcessEnv): Pick<Settings, 'tls'> {

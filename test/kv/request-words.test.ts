@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, createMemoryStorage, startQuorate } from '../../kv/index.ts';
+import { simulate } from '../../kv/testing/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
@@ -86,4 +87,17 @@ test('a client that expects a larger cluster is advised one size', () =>
     const client = await cluster.start(2, { clusterSize: 3 });
     await until(() => String(client.status?.waits).includes('is a client'));
     assert.deepEqual([...new Set(JSON.stringify(client.status).match(/resize \d/g))], ['resize 3']);
+  }));
+
+test('a node without a quorum neither grants nor refuses a request by what it knew last', () =>
+  simulate({ nodes: 5, clusterSize: 3 }, async (cluster) => {
+    const [stale, soon] = [cluster.node('n5'), { timeoutMs: 5000 }];
+    cluster.cut(stale);
+    await cluster.advance(30_000);
+    await cluster.node('n1').run(() => Cluster.resizeCluster(4));
+    const requests = [
+      () => Cluster.resizeCluster(3, soon),
+      () => Cluster.replaceMember('n4@127.0.0.1', 'n5@127.0.0.1', soon),
+    ];
+    for (const request of requests) await assert.rejects(stale.run(request), { code: 'timeout', message: /no quorum/ });
   }));

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { devNull, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { explainUnknownVariables, withEnvironment } from '../../kv/node/settings.ts';
+import { explainCookie, explainUnknownVariables, withEnvironment } from '../../kv/node/settings.ts';
 
 test('what is not given in code comes from the environment', () => {
   const environment = {
@@ -56,6 +56,8 @@ test('a variable is read from the file that its name with _FILE says', () => {
     const given = { cookie: 'given', stateDir: null, tls: { cert: 'a', key: 'b', ca: 'c' } };
     const unread = { QUORATE_COOKIE_FILE: devNull, QUORATE_STATE_DIR_FILE: devNull, QUORATE_TLS_CA_FILE: devNull };
     assert.deepEqual(withEnvironment(given, unread), given);
+    writeFileSync(file, Uint8Array.of(0xff, 0x80));
+    assert.match(String(explainCookie(withEnvironment({}, { QUORATE_COOKIE_FILE: file }).cookie)), /no UTF-8/);
     chmodSync(file, 0o666);
     assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file }), /chmod go-w/);
   } finally {
