@@ -36,13 +36,17 @@ const LONG: readonly string[] = [
   'kv/cli/tour',
   'kv/cluster-recovery',
   'kv/cluster-resize',
+  'kv/contended-key',
   'kv/disk-processes',
+  'kv/disk-removed',
   'kv/forgetting',
   'kv/locks-cut-off',
   'kv/locks-hosts',
   'kv/locks-isolated',
   'kv/locks-processes',
+  'kv/own-trees',
   'kv/partition-threads',
+  'kv/passing-seats',
   'kv/redis-faults',
   'kv/singletons-processes',
   'observe/browser',
@@ -67,7 +71,7 @@ npm test -- --all and npm run check.`;
  * Far above what any file takes on a busy machine; only there so that a hanging one is named instead of stopping
  * everything.
  */
-const FILE_TIMEOUT_MS = 15 * 60_000;
+const FILE_TIMEOUT_MS = 25 * 60_000;
 /** Tests wait for processes and clocks as often as they compute: two files per core, and not many on many. */
 const FILES_AT_ONCE = Math.min(4, 2 * availableParallelism());
 

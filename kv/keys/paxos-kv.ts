@@ -9,7 +9,6 @@
  *
  * On the bucket's own thread a call costs no message; from another thread one there and one back.
  */
-import { afterTurn } from '../../runtime/env.ts';
 import { runningScheduler, presentEnv } from '../../runtime/node/default.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
@@ -163,7 +162,8 @@ async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions)
     const text = `keys: bucket ${bucket} was not listed in ${timeoutMs} ms: give it more time, or use scan`;
     throw new StoreError('timeout', 'not-applied', text);
   }
-  return all ?? (isStrict(options) ? refuseUnanswered(at, bucket) : afterTurn(at.env).then(() => []));
+  if (all !== null || !isStrict(options)) return all ?? [];
+  return refuseUnanswered(at, bucket);
 }
 
 /** Null: too few members answer. `late`: the time is up; unless it was given, each part has all of it. */

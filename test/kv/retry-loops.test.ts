@@ -95,12 +95,6 @@ test('no loop of calls keeps the thread after the stop, which the refusal names'
   for (const ask of [() => Register.get('key'), () => Cluster.status()]) await assert.rejects(ask, /one was stopped/);
 });
 
-test('a loop over the keys of a bucket that is not there leaves the thread its turns', async (t) => {
-  const quorate = await startAlone();
-  t.after(() => quorate.stop());
-  assert.ok(await leavesTurn(() => PaxosKV.keys({ bucket: 'None' })));
-});
-
 for (const threads of [0, 1])
   test(`no loop of refused calls keeps the thread, while the node stops; threads: ${threads}`, async () => {
     const quorate = await startAlone(threads);

@@ -6,8 +6,11 @@ import { fileURLToPath } from 'node:url';
 /** This file runs from dist/test/tooling/. */
 export const repositoryRoot: string = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 
-/** How the name of a copy of dist/ begins, which is there while all tests run. */
-export const JOINED = 'dist-';
+/**
+ * How the name of a copy of dist/ begins, which is there while all tests run. Node sorts the files, and these after
+ * dist/: its simulations take longest, and would leave all cores but one idle at the end.
+ */
+export const JOINED = 'dist_';
 
 /** By their path: `runtime/dist` and `test/dist` are sources. */
 const SKIPPED_FOLDERS = new Set(['node_modules', 'dist', 'coverage', '.git']);
