@@ -28,6 +28,7 @@ import { cannotWrite, isGuest } from './messages/hello.ts';
 import { isSeatPassing } from './passing.ts';
 import { knowPeer } from './peers.ts';
 import { chainOf, newestOf } from './record/record.ts';
+import { sayHello } from './say-hello.ts';
 import {
   DONE,
   refusal,
@@ -72,7 +73,21 @@ export function openRequest(
   }
   // a dial tells what keeps it away
   if (request.kind === 'replaceMember') knowPeer(state, request.joining);
-  state.requests.push({ id, request, until, sinceMs: context.now, seats: own?.seats ?? null });
+  const asked = request.kind === 'leave' || own === null ? {} : askMembers(state, own, effects);
+  state.requests.push({ id, request, until, sinceMs: context.now, seats: own?.seats ?? null, ...asked });
+}
+
+/** A node that is cut off does not know that at once, nor what the others have decided since. */
+function askMembers(state: ClusterState, own: Config, effects: ClusterEffect[]): Pick<OpenRequest, 'knew'> {
+  const peers = reachableMembers(state, own).flatMap((name) => state.peers.get(name) ?? []);
+  for (const peer of peers) sayHello(state, peer, true, effects);
+  return { knew: { epoch: own.epoch, hellos: new Set(peers.map(({ hello }) => hello)) } };
+}
+
+/** Has a quorum spoken since it was asked for? */
+function isInformed(state: ClusterState, own: Config, { knew }: OpenRequest): boolean {
+  const heard = reachableMembers(state, own).filter((name) => knew?.hellos.has(helloOf(state, name)) !== true);
+  return heard.length >= quorumSize(own.seats);
 }
 
 /** Who was asked for it is gone: all who know of it go on, and the steps are the same for all. */
@@ -166,8 +181,7 @@ function outcomeOf(state: ClusterState, open: OpenRequest, nowMs: number): Reque
     return isAwaited || mustStay(state, own, request.bucket, nowMs) ? null : DONE;
   }
   if (own === null) return null;
-  // without one, what this node knows may be long past
-  const hasQuorum = reachableMembers(state, own).length >= quorumSize(own.seats);
+  const isKnown = isInformed(state, own, open);
   switch (request.kind) {
     case 'resize': {
       const { clusterSize } = request;
@@ -177,12 +191,12 @@ function outcomeOf(state: ClusterState, open: OpenRequest, nowMs: number): Reque
         return refusal('resize_conflict', `resizing to ${clusterSize}: another resize made it ${own.seats} meanwhile`);
       }
       if (resizingTo(state) !== clusterSize) return null; // an earlier one is about to change it
-      return hasQuorum && own.seats === clusterSize && haveFollowed(state, own, newlySeated(own)) ? DONE : null;
+      return isKnown && own.seats === clusterSize && haveFollowed(state, own, newlySeated(own)) ? DONE : null;
     }
     case 'replaceMember': {
       const { leaving, joining } = request;
-      open.wasSeated ||= isSeated(own, request);
-      if (!hasQuorum) return null;
+      open.wasSeated ||= isSeated(own, request) && (isKnown || own.epoch !== open.knew?.epoch);
+      if (!isKnown) return null;
       if (open.wasSeated && memberNamed(own, joining) === undefined)
         return refusal('no_member', `${joining} got the seat of ${leaving}, and has lost it before it voted`);
       if (open.wasSeated)
@@ -273,22 +287,25 @@ function isGivingUp(state: ClusterState, own: Config, bucket: string, newest: Co
   return hasHeir(state, own, newest) || (others + 1 >= q && seatToGiveUp(state, own, bucket, newest) !== null);
 }
 
-function tooLate(state: ClusterState, { request }: OpenRequest): RequestAnswer {
+function tooLate(state: ClusterState, open: OpenRequest): RequestAnswer {
+  const { request } = open;
   if (request.kind === 'leave') return DONE;
   const seats = newestOf(state.record.system)?.seats;
   const size = request.kind === 'resize' && seats !== undefined ? ` (the size is ${seats} now)` : '';
   const then = `The time is up: steps that were begun may go on, and stay${size}; for the rest ask again`;
-  return refusal('timeout', `${explainRequest(state, request)}. ${then}`);
+  return refusal('timeout', `${explainRequest(state, open)}. ${then}`);
 }
 
 /** What an operator's request waits for, in words. */
-export function explainRequest(state: ClusterState, request: Request): string {
+export function explainRequest(state: ClusterState, open: OpenRequest): string {
+  const { request } = open;
   const own = newestOf(state.record.system);
   const what = request.kind === 'resize' ? `resizing to ${request.clusterSize}` : describeReplace(request);
   if (own === null) return `${what} waits: this node knows no cluster yet`;
   const reachable = reachableMembers(state, own);
   if (reachable.length < quorumSize(own.seats))
     return `${what} waits: ${[explainNoQuorum(state, own, reachable), ...explainUnreachable(state)].join('; ')}`;
+  if (!isInformed(state, own, open)) return `${what} waits: no quorum of the members has answered yet`;
   if (!haveFollowed(state, own, newlySeated(own))) {
     const merging = [...state.running.keys()].flatMap((bucket) => explainMerging(state, own, bucket) ?? []);
     return `${what} waits for a bucket to follow the last step${merging.map((text) => `; ${text}`).join('')}`;

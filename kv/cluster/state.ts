@@ -62,6 +62,8 @@ export interface OpenRequest {
   progress?: string;
   /** Seats that were seen last: another resize may move them away. */
   seats: number | null;
+  /** Of an operator: what this node knew when it was asked, which may have been long past. */
+  readonly knew?: { readonly epoch: number; readonly hellos: ReadonlySet<Hello | null> };
   /** Of a replacement: its step is not taken a second time, which would undo a later one. */
   wasSeated?: boolean;
 }

@@ -89,15 +89,28 @@ test('a client that expects a larger cluster is advised one size', () =>
     assert.deepEqual([...new Set(JSON.stringify(client.status).match(/resize \d/g))], ['resize 3']);
   }));
 
-test('a node without a quorum neither grants nor refuses a request by what it knew last', () =>
-  simulate({ nodes: 5, clusterSize: 3 }, async (cluster) => {
-    const [stale, soon] = [cluster.node('n5'), { timeoutMs: 5000 }];
+for (const cutMs of [0, 30_000])
+  test(`a node that is cut off for ${cutMs} ms neither grants nor refuses a request by what it knew last`, () =>
+    simulate({ nodes: 5, clusterSize: 3 }, async (cluster) => {
+      const [stale, soon] = [cluster.node('n5'), { timeoutMs: 5000 }];
+      cluster.cut(stale);
+      await cluster.advance(cutMs);
+      await cluster.node('n1').run(() => Cluster.resizeCluster(4));
+      const requests = [
+        () => Cluster.resizeCluster(3, soon),
+        () => Cluster.replaceMember('n4@127.0.0.1', 'n5@127.0.0.1', soon),
+      ];
+      for (const request of requests)
+        await assert.rejects(stale.run(request), { code: 'timeout', message: /no quorum/ });
+    }));
+
+test('a member that lost its seat while it was cut off can ask for it back before it knows', () =>
+  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
+    const stale = cluster.node('n3');
     cluster.cut(stale);
-    await cluster.advance(30_000);
-    await cluster.node('n1').run(() => Cluster.resizeCluster(4));
-    const requests = [
-      () => Cluster.resizeCluster(3, soon),
-      () => Cluster.replaceMember('n4@127.0.0.1', 'n5@127.0.0.1', soon),
-    ];
-    for (const request of requests) await assert.rejects(stale.run(request), { code: 'timeout', message: /no quorum/ });
+    await cluster.advance(60_000);
+    const replaced = stale.run(() => Cluster.replaceMember('n4@127.0.0.1', 'n3@127.0.0.1'));
+    await cluster.advance(1000);
+    cluster.heal();
+    await replaced;
   }));

@@ -58,7 +58,7 @@ export const explainCluster: (state: ClusterState) => string | null = remembered
   const connected = reachableMembers(state, own);
   if (connected.length < quorumSize(own.seats)) return explainNoQuorum(state, own, connected) + aloneText(state) + also;
   const open = state.requests.find(({ request }) => request.kind !== 'leave');
-  const waits = open === undefined ? explainSeat(state, own) : explainRequest(state, open.request);
+  const waits = open === undefined ? explainSeat(state, own) : explainRequest(state, open);
   return [waits, ...refused].filter((text) => text !== null).join('; ') || null;
 });
 
