@@ -8,7 +8,6 @@ import {
   connectedHellos,
   helloOf,
   isKept,
-  newcomers,
   ownBoot,
   presentMembers,
   successors,
@@ -35,14 +34,6 @@ export function heirs(state: ClusterState, own: Config): readonly Incarnation[] 
   return successors(state, own).toSorted(
     (a, b) => running(b).length - running(a).length || onDisk(b).length - onDisk(a).length,
   );
-}
-
-/** A node that stops asks them first: one that stands still stays connected for some seconds. */
-export function askHeirs(state: ClusterState, own: Config): void {
-  for (const { name } of newcomers(state, own)) {
-    const peer = state.peers.get(name);
-    if (peer !== undefined) peer.owesAnswer = true;
-  }
 }
 
 /**

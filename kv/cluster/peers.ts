@@ -7,7 +7,7 @@ import type { NodeName } from '../paxos/messages.ts';
 import { mergingMembers } from './merging.ts';
 import { newestOf } from './record/record.ts';
 import { remembered } from './remembered.ts';
-import type { ClusterState, Peer } from './state.ts';
+import type { ClusterState, Peer, StepContext } from './state.ts';
 
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 2000;
@@ -33,6 +33,25 @@ export function knowPeer(state: ClusterState, name: NodeName): Peer {
   return peer;
 }
 
+/** One that stands still, or is cut off, stays connected for some seconds. The question leaves with this step. */
+export function askForHellos(
+  state: ClusterState,
+  nodes: readonly { readonly name: NodeName }[],
+  { now }: StepContext,
+): void {
+  for (const { name } of nodes) {
+    const peer = state.peers.get(name);
+    if (peer === undefined || peer.hello === null) continue;
+    peer.owesAnswer = true;
+    peer.told = '';
+    peer.tryAt = now + RETRY_MIN_MS;
+  }
+}
+
+export function owesAnswer({ peers }: ClusterState, name: NodeName): boolean {
+  return peers.get(name)?.owesAnswer === true;
+}
+
 /** Names that belong to this cluster, whether anybody uses them now or not; this node's own is among them. */
 export const lastingNames: (state: ClusterState) => ReadonlySet<NodeName> = remembered((state) => {
   const { record, settings, join } = state;
@@ -50,12 +69,13 @@ export function joiningNames({ requests }: ClusterState): readonly NodeName[] {
 }
 
 /**
- * The peers to say Hello to now: those that are away, and those that merge. Strangers that did not answer are
- * forgotten.
+ * The peers to say Hello to now: those that are away, that merge, or that owe a request an answer. Strangers that did
+ * not answer are forgotten.
  */
 export function peersToTry(state: ClusterState, now: number): readonly Peer[] {
   const merging = mergingNodes(state);
-  const isDue = (peer: Peer): boolean => now >= peer.tryAt && (peer.hello === null || merging.has(peer.name));
+  const isAwaited = (peer: Peer): boolean => merging.has(peer.name) || (peer.owesAnswer && state.requests.length > 0);
+  const isDue = (peer: Peer): boolean => now >= peer.tryAt && (peer.hello === null || isAwaited(peer));
   const due = [...state.peers.values()].filter(isDue);
   if (due.length === 0) return due;
   const lasting = new Set([...lastingNames(state), ...joiningNames(state)]);

@@ -18,6 +18,7 @@ import {
 import { connectedHellos, helloOf, reachableFounders, reachableMembers } from './evidence.ts';
 import { heirs } from './heirs.ts';
 import { isFounder, isGuest } from './messages/hello.ts';
+import { owesAnswer } from './peers.ts';
 import { CLUSTER_CHAIN, chainOf, isRetired, newestOf, systemMember } from './record/record.ts';
 import { remembered } from './remembered.ts';
 import { requestedStep } from './requests.ts';
@@ -100,7 +101,7 @@ function inReach(state: ClusterState, own: Config, plan: StepPlan | null): StepP
 function heirPlan(state: ClusterState, own: Config): StepPlan | null {
   if (!state.isStopping || !hasRecord(own, state.record)) return null;
   const all = heirs(state, own);
-  const member = all.find(({ name }) => state.peers.get(name)?.owesAnswer !== true);
+  const member = all.find(({ name }) => !owesAnswer(state, name));
   if (member === undefined) return null;
   const step = { kind: 'replace', member, leaving: state.record.name } as const;
   return { chain: CLUSTER_CHAIN, step, delayMs: member === all[0] ? 0 : ANSWER_MS };

@@ -35,8 +35,10 @@ function factsOf(state: ClusterState): readonly unknown[] {
   for (const bucket of state.leaving) facts.push(bucket);
   for (const here of state.running.values()) facts.push(here);
   for (const late of state.late.values()) facts.push(late);
-  for (const { request, seats, wasSeated } of state.requests) facts.push(request, seats, wasSeated);
-  for (const { name, hello, refusal, hasLeft } of state.peers.values()) facts.push(name, hello, refusal, hasLeft);
+  for (const { request, seats, wasSeated, wasInformed } of state.requests)
+    facts.push(request, seats, wasSeated, wasInformed);
+  for (const { name, hello, refusal, hasLeft, owesAnswer } of state.peers.values())
+    facts.push(name, hello, refusal, hasLeft, owesAnswer);
   return facts;
 }
 

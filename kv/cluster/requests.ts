@@ -22,13 +22,13 @@ import {
 } from './evidence.ts';
 import { seatToGiveUp } from './bucket-plan.ts';
 import { force } from './force.ts';
-import { askHeirs, explainUnfinished, isSourceOfJoiner, isSourceOfMerge, newlySeated, noteProgress } from './heirs.ts';
+import { explainUnfinished, isSourceOfJoiner, isSourceOfMerge, newlySeated, noteProgress } from './heirs.ts';
+import { list } from './list-names.ts';
 import { explainMerging, mergingMembers, type Merging } from './merging.ts';
 import { cannotWrite, isGuest } from './messages/hello.ts';
 import { isSeatPassing } from './passing.ts';
-import { knowPeer } from './peers.ts';
+import { askForHellos, knowPeer, owesAnswer } from './peers.ts';
 import { chainOf, newestOf } from './record/record.ts';
-import { sayHello } from './say-hello.ts';
 import {
   DONE,
   refusal,
@@ -67,26 +67,20 @@ export function openRequest(
     if (request.bucket !== null) state.leaving.add(request.bucket);
     else if (!state.isStopping) {
       state.isStopping = true;
-      // also without a seat: one may be on its way
-      if (own !== null && !isGuest(state.settings)) askHeirs(state, own);
+      // its heirs; also without a seat, as one may be on its way
+      if (own !== null && !isGuest(state.settings)) askForHellos(state, newcomers(state, own), context);
     }
   }
   // a dial tells what keeps it away
   if (request.kind === 'replaceMember') knowPeer(state, request.joining);
-  const asked = request.kind === 'leave' || own === null ? {} : askMembers(state, own, effects);
-  state.requests.push({ id, request, until, sinceMs: context.now, seats: own?.seats ?? null, ...asked });
+  // a node that is cut off does not know that at once, nor what the others have decided since
+  if (request.kind !== 'leave' && own !== null) askForHellos(state, own.members, context);
+  state.requests.push({ id, request, until, sinceMs: context.now, seats: own?.seats ?? null, epoch: own?.epoch });
 }
 
-/** A node that is cut off does not know that at once, nor what the others have decided since. */
-function askMembers(state: ClusterState, own: Config, effects: ClusterEffect[]): Pick<OpenRequest, 'knew'> {
-  const peers = reachableMembers(state, own).flatMap((name) => state.peers.get(name) ?? []);
-  for (const peer of peers) sayHello(state, peer, true, effects);
-  return { knew: { epoch: own.epoch, hellos: new Set(peers.map(({ hello }) => hello)) } };
-}
-
-/** Has a quorum spoken since it was asked for? */
-function isInformed(state: ClusterState, own: Config, { knew }: OpenRequest): boolean {
-  const heard = reachableMembers(state, own).filter((name) => knew?.hellos.has(helloOf(state, name)) !== true);
+/** Is a quorum there, and has one spoken since it was asked for? */
+function isInformed(state: ClusterState, own: Config, { wasInformed }: OpenRequest): boolean {
+  const heard = reachableMembers(state, own).filter((name) => wasInformed === true || !owesAnswer(state, name));
   return heard.length >= quorumSize(own.seats);
 }
 
@@ -182,20 +176,22 @@ function outcomeOf(state: ClusterState, open: OpenRequest, nowMs: number): Reque
   }
   if (own === null) return null;
   const isKnown = isInformed(state, own, open);
+  open.wasInformed ||= isKnown;
   switch (request.kind) {
     case 'resize': {
       const { clusterSize } = request;
       const before = open.seats ?? own.seats;
       open.seats = own.seats;
       if (Math.abs(own.seats - clusterSize) > Math.abs(before - clusterSize)) {
-        return refusal('resize_conflict', `resizing to ${clusterSize}: another resize made it ${own.seats} meanwhile`);
+        const other = `another resize has made it ${own.seats}, where this node knew of ${before}`;
+        return refusal('resize_conflict', `resizing to ${clusterSize}: ${other}; if it is still meant, ask again`);
       }
       if (resizingTo(state) !== clusterSize) return null; // an earlier one is about to change it
       return isKnown && own.seats === clusterSize && haveFollowed(state, own, newlySeated(own)) ? DONE : null;
     }
     case 'replaceMember': {
       const { leaving, joining } = request;
-      open.wasSeated ||= isSeated(own, request) && (isKnown || own.epoch !== open.knew?.epoch);
+      open.wasSeated ||= isSeated(own, request) && (isKnown || own.epoch !== open.epoch);
       if (!isKnown) return null;
       if (open.wasSeated && memberNamed(own, joining) === undefined)
         return refusal('no_member', `${joining} got the seat of ${leaving}, and has lost it before it voted`);
@@ -305,7 +301,10 @@ export function explainRequest(state: ClusterState, open: OpenRequest): string {
   const reachable = reachableMembers(state, own);
   if (reachable.length < quorumSize(own.seats))
     return `${what} waits: ${[explainNoQuorum(state, own, reachable), ...explainUnreachable(state)].join('; ')}`;
-  if (!isInformed(state, own, open)) return `${what} waits: no quorum of the members has answered yet`;
+  if (!isInformed(state, own, open)) {
+    const silent = reachable.filter((name) => owesAnswer(state, name));
+    return `${what} waits: no quorum of the members has answered yet, nothing came from ${list(silent)}`;
+  }
   if (!haveFollowed(state, own, newlySeated(own))) {
     const merging = [...state.running.keys()].flatMap((bucket) => explainMerging(state, own, bucket) ?? []);
     return `${what} waits for a bucket to follow the last step${merging.map((text) => `; ${text}`).join('')}`;

@@ -18,7 +18,7 @@ export interface Peer {
   hasLeft: boolean;
   /** Its last Hello, also on a connection that is gone, said that two nodes have the name of this one. */
   seesTwin: boolean;
-  /** It may get the seat of this node, which stops, and has said nothing since. */
+  /** A request has asked it for a Hello, and none came since. */
   owesAnswer: boolean;
   /** When it was last heard to have started a bucket, or to have got on with taking one over. */
   gotOnAt: number;
@@ -62,8 +62,10 @@ export interface OpenRequest {
   progress?: string;
   /** Seats that were seen last: another resize may move them away. */
   seats: number | null;
-  /** Of an operator: what this node knew when it was asked, which may have been long past. */
-  readonly knew?: { readonly epoch: number; readonly hellos: ReadonlySet<Hello | null> };
+  /** The last that this node knew when it was asked, which may have been long past. */
+  readonly epoch?: number | undefined;
+  /** A quorum has spoken since: it does not wait for the answers to later requests. */
+  wasInformed?: boolean;
   /** Of a replacement: its step is not taken a second time, which would undo a later one. */
   wasSeated?: boolean;
 }

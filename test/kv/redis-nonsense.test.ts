@@ -131,10 +131,23 @@ test('a bucket starts beside one that answers nil to all', { skip }, async (t) =
   await it.untilSaid(/server 1: the answer of a Redis server to CONFIG GET/);
 });
 
-test('a cursor whose run was cut, and a ballot of nobody, have the wrong form', () => {
+test('a bucket starts beside one whose INFO lacks a line', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  const sendCommand = async (args: string[]): Promise<unknown> =>
+    args[0] === 'INFO' ? '' : it.client(0).sendCommand(args);
+  await Supervisor.stop(bucket);
+  await Bucket.startLink({ bucket, storage: redis([{ sendCommand }, it.client(1), it.client(2)]) });
+  assert.deepEqual(await PaxosKV.get('a', PATIENT), { ok: true, value: 1 });
+  await it.untilSaid(/server 1: the answer of a Redis server to INFO \w+, which lacks/);
+});
+
+test('a cursor whose run was cut has the wrong form', () => {
   const id = `abcd-${'0'.repeat(16)}`;
   readReplyOf('names', [id], ['page', [], `${id}dcba:1`]);
   assert.throws(() => readReplyOf('names', [id], ['page', [], `${id}dcb:1`]), { code: 'bad_frame' });
+});
+
+test('a ballot of nobody has the wrong form', () => {
   assert.throws(() => readBallotText(ballotText({ epoch: 1, round: 1, proposer: 2 ** 53 })), { code: 'bad_frame' });
 });
 

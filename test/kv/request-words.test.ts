@@ -7,6 +7,8 @@ import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
+import { ClusterProgram } from './kit/cluster-program.ts';
+import { MemberWorld } from './kit/member-world.ts';
 
 test('not to start a member that runs with another cookie, nor to reset by force', () =>
   withInside(async (cluster) => {
@@ -114,3 +116,32 @@ test('a member that lost its seat while it was cut off can ask for it back befor
     cluster.heal();
     await replaced;
   }));
+
+test('members whose answer to a request is lost are asked again', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const world = new MemberWorld({ seed });
+    for (const name of ['n1', 'n2', 'n3']) world.startNode(name);
+    world.run(3000);
+    world.lossRate = 1;
+    world.ask('n1', { kind: 'resize', clusterSize: 3 });
+    world.run(1000);
+    assert.deepEqual(world.answers, [], `seed ${seed}`);
+    world.lossRate = 0;
+    world.run(1000);
+    assert.deepEqual(world.answers, ['ok'], `seed ${seed}`);
+  }
+});
+
+test('programs that stand still are named, and the request is granted when they go on', async (t) => {
+  const cluster = await ClusterProgram.create({});
+  t.after(() => cluster.end());
+  const [first, ...others] = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
+  for (const node of [first, ...others]) await node.ask('wholeReady', 120_000);
+  await until(async () => (await first.status()).connected === 3, 'all to be connected', 60_000);
+  for (const other of others) other.signal('SIGSTOP');
+  const resized = first.ask('resize', 3);
+  const named = /resizing to 3 waits: .*nothing came from n[23]\S+ and n[23]/;
+  await until(async () => named.test((await first.status()).waits.join()), String(named));
+  for (const other of others) other.signal('SIGCONT');
+  await resized;
+});

@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as kv from '../../kv/index.ts';
-import { run } from '../../runtime/index.ts';
+import { offload, run, spawn } from '../../runtime/index.ts';
 import {
   Application,
   GenServer,
@@ -88,6 +88,9 @@ test('no loop of calls keeps the thread after the stop, which the refusal names'
   const calls = {
     ...callsOf(quorate),
     stream: () => first(Task.asyncStream([1], () => 1)),
+    offload: () => offload('node:os', 'hostname', []),
+    spawn: () => spawn('node:os', 'hostname', []),
+    destroy: () => kv.Bucket.destroy('Gone'),
     application: () => Application.start({ name: 'app', children: [] }),
   };
   for (const [name, call] of Object.entries(calls)) if (!(await leavesTurn(call))) keeping.push(name);
