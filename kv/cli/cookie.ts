@@ -24,7 +24,12 @@ interface GivenCookie {
 export function givenCookie(given: GivenCookie, environment: NodeJS.ProcessEnv = process.env): string | null {
   if (given.cookie !== undefined) return given.cookie;
   if (given.cookieFile !== undefined) return readGivenFile(given.cookieFile);
-  return readVariable('QUORATE_COOKIE', environment);
+  try {
+    return readVariable('QUORATE_COOKIE', environment);
+  } catch (error) {
+    const isOfFile = (environment['QUORATE_COOKIE'] ?? '') === '';
+    throw isOfFile ? new CommandError('state', (error as Error).message, error) : error;
+  }
 }
 
 /**

@@ -13,6 +13,7 @@ import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
 import { realEnv, type Env } from '../../runtime/env.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { asSystemLimit } from '../../runtime/node/free-handles.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
@@ -180,7 +181,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     await running?.stop();
     probes?.close();
     onStarted?.();
-    throw error;
+    throw asSystemLimit(error);
   }
   return running;
 }

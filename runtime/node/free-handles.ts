@@ -1,7 +1,7 @@
 /** Node remembers an `import()` that failed: one that finds no file handle fails for as long as the program runs. */
 import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
-import { QuorateError } from '../errors.ts';
+import { hasCode, messageOf, QuorateError } from '../errors.ts';
 import { isOutOfHandles } from '../transport/transport.ts';
 
 /** A module and those that it imports are read side by side. */
@@ -21,4 +21,15 @@ export function assertFreeHandles(what: string): void {
   } finally {
     for (const handle of handles) closeSync(handle);
   }
+}
+
+/** Of a start: a thread or a module that found no handle is not at fault. Only their texts come from other threads. */
+export function asSystemLimit(error: unknown): unknown {
+  const isOfLoading = hasCode(error, 'thread_ended') || hasCode(error, 'module_failed');
+  if (!isOfLoading || !/\bE[MN]FILE\b/.test(messageOf(error))) return error;
+  return new QuorateError(
+    'system_limit',
+    `too many files are open for a node to start, see ulimit -n: ${messageOf(error)}`,
+    { cause: error },
+  );
 }

@@ -34,6 +34,7 @@ import { tellListeners } from '../listeners.ts';
 import { publishReport } from '../thread/reports.ts';
 import { hasDefaultScheduler, releaseDefaultScheduler, setDefaultScheduler } from './default.ts';
 import { longScheduleChannel, type LongScheduleReport } from '../channels.ts';
+import { asSystemLimit } from './free-handles.ts';
 import { createModuleLoader, defaultResolveFrom } from './load-module.ts';
 import { createHost, Offloading } from './offloading.ts';
 import { createTextLogger, logReports } from './logger.ts';
@@ -130,7 +131,7 @@ export class LocalNode {
 
   /**
    * Starts a node. Rejects with `badarg` (what is wrong with an option), `name_taken`, `port_in_use`,
-   * `epmd_unreachable`.
+   * `epmd_unreachable`, `system_limit` (no file handles).
    *
    * ```ts
    * const node = await LocalNode.start({ name: 'app@127.0.0.1', cookie: 'secret' });
@@ -154,7 +155,7 @@ export class LocalNode {
       await node.stop();
       const isTaken = hasCode(error, 'name_taken') || hasCode(error, 'port_in_use');
       if (isTaken) (error as Error).message += describeCopies();
-      throw error;
+      throw asSystemLimit(error);
     }
     return node;
   }

@@ -35,6 +35,7 @@ import { createModuleLoader, loadUrl } from './load-module.ts';
 import { startNetwork, type StartedNetwork } from './start-network.ts';
 import { inRightCopy } from './own-copy.ts';
 import { runOffloaded, type OffloadTask } from './run-offloaded.ts';
+import { aroundExit, guardExit } from './thread-exit.ts';
 import { statsOf } from './thread-stats.ts';
 import { registerTsx } from './tsx.ts';
 import { flattenUncaught } from './uncaught.ts';
@@ -57,13 +58,12 @@ export type EntryTask = ThreadTask | OffloadTask;
 export function createThreadEntry({ modules = {} }: ThreadEntryOptions = {}): (task: EntryTask) => Promise<unknown> {
   return inRightCopy<EntryTask, unknown>((task) => {
     flattenUncaught();
+    guardExit();
     return 'exported' in task ? runOffloaded(task, modules) : runThread(task, modules);
   });
 }
 
 async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof ENDED_IN_ORDER> {
-  // a listener that throws would leave the thread half ended; the second exit calls none
-  process.prependListener('exit', (code) => realEnv.defer(() => process.exit(code)));
   const nodeControl = wrapControl<NodeControl & { exits(): void }>(task.control);
   const { creation, systemThread, implicitSelf, tables, names, workers, placement, vitals, beatMs, isolated } = task;
   const thread = new NodeThread({
@@ -85,9 +85,9 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof
   });
   const { scheduler } = thread;
   setDefaultScheduler(scheduler);
-  process.on('exit', thread.mesh.flush);
+  aroundExit(thread.mesh.flush);
   // its ports close only when the workers that it has started are gone
-  process.on('exit', () => void nodeControl.exits().catch(() => undefined));
+  aroundExit(() => void nodeControl.exits().catch(() => undefined));
   // Nothing that others send comes in before; control does, since comlink drops what comes when nothing is exposed.
   const unloaded = preload(task.preload).then((failed) => {
     for (const [other, port] of task.ports) thread.mesh.attach(other, port);

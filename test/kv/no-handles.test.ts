@@ -11,9 +11,10 @@ const prelude = async (): Promise<string> => `
     name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: ${await freePort()} },
     clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false,
   });
-  async function withoutHandles(work) {
+  async function withoutHandles(work, free = 0) {
     const handles = [];
     try { for (;;) handles.push(openSync('/dev/null')); } catch {}
+    handles.splice(0, free).forEach((handle) => closeSync(handle));
     try { console.log(await work()); } catch (error) { console.log(error.code); }
     handles.forEach((handle) => closeSync(handle));
   }
@@ -83,4 +84,14 @@ test('a deleted working directory is named, with the way out', async (t) => {
     await quorate.stop();
   `;
   assert.match(await runWithFewHandles(t, program), /working directory is deleted: process.chdir.*\nmember\n$/);
+});
+
+test('a start with too few handles blames no thread and no module', async (t) => {
+  const program = `${await prelude()}
+    await (await start()).stop();
+    for (let free = 4; free < 14; free++) await withoutHandles(async () => (await start()).stop(), free);
+  `;
+  const codes = await runWithFewHandles(t, program);
+  assert.match(codes, /system_limit/);
+  assert.doesNotMatch(codes, /thread_ended|module_failed/);
 });

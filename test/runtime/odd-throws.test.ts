@@ -5,7 +5,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { describeTerm, isDown, LocalNode, offload } from '../../runtime/index.ts';
-import { ODD } from '../fixtures/odd-throws.ts';
+import { LISTENERS, ODD } from '../fixtures/odd-throws.ts';
 
 const odd = new URL('../fixtures/odd-throws.js', import.meta.url).href;
 
@@ -60,4 +60,26 @@ test('an exit is told while a worker of that thread is blocked', async (t) => {
     self.send(pid, 'exit');
     await self.receive(isDown(ref), { timeoutMs: 30_000 });
   });
+});
+
+for (const kind of Object.keys(LISTENERS))
+  test(`an exit is told although its very first listener ${kind}`, async (t) => {
+    const node = await LocalNode.start({ threads: 1, logger: false });
+    t.after(() => node.stop());
+    await node.run(async (self) => {
+      const [pid, ref] = await self.spawnMonitor(odd, 'exitWhenTold', [self.pid], { thread: 1 });
+      self.send(pid, kind);
+      const down = await self.receive(isDown(ref), { timeoutMs: 30_000 });
+      assert.match(describeTerm(down.reason), /thread_exit/);
+      assert.equal(await self.receive(), 'last words');
+    });
+  });
+
+test('offloaded work that exits leaves no half-ended thread to the next', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  t.after(() => node.stop());
+  await assert.rejects(
+    node.run(() => offload(odd, 'exitPast', ['throws'])),
+    { code: 'thread_ended' },
+  );
 });

@@ -96,3 +96,10 @@ test('the command takes any cookie that the library takes, as the two lines of o
 test('a cookie that is given in the place of its file is not shown', () => {
   refuses(() => givenCookie({ cookie: undefined, cookieFile: 'k9Zq/41x' }, {}), /^(?!.*k9Zq).*ENOENT/);
 });
+
+test('a file of the environment that cannot be used ends the command as one of the arguments does', (t) => {
+  refuses(
+    () => givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: join(folderFor(t), 'none') }),
+    /QUORATE_COOKIE_FILE.*ENOENT/,
+  );
+});
