@@ -73,7 +73,10 @@ export function createNodeDown(node: Atom): TupleOf<readonly [Atom, Atom]> {
  * ```
  */
 export function isDown(ref?: Ref): (message: unknown) => message is Down {
-  return (message): message is Down => message instanceof Down && (ref === undefined || sameRef(message.ref, ref));
+  return onlyFor(
+    ref,
+    (message: unknown): message is Down => message instanceof Down && (ref === undefined || sameRef(message.ref, ref)),
+  );
 }
 
 /**
@@ -81,7 +84,26 @@ export function isDown(ref?: Ref): (message: unknown) => message is Down {
  * OTP does.
  */
 export function isDownOf(ref: Ref): (message: unknown) => boolean {
-  return (message) => message instanceof Tuple && message.length === 5 && isRef(message[1]) && sameRef(message[1], ref);
+  return onlyFor(
+    ref,
+    (one: unknown) => one instanceof Tuple && one.length === 5 && isRef(one[1]) && sameRef(one[1], ref),
+  );
+}
+
+const ONLY_FOR = Symbol('only for');
+
+interface Tagged {
+  [ONLY_FOR]?: Ref | undefined;
+}
+
+function onlyFor<M extends object>(ref: Ref | undefined, match: M): M {
+  (match as Tagged)[ONLY_FOR] = ref;
+  return match;
+}
+
+/** Is it known to match nothing that lacks this reference? */
+export function isOnlyFor(ref: Ref, match: object | null): boolean {
+  return (match as Tagged | null)?.[ONLY_FOR] === ref;
 }
 
 /**

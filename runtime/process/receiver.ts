@@ -11,7 +11,7 @@ import type { Ref } from '../term/ref.ts';
 import { Aside, type Wait } from './aside.ts';
 import { createDeadError } from './exit.ts';
 import { assertReceiveOptions } from './assert-options.ts';
-import { isAnswerTo } from './message.ts';
+import { isAnswerTo, isOnlyFor } from './message.ts';
 import type { Outside } from './outside.ts';
 import type { Matcher, Predicate, ReceiveOptions, ReceiveOrOptions } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
@@ -85,6 +85,8 @@ export abstract class Receiver {
   #replyTo: readonly Ref[] | null = null;
   /** Null while nothing is waited for there. */
   #aside: Aside | null = null;
+  /** Its latest monitor, and the last mail that is older: the search for its DOWN begins there, as on the BEAM. */
+  #latest: { readonly ref: Ref; mark: MailMark } | null = null;
 
   constructor(scheduler: Turns, pid: Pid) {
     this.scheduler = scheduler;
@@ -156,14 +158,21 @@ export abstract class Receiver {
     wake(message);
   }
 
+  /** Before its DOWN can come. @internal */
+  noteMonitor(ref: Ref): void {
+    this.#latest = this.mailLast === null ? null : { ref, mark: this.mailLast };
+  }
+
   #take(match: Predicate | null, after: Mail | null): unknown {
-    let before = after;
-    for (let mail = after === null ? this.mailFirst : after.next; mail !== null; before = mail, mail = mail.next) {
+    const latest = this.#latest;
+    let before = after ?? (latest !== null && isOnlyFor(latest.ref, match) ? latest.mark : null);
+    for (let mail = before === null ? this.mailFirst : before.next; mail !== null; before = mail, mail = mail.next) {
       if (match !== null && !matches(match, mail.message)) continue;
       if (before === null) this.mailFirst = mail.next;
       else before.next = mail.next;
       if (mail.next === null) this.mailLast = before;
       if (mail === this.#seen) this.#seen = before;
+      if (mail === this.#latest?.mark) this.#latest.mark = before;
       // A taken mail that has grown old would keep all that came after it from being collected early.
       mail.next = null;
       this.mailCount -= 1;
@@ -292,6 +301,7 @@ export abstract class Receiver {
     this.mailFirst = null;
     this.mailLast = null;
     this.#seen = null;
+    this.#latest = null;
     this.mailCount = 0;
   }
 

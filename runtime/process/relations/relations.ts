@@ -182,6 +182,7 @@ export class Relations {
   ): HeldMonitor {
     const { tag, alias = null } = options;
     const held = { ref, target, node, object, tag, hasTag: 'tag' in options, alias, isRequest: options === OF_REQUEST };
+    if (!held.isRequest) self.noteMonitor(ref); // requests have marks of their own
     if (options.alias !== undefined) this.#aliases.add(self, ref, options.alias);
     (self.monitors ??= new Map()).set(this.#scheduler.countOf(ref), held);
     return held;
