@@ -1,21 +1,23 @@
 /** Commands that ask the cluster's process of a running node: `status`, `resize`, `replace`, `force-reset`. */
+import { realEnv } from '../../runtime/env.ts';
 import { counted } from '../cluster/list-names.ts';
 import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
-import { demand, startAsking, statusAt } from './asking.ts';
+import { demand, startAsking, statusAt, type Asking } from './asking.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { AskCommand, ReplaceCommand } from './commands.ts';
 import { describeStatus } from './status-text.ts';
 import { printJson, printLines, tell } from './print.ts';
 
 const FORCE_MS = 10_000;
+const LOOK_MS = 2000;
 
 export async function runAskCommand(command: AskCommand): Promise<number> {
   const asking = await startAsking(command);
   try {
     const asked = requestOf(command);
     if (command.command === 'replace') tellIfReplaced(command, await statusAt(asking));
-    if (asked !== null) await demand(asking, asked.request, asked.timeoutMs);
+    if (asked !== null) await demand(asking, asked.request, asked.timeoutMs).finally(tellWaits(asking));
     const status = await statusAt(asking);
     if (command.json) printJson(status);
     else printLines(describeStatus(status));
@@ -27,6 +29,25 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
   } finally {
     await asking.stop();
   }
+}
+
+/** It may be the operator who is waited for, to start or stop a node. Gives the function that ends the telling. */
+function tellWaits(asking: Asking): () => void {
+  let told: readonly string[] = [];
+  let isOver = false;
+  const look = async (): Promise<void> => {
+    // of a node that is lost the request itself tells
+    const { waits } = await statusAt(asking).catch(() => ({ waits: told }));
+    if (isOver) return;
+    for (const text of waits) if (!told.includes(text)) tell(text);
+    told = waits;
+    timer = realEnv.setTimer(LOOK_MS, () => void look());
+  };
+  let timer = realEnv.setTimer(LOOK_MS, () => void look());
+  return () => {
+    isOver = true;
+    timer.cancel();
+  };
 }
 
 /** That counts as done, so that it can be asked again; but it is also how names look that were mixed up. */

@@ -175,7 +175,6 @@ function onMessage(state: ClusterState, from: NodeName, message: SystemMessage, 
 function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean, effects: ClusterEffect[]): void {
   const peer = knowPeer(state, from);
   const before = peer.refusal;
-  const wasBlank = newestOf(state.record.system) === null;
   if (hello.stopping && peer.hello?.stopping !== true) tryDisk(state, from);
   peer.hello = hello;
   peer.owesAnswer = false;
@@ -190,10 +189,6 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
       return recordChain(learnOfBucket(alone, bucket, there.configs, effects), bucket, there);
     });
     for (const name of hello.knows) if (name !== state.record.name) knowPeer(state, name);
-  }
-  if (wasBlank && newestOf(state.record.system) !== null) {
-    const difference = sizeDifference(state.record, state.settings);
-    if (difference !== null) effects.push({ kind: 'log', level: 'error', text: difference });
   }
   if (ask) sayHello(state, peer, false, effects);
 }
@@ -250,18 +245,21 @@ function learn(state: ClusterState, chain: string, configs: readonly Config[], e
 }
 
 function learnOfCluster(state: ClusterState, configs: readonly Config[], effects: ClusterEffect[]): void {
+  const known = newestOf(state.record.system);
   for (const config of configs) {
-    const known = newestOf(state.record.system);
     const next = recordDecided(state.record, CLUSTER_CHAIN, config);
     if (next === state.record) continue;
     state.record = next;
     state.snapshots.clear();
     state.snapshotsAskedAt = 0;
     refuseStrangers(state, effects);
-    const difference = config.forced && config === configs.at(-1) ? sizeDifference(next, state.settings) : null;
-    if (difference !== null && known !== null) effects.push({ kind: 'log', level: 'error', text: difference });
     for (const member of config.members) knowPeer(state, member.name);
   }
+  // the size that a resize makes is no surprise
+  const newest = newestOf(state.record.system);
+  const isSurprise = newest !== known && (known === null || newest?.forced === true);
+  const difference = isSurprise ? sizeDifference(state.record, state.settings) : null;
+  if (difference !== null) effects.push({ kind: 'log', level: 'error', text: difference });
 }
 
 function learnOfBucket(

@@ -8,6 +8,7 @@ import { hasErlang, startErlang } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
 import { ClusterProgram } from './kit/cluster-program.ts';
+import { World } from './kit/cluster-world.ts';
 import { MemberWorld } from './kit/member-world.ts';
 
 test('not to start a member that runs with another cookie, nor to reset by force', () =>
@@ -144,4 +145,17 @@ test('programs that stand still are named, and the request is granted when they 
   await until(async () => named.test((await first.status()).waits.join()), String(named));
   for (const other of others) other.signal('SIGCONT');
   await resized;
+});
+
+test('a node that finishes the founding of its former run says that the size is not the one it was given', () => {
+  const before = new World({ seed: 1, tickMs: 1 });
+  for (const name of ['n1', 'n2']) before.start(name);
+  const first = before.nodes.get('n1') ?? assert.fail();
+  while (first.state?.rounds.get('$c')?.value == null && before.now < 10_000) before.run(1);
+  assert.equal(before.config('n1'), null);
+  const alone = new World({ seed: 1, clusterSize: 1, founders: () => ['n1'] });
+  alone.nodes.set('n1', first);
+  alone.start('n1');
+  alone.run(5000);
+  assert.match(first.log.join(), /started with clusterSize 1, but .* agreed on 3/);
 });

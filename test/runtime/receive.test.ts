@@ -6,6 +6,7 @@ import { atom, Exit, isTagged, tuple } from '../../runtime/index.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { createTestScheduler, inProcess } from '../kit/scheduler.ts';
+import { until } from '../kit/wait.ts';
 
 const isNumber = (message: unknown): message is number => typeof message === 'number';
 
@@ -229,5 +230,26 @@ test(
     self.send(self.pid, 'secret');
     assert.doesNotMatch(inspect(self.pid, { customInspect: false, depth: 5 }), /secret/);
     await self.receive();
+  }),
+);
+
+test(
+  'older mail is not searched for the DOWN of the latest monitor, also when the mail just before it is gone',
+  inProcess(async (self) => {
+    let looks = 0;
+    const watched = new Proxy({}, { getPrototypeOf: () => (looks++, null) });
+    innerOf(self).scheduler.find(self.pid)?.deliver(watched);
+    self.send(self.pid, 'last');
+    const [gone, ref] = self.spawnMonitor(() => undefined);
+    await until(() => self.messageQueueLen === 3);
+    await self.receive((message) => message === 'last');
+    await self.receive(isDown(ref), { timeoutMs: 5000 });
+    const earlier = self.monitor(gone);
+    const latest = self.monitor(gone);
+    await until(() => self.messageQueueLen === 3);
+    self.demonitor(latest, { flush: true });
+    assert.deepEqual([looks, self.messageQueueLen], [0, 2]);
+    await self.receive(isDown(earlier), { timeoutMs: 5000 });
+    assert.ok(looks > 0, 'a search is seen');
   }),
 );

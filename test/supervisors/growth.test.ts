@@ -158,25 +158,6 @@ test('a backlog is not searched for what was asked for after it', () =>
     await Pg.stop();
   }));
 
-test('nor for the DOWN of the latest monitor, also when the mail just before it is gone', () =>
-  node.run(async (self) => {
-    let looks = 0;
-    const watched = new Proxy({}, { getPrototypeOf: () => (looks++, null) });
-    innerOf(self).scheduler.find(self.pid)?.deliver(watched);
-    self.send(self.pid, 'last');
-    const [gone, ref] = self.spawnMonitor(() => undefined);
-    await until(() => self.messageQueueLen === 3);
-    await self.receive((message) => message === 'last');
-    await self.receive(isDown(ref), { timeoutMs: 5000 });
-    const earlier = self.monitor(gone);
-    const latest = self.monitor(gone);
-    await until(() => self.messageQueueLen === 3);
-    self.demonitor(latest, { flush: true });
-    assert.deepEqual([looks, self.messageQueueLen], [0, 2]);
-    await self.receive(isDown(earlier), { timeoutMs: 5000 });
-    assert.ok(looks > 0, 'a search is seen');
-  }));
-
 test('a task that is kept does not keep the mail that was there at its start', () =>
   node.run(async (self) => {
     const tasks: Task[] = [];

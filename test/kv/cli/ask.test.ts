@@ -64,11 +64,11 @@ test('status shows members, epochs and what is waited for, to people and as JSON
   assert.match(refused.stderr, /resizing to 5 waits for a node to take the new seat: .*; start the new node first/);
 });
 
-test('a resize that is interrupted is wanted no more', async (context) => {
+test('a resize that is interrupted is wanted no more; until then it says what it waits for', async (context) => {
   const machine = await Machine.create(context);
   await startThree(machine);
   const resize = machine.start(['resize', '2', '--wait', '600000']);
-  await untilStatus(machine, 1, ({ waits }) => waits.join().includes('resizing to 2 waits'));
+  await resize.until(/resizing to 2 waits for a member to stop/);
   resize.child.kill('SIGINT');
   assert.equal((await untilStatus(machine, 1, ({ waits }) => waits.length === 0)).clusterSize, 3);
 });
