@@ -69,6 +69,7 @@ export function createCluster(options: CoreOptions): ClusterState {
     mayFound: options.mayFound,
     proposer: options.proposer,
     round: 0,
+    question: 0,
     peers: new Map(),
     running: new Map(options.running ?? []),
     unannounced: new Set(options.unannounced ?? []),
@@ -177,7 +178,6 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
   const before = peer.refusal;
   if (hello.stopping && peer.hello?.stopping !== true) tryDisk(state, from);
   peer.hello = hello;
-  peer.owesAnswer = false;
   peer.seesTwin = hello.yourTwin === true;
   peer.refusal = helloRefusal(state.record, state.settings, hello);
   if (peer.refusal !== null && peer.refusal !== before)

@@ -21,7 +21,7 @@ export function knowPeer(state: ClusterState, name: NodeName): Peer {
     hello: null,
     hasLeft: false,
     seesTwin: false,
-    owesAnswer: false,
+    question: 0,
     gotOnAt: 0,
     hasRun: new Set(),
     told: '',
@@ -39,17 +39,20 @@ export function askForHellos(
   nodes: readonly { readonly name: NodeName }[],
   { now }: StepContext,
 ): void {
+  state.question += 1;
   for (const { name } of nodes) {
     const peer = state.peers.get(name);
-    if (peer === undefined || peer.hello === null) continue;
-    peer.owesAnswer = true;
+    if (peer === undefined) continue;
+    peer.question = state.question;
     peer.told = '';
-    peer.tryAt = now + RETRY_MIN_MS;
+    if (peer.hello !== null) peer.tryAt = now + RETRY_MIN_MS;
   }
 }
 
-export function owesAnswer({ peers }: ClusterState, name: NodeName): boolean {
-  return peers.get(name)?.owesAnswer === true;
+/** Its last Hello left before it had that question, by default the last one: it may have been long on its way. */
+export function owesAnswer({ peers }: ClusterState, name: NodeName, question: number = Infinity): boolean {
+  const peer = peers.get(name);
+  return peer?.hello?.answers !== undefined && peer.hello.answers < Math.min(question, peer.question);
 }
 
 /** Names that belong to this cluster, whether anybody uses them now or not; this node's own is among them. */
@@ -74,7 +77,8 @@ export function joiningNames({ requests }: ClusterState): readonly NodeName[] {
  */
 export function peersToTry(state: ClusterState, now: number): readonly Peer[] {
   const merging = mergingNodes(state);
-  const isAwaited = (peer: Peer): boolean => merging.has(peer.name) || (peer.owesAnswer && state.requests.length > 0);
+  const isAwaited = (peer: Peer): boolean =>
+    merging.has(peer.name) || (state.requests.length > 0 && owesAnswer(state, peer.name));
   const isDue = (peer: Peer): boolean => now >= peer.tryAt && (peer.hello === null || isAwaited(peer));
   const due = [...state.peers.values()].filter(isDue);
   if (due.length === 0) return due;

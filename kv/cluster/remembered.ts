@@ -32,13 +32,11 @@ export function rememberedByBucket<T>(
 function factsOf(state: ClusterState): readonly unknown[] {
   const { record, join, isStopping, unreachable, lookupFailure, unsaved } = state;
   const facts: unknown[] = [record, join, isStopping, unreachable, lookupFailure, unsaved, state.unannounced.size];
-  for (const bucket of state.leaving) facts.push(bucket);
+  facts.push(state.question, ...state.leaving);
   for (const here of state.running.values()) facts.push(here);
   for (const late of state.late.values()) facts.push(late);
-  for (const { request, seats, wasSeated, wasInformed } of state.requests)
-    facts.push(request, seats, wasSeated, wasInformed);
-  for (const { name, hello, refusal, hasLeft, owesAnswer } of state.peers.values())
-    facts.push(name, hello, refusal, hasLeft, owesAnswer);
+  for (const { request, seats, wasSeated } of state.requests) facts.push(request, seats, wasSeated);
+  for (const { name, hello, refusal, hasLeft } of state.peers.values()) facts.push(name, hello, refusal, hasLeft);
   return facts;
 }
 

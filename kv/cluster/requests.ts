@@ -75,12 +75,13 @@ export function openRequest(
   if (request.kind === 'replaceMember') knowPeer(state, request.joining);
   // a node that is cut off does not know that at once, nor what the others have decided since
   if (request.kind !== 'leave' && own !== null) askForHellos(state, own.members, context);
-  state.requests.push({ id, request, until, sinceMs: context.now, seats: own?.seats ?? null, epoch: own?.epoch });
+  const knew = { seats: own?.seats ?? null, epoch: own?.epoch };
+  state.requests.push({ id, request, until, sinceMs: context.now, question: state.question, ...knew });
 }
 
-/** Is a quorum there, and has one spoken since it was asked for? */
-function isInformed(state: ClusterState, own: Config, { wasInformed }: OpenRequest): boolean {
-  const heard = reachableMembers(state, own).filter((name) => wasInformed === true || !owesAnswer(state, name));
+/** Has a quorum spoken since it was asked for? */
+function isInformed(state: ClusterState, own: Config, { question }: OpenRequest): boolean {
+  const heard = reachableMembers(state, own).filter((name) => !owesAnswer(state, name, question));
   return heard.length >= quorumSize(own.seats);
 }
 
@@ -88,7 +89,7 @@ function isInformed(state: ClusterState, own: Config, { wasInformed }: OpenReque
 export function finishResize(state: ClusterState, clusterSize: number | null, { now }: StepContext): void {
   if (clusterSize === null || state.requests.some(({ request }) => request.kind === 'resize')) return;
   const request = { kind: 'resize', clusterSize } as const;
-  state.requests.push({ id: NOBODY, request, until: now + RESUMED_MS, sinceMs: now, seats: null });
+  state.requests.push({ id: NOBODY, request, until: now + RESUMED_MS, sinceMs: now, question: 0, seats: null });
 }
 
 export function withdrawRequest(state: ClusterState, id: number): void {
@@ -176,7 +177,6 @@ function outcomeOf(state: ClusterState, open: OpenRequest, nowMs: number): Reque
   }
   if (own === null) return null;
   const isKnown = isInformed(state, own, open);
-  open.wasInformed ||= isKnown;
   switch (request.kind) {
     case 'resize': {
       const { clusterSize } = request;
@@ -302,7 +302,7 @@ export function explainRequest(state: ClusterState, open: OpenRequest): string {
   if (reachable.length < quorumSize(own.seats))
     return `${what} waits: ${[explainNoQuorum(state, own, reachable), ...explainUnreachable(state)].join('; ')}`;
   if (!isInformed(state, own, open)) {
-    const silent = reachable.filter((name) => owesAnswer(state, name));
+    const silent = reachable.filter((name) => owesAnswer(state, name, open.question));
     return `${what} waits: no quorum of the members has answered yet, nothing came from ${list(silent)}`;
   }
   if (!haveFollowed(state, own, newlySeated(own))) {

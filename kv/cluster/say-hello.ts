@@ -1,7 +1,8 @@
 /** The one way in which a Hello leaves: each replaces the one before, so each has to say everything. */
 import { ownHello, resizingTo } from './evidence.ts';
-import { helloFor, mergedOf } from './messages/hello.ts';
+import { helloFor, mergedOf, type Hello } from './messages/hello.ts';
 import { seatFor } from './passing.ts';
+import { owesAnswer } from './peers.ts';
 import { completeSince, epochOf } from './record/record.ts';
 import { remembered } from './remembered.ts';
 import type { ClusterEffect, ClusterState, Peer } from './state.ts';
@@ -10,16 +11,18 @@ import type { ClusterEffect, ClusterState, Peer } from './state.ts';
 export function tellChanges(state: ClusterState, effects: ClusterEffect[]): void {
   // by peer: what was said before the peer was connected may have waited, and things have changed since
   for (const peer of state.peers.values())
-    if (peer.hello !== null && peer.told !== summaryFor(state, peer)) sayHello(state, peer, peer.owesAnswer, effects);
+    if (peer.hello !== null && peer.told !== summaryFor(state, peer)) sayHello(state, peer, false, effects);
 }
 
 export function sayHello(state: ClusterState, peer: Peer, ask: boolean, effects: ClusterEffect[]): void {
-  let hello = helloFor(ownHello(state), peer.hello);
+  const answers = peer.hello?.question ?? 0;
+  let hello: Hello = { ...helloFor(ownHello(state), peer.hello), question: peer.question, answers };
   const yourSeat = seatFor(state, peer);
   if (yourSeat !== undefined) hello = { ...hello, yourSeat };
   if (hasTwin(state, peer)) hello = { ...hello, yourTwin: true };
   peer.told = summaryFor(state, peer);
-  effects.push({ kind: 'send', to: peer.name, message: { kind: 'hello', hello, ask } });
+  const message = { kind: 'hello', hello, ask: ask || owesAnswer(state, peer.name) } as const;
+  effects.push({ kind: 'send', to: peer.name, message });
 }
 
 const hasTwin = ({ unreachable }: ClusterState, { name }: Peer): boolean => unreachable.get(name) === 'name_twice';

@@ -18,8 +18,8 @@ export interface Peer {
   hasLeft: boolean;
   /** Its last Hello, also on a connection that is gone, said that two nodes have the name of this one. */
   seesTwin: boolean;
-  /** A request has asked it for a Hello, and none came since. */
-  owesAnswer: boolean;
+  /** The number of the last request that has asked it for a Hello; 0: none has. */
+  question: number;
   /** When it was last heard to have started a bucket, or to have got on with taking one over. */
   gotOnAt: number;
   /** Buckets that it was heard to run on this connection: one of them that does not run has been stopped. */
@@ -64,8 +64,8 @@ export interface OpenRequest {
   seats: number | null;
   /** The last that this node knew when it was asked, which may have been long past. */
   readonly epoch?: number | undefined;
-  /** A quorum has spoken since: it does not wait for the answers to later requests. */
-  wasInformed?: boolean;
+  /** What a quorum has to have answered. */
+  readonly question: number;
   /** Of a replacement: its step is not taken a second time, which would undo a later one. */
   wasSeated?: boolean;
 }
@@ -142,6 +142,8 @@ export interface ClusterState {
   readonly mayFound: boolean;
   readonly proposer: number;
   round: number;
+  /** How often Hellos were asked for by a request. */
+  question: number;
   readonly peers: Map<NodeName, Peer>;
   readonly running: Map<string, RunningBucket>;
   /**

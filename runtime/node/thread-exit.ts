@@ -1,4 +1,4 @@
-/** A worker thread that exits has to end, and to be known to, whatever the program's listeners for that do. */
+/** A worker thread that exits must not depend on the program's listeners for that, nor on their order. */
 import { realEnv } from '../env.ts';
 
 const duties: (() => void)[] = [];

@@ -133,6 +133,20 @@ test('members whose answer to a request is lost are asked again', () => {
   }
 });
 
+test('a Hello that was on its way is no answer to a request', () => {
+  const world = new MemberWorld({ seed: 1, isOrdered: true });
+  for (const name of ['n1', 'n2', 'n3']) world.startNode(name);
+  world.run(3000);
+  world.ask('n1', { kind: 'resize', clusterSize: 3 });
+  world.run(200);
+  const hello = { ...(world.nodes.get('n1')?.state?.peers.get('n2')?.hello ?? assert.fail()) };
+  world.ask('n1', { kind: 'resize', clusterSize: 3 });
+  world.input('n1', { kind: 'message', from: 'n2', message: { kind: 'hello', hello, ask: false } });
+  assert.deepEqual(world.answers, ['ok']);
+  world.run(200);
+  assert.deepEqual(world.answers, ['ok', 'ok']);
+});
+
 test('programs that stand still are named, and the request is granted when they go on', async (t) => {
   const cluster = await ClusterProgram.create({});
   t.after(() => cluster.end());

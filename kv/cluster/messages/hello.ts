@@ -44,6 +44,9 @@ export interface Hello {
   readonly yourSeat?: 'none' | 'coming';
   /** Two nodes have the name of the receiver. Neither of them can tell that by itself. */
   readonly yourTwin?: true;
+  /** The number of its last question to the receiver, and of the last that it has had from there; 0: none. */
+  readonly question?: number;
+  readonly answers?: number;
   /** How many seats it was asked to make of them; null: nothing, or it is done. */
   readonly resizing: number | null;
   /** Of the newest decided configuration; null and 0: none is known. */

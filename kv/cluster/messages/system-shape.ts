@@ -78,6 +78,8 @@ const isHello: Shape = object({
   unsaved: isSet,
   yourSeat: optional((word) => word === 'none' || word === 'coming'),
   yourTwin: isSet,
+  question: optional(isCount),
+  answers: optional(isCount),
   resizing: orNull(isSeats),
   cluster: orNull(isId),
   epoch: isCount,
