@@ -69,7 +69,7 @@ export function createCluster(options: CoreOptions): ClusterState {
     mayFound: options.mayFound,
     proposer: options.proposer,
     round: 0,
-    question: 0,
+    question: Math.floor(options.proposer / 2),
     peers: new Map(),
     running: new Map(options.running ?? []),
     unannounced: new Set(options.unannounced ?? []),
@@ -177,7 +177,8 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
   const peer = knowPeer(state, from);
   const before = peer.refusal;
   if (hello.stopping && peer.hello?.stopping !== true) tryDisk(state, from);
-  peer.hello = hello;
+  // of an earlier build, which has no numbers, any word is an answer
+  peer.hello = hello.answers === undefined ? { ...hello, answers: peer.question } : hello;
   peer.seesTwin = hello.yourTwin === true;
   peer.refusal = helloRefusal(state.record, state.settings, hello);
   if (peer.refusal !== null && peer.refusal !== before)

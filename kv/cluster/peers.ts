@@ -52,7 +52,9 @@ export function askForHellos(
 /** Its last Hello left before it had that question, by default the last one: it may have been long on its way. */
 export function owesAnswer({ peers }: ClusterState, name: NodeName, question: number = Infinity): boolean {
   const peer = peers.get(name);
-  return peer?.hello?.answers !== undefined && peer.hello.answers < Math.min(question, peer.question);
+  if (peer?.hello?.answers === undefined || peer.question === 0) return false;
+  const { answers } = peer.hello;
+  return answers < Math.min(question, peer.question) || answers > peer.question;
 }
 
 /** Names that belong to this cluster, whether anybody uses them now or not; this node's own is among them. */

@@ -142,7 +142,7 @@ export interface ClusterState {
   readonly mayFound: boolean;
   readonly proposer: number;
   round: number;
-  /** How often Hellos were asked for by a request. */
+  /** The last that a request has asked. Counted from a random one: answers to a former process may still come. */
   question: number;
   readonly peers: Map<NodeName, Peer>;
   readonly running: Map<string, RunningBucket>;

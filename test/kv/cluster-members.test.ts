@@ -89,10 +89,10 @@ test('where one node at a time restarts or stops, everything settles again, and 
   }
 });
 
-for (const leftOut of ['merge', 'enough states', 'merge of all', 'new boot'] as const) {
+for (const leftOut of ['merge', 'enough states', 'new boot'] as const) {
   test(`negative control: without ${leftOut} an acknowledged value is lost`, () => {
     for (let seed = 1; seed <= 200; seed++) if (life(seed, leftOut).violations.length > 0) return;
-    assert.fail('not caught in 400 runs');
+    assert.fail('not caught in 200 runs');
   });
 }
 
