@@ -1,8 +1,8 @@
 /**
  * How much a proposer has under way. A burst of thousands of operations, or of large values, would else wait for its
  * own answers so long that all of it is sent again and again; so the others wait here, in their order, and their time
- * runs. Answers are taken to be about as large as the last ones. What a read brings a member sees in its own table; a
- * node without one begins a burst of reads with a few.
+ * runs. Answers are taken to be about as large as the last ones. What a read or a promise brings a member sees in its
+ * own table; a node without one begins a burst of reads with a few.
  */
 import { Line } from '../../runtime/fifo.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
@@ -16,12 +16,16 @@ const FIRST_READS = 32;
 /** For so long a burst of reads is taken for one that goes on. */
 const BURST_MS = 1000;
 const NOTED_BYTES = 1024;
+/** What was asked for and given up still takes its way, at about this pace. */
+const BYTES_PER_MS = 16 * 1024;
+const GIVEN_UP_MS_MAX = (2 * BYTES_AT_ONCE) / BYTES_PER_MS;
 
 const sizes: WeakMap<Operation, number> = new WeakMap();
 
-/** Notes how large the value is that it writes or reads: many small ones cost little. */
+/** Notes how large the largest value is that it writes or reads: many small ones cost little. */
 export function sized(operation: Operation, value: string | null): Operation {
-  if (value !== null && value.length >= NOTED_BYTES) sizes.set(operation, value.length);
+  if (value !== null && value.length >= NOTED_BYTES && value.length > (sizes.get(operation) ?? 0))
+    sizes.set(operation, value.length);
   return operation;
 }
 
@@ -40,6 +44,7 @@ export class Admission {
   /** A moving average. */
   #answerBytes = 0;
   #burstUntilMs = -Infinity;
+  #givenUpUntilMs = -Infinity;
 
   /** Without a quorum nothing is sent, and all are answered at once. */
   constructor(hasQuorum: () => boolean, own: () => Acceptor | null = () => null) {
@@ -64,9 +69,17 @@ export class Admission {
     this.#running -= 1;
     this.#bytes -= weightOf(operation);
     if (operation.kind === 'read' && this.#reads-- >= FIRST_READS) this.#burstUntilMs = nowMs + BURST_MS;
+    if (outcome.kind === 'no_quorum' || outcome.kind === 'unknown') this.#giveUp(operation, nowMs);
     if (outcome.kind !== 'ok') return;
     const value = outcome.cell?.value;
     this.#answerBytes += ((typeof value === 'string' ? value.length : 0) - this.#answerBytes) / 8;
+  }
+
+  /** Were its room free at once, a line that is given up from its head on would all be sent. */
+  #giveUp(operation: Operation, nowMs: number): void {
+    if (!this.#hasQuorum()) return;
+    const takesMs = Math.max(weightOf(operation), this.#answerBytes) / BYTES_PER_MS;
+    this.#givenUpUntilMs = Math.min(Math.max(nowMs, this.#givenUpUntilMs) + takesMs, nowMs + GIVEN_UP_MS_MAX);
   }
 
   next(nowMs: number): Operation | null {
@@ -85,17 +98,16 @@ export class Admission {
   #hasRoom({ kind }: Operation, nowMs: number): boolean {
     const isEarly =
       kind === 'read' && this.#reads >= FIRST_READS && nowMs >= this.#burstUntilMs && this.#own() === null;
-    const bytes = Math.max(this.#bytes, this.#running * this.#answerBytes);
+    const givenUp = Math.max(0, this.#givenUpUntilMs - nowMs) * BYTES_PER_MS;
+    const bytes = givenUp + Math.max(this.#bytes, this.#running * this.#answerBytes);
     return (this.#running < AT_ONCE && bytes < BYTES_AT_ONCE && !isEarly) || !this.#hasQuorum();
   }
 
   #admit(operation: Operation): void {
     this.#running += 1;
-    if (operation.kind === 'read') {
-      this.#reads += 1;
-      const value = this.#own()?.keys.get(operation.key)?.cell?.value;
-      if (typeof value === 'string') sized(operation, value);
-    }
+    if (operation.kind === 'read') this.#reads += 1;
+    const value = this.#own()?.keys.get(operation.key)?.cell?.value;
+    if (typeof value === 'string') sized(operation, value);
     this.#bytes += weightOf(operation);
   }
 }

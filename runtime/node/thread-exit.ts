@@ -1,38 +1,40 @@
 /** A worker thread that exits must not depend on the program's listeners for that, nor on their order. */
-import { realEnv } from '../env.ts';
+
+type Emit = (event: string, ...args: unknown[]) => boolean;
 
 const duties: (() => void)[] = [];
-let isGuarded = false;
+const guards: WeakSet<Emit> = new WeakSet();
 
 /** For this thread, from now on: a listener that throws would leave it half ended, with timers but without I/O. */
 export function guardExit(): void {
-  if (isGuarded) return;
-  isGuarded = true;
-  const emitter = process as { emit: (event: string, ...args: unknown[]) => boolean };
-  const { emit } = emitter;
-  emitter.emit = (event, ...args) => {
+  let { emit } = process as { emit: Emit };
+  if (guards.has(emit)) return;
+  emit = guarded(emit);
+  // signal-exit puts one there that calls whichever it found when it was loaded
+  Object.defineProperty(process, 'emit', {
+    configurable: true,
+    get: () => emit,
+    set: (other: Emit) => void (emit = guards.has(other) ? other : guarded(other)),
+  });
+}
+
+function guarded(emit: Emit): Emit {
+  const guard: Emit = (event, ...args) => {
     if (event !== 'exit') return emit.call(process, event, ...args);
-    doDuties();
+    for (const duty of duties) duty();
     try {
       return emit.call(process, event, ...args);
     } catch {
       return true; // the exit is the cause of the end
     } finally {
-      doDuties();
+      for (const duty of duties) duty();
     }
   };
-  // signal-exit, when it was loaded first, goes round the above; the second exit calls no listener
-  process.prependListener('exit', (code) => {
-    realEnv.defer(() => process.exit(code));
-    doDuties();
-  });
+  guards.add(guard);
+  return guard;
 }
 
 /** Before the listeners, as one may hang, and again after them, as they may have sent something. */
 export function aroundExit(duty: () => void): void {
   duties.push(duty);
-}
-
-function doDuties(): void {
-  for (const duty of duties) duty();
 }

@@ -63,17 +63,21 @@ test('an exit is told while a worker of that thread is blocked', async (t) => {
 });
 
 for (const kind of Object.keys(LISTENERS))
-  test(`an exit is told although its very first listener ${kind}`, async (t) => {
-    const node = await LocalNode.start({ threads: 1, logger: false });
-    t.after(() => node.stop());
-    await node.run(async (self) => {
-      const [pid, ref] = await self.spawnMonitor(odd, 'exitWhenTold', [self.pid], { thread: 1 });
-      self.send(pid, kind);
-      const down = await self.receive(isDown(ref), { timeoutMs: 30_000 });
-      assert.match(describeTerm(down.reason), /thread_exit/);
-      assert.equal(await self.receive(), 'last words');
+  for (const isHooked of [false, true])
+    test(`an exit is told although its very first listener ${kind}; signal-exit: ${isHooked}`, async (t) => {
+      const entry = isHooked ? { threadEntry: new URL('../fixtures/hooked-entry.js', import.meta.url).href } : {};
+      const node = await LocalNode.start({ threads: 1, logger: false, ...entry });
+      t.after(() => node.stop());
+      await node.run(async (self) => {
+        const [pid, ref] = await self.spawnMonitor(isHooked ? 'hooked' : odd, 'exitWhenTold', [self.pid], {
+          thread: 1,
+        });
+        self.send(pid, kind);
+        const down = await self.receive(isDown(ref), { timeoutMs: 30_000 });
+        assert.match(describeTerm(down.reason), /thread_exit/);
+        assert.equal(await self.receive(), 'last words');
+      });
     });
-  });
 
 test('offloaded work that exits leaves no half-ended thread to the next', async (t) => {
   const node = await LocalNode.start({ threads: 0, logger: false });
