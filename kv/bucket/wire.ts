@@ -113,6 +113,8 @@ export interface RequestBatch {
   readonly epoch: number;
   readonly proposer: number;
   readonly bytes: Uint8Array;
+  /** Of the rest of a batch: how many requests were before it. */
+  readonly taken?: number;
 }
 
 export interface ReplyBatch {
@@ -214,10 +216,16 @@ function pushHead(writer: TermWriter, code: number, { round }: Ballot, key: stri
   writeText(writer, key);
 }
 
-/** The requests of a batch, one after the other; `clock` is the receiver's. Throws `bad_frame`. */
-export function readRequests(batch: RequestBatch, clock: number, take: (message: RegisterRequest) => void): void {
+/** The requests of a batch in turn; `clock` is the receiver's. Gives the bytes read. Throws `bad_frame`. */
+export function readRequests(
+  batch: RequestBatch,
+  clock: number,
+  take: (message: RegisterRequest) => void,
+  isEnough?: () => boolean,
+): number {
   const reader = new FieldReader(batch.bytes, roundMaxOf(clock));
-  while (!reader.isAtEnd) take(readRequest(reader, batch));
+  while (!reader.isAtEnd && isEnough?.() !== true) take(readRequest(reader, batch));
+  return reader.position;
 }
 
 function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): RegisterRequest {

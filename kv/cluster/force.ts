@@ -48,12 +48,14 @@ export function force(
   return DONE;
 }
 
-/** A reset that would empty a bucket whose values are within reach. Locks are forgotten by any. */
+/** A reset that would empty a bucket whose values are within reach. That of the locks has what `once` remembers. */
 function explainWaste(state: ClusterState, members: readonly NodeName[]): string | null {
-  for (const bucket of Object.keys(state.record.buckets)) {
-    const holders = bucket === state.settings.locks?.bucket ? [] : knownHolders(state, bucket);
+  for (const bucket of Object.keys(state.record.buckets).sort()) {
+    const holders = knownHolders(state, bucket);
     if (holders.length === 0 || holders.some((name) => members.includes(name))) continue;
-    return `the values of bucket ${bucket} are on ${holders.join(', ')} only, and would be deleted: name that among the members, or stop it first`;
+    const ways =
+      'name that among the members; or, if a change of members waits, see to what it waits for (quorate status); to lose them, stop it first';
+    return `the values of bucket ${bucket} are on ${holders.join(', ')} only, and would be deleted: ${ways}`;
   }
   return null;
 }

@@ -65,7 +65,7 @@ export interface ClusterStatus extends ClusterCounts {
 
 /** Do enough members vote, in the cluster and in every bucket of this node? */
 export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): boolean {
-  return hasQuorum && unfounded === undefined && !buckets.some((one) => one.notRunHere !== true && isStuck(one));
+  return hasQuorum && unfounded === undefined && !buckets.some((one) => one.notRunHere !== true && lacksVotes(one));
 }
 
 /** Of buckets without a quorum about which `waits` is silent, as they do not run on this node. */
@@ -80,9 +80,10 @@ export function explainStuck({ buckets, waits }: ClusterStatus): string[] {
 const runs = ({ state }: MemberStatus): boolean => state === 'active' || state === 'merging';
 
 /** Somebody runs it, and too few vote. */
-function isStuck({ members, merging, quorum }: BucketStatus): boolean {
-  const isRun = merging.length > 0 || members.some(runs);
-  return isRun && members.filter(({ state }) => state === 'active').length < quorum;
+const isStuck = (one: BucketStatus): boolean => (one.merging.length > 0 || one.members.some(runs)) && lacksVotes(one);
+
+function lacksVotes({ members, quorum }: BucketStatus): boolean {
+  return members.filter(({ state }) => state === 'active').length < quorum;
 }
 
 /** The same object while nothing of it has changed. */
@@ -136,9 +137,11 @@ function bucketStatuses(state: ClusterState, own: Config): BucketStatus[] {
       return isGone(state, own, bucket, m) ? 'restarted' : 'missing';
     };
     const merging = mergingMembers(state, own, bucket);
-    // also one that was stopped here: a store does not begin to work by the stop of its node
+    // also one that ends with its node: a store does not begin to work by that
     const isHere =
-      state.running.has(bucket) || state.leaving.has(bucket) || state.settings.ownBuckets?.includes(bucket);
+      state.running.has(bucket) ||
+      (state.isStopping && state.leaving.has(bucket)) ||
+      state.settings.ownBuckets?.includes(bucket);
     statuses.push({ bucket, ...configStatus(newest, stateOf), merging, ...(isHere ? {} : { notRunHere: true }) });
   }
   return statuses;

@@ -28,11 +28,11 @@ class Counts {
       // a machine that stands still for a moment must not make a proposer give up waiting: that costs messages
       Object.assign(proposer.core, { limits: { ...proposer.core.limits, ...PATIENT } });
       const onRequests = acceptor.onRequests.bind(acceptor);
-      acceptor.onRequests = (batch: RequestBatch): void => {
+      acceptor.onRequests = (batch: RequestBatch) => {
         readRequests(batch, acceptor.core.clock, ({ kind }) => {
           this.requests[kind] = (this.requests[kind] ?? 0) + 1;
         });
-        onRequests(batch);
+        return onRequests(batch);
       };
       const onReplies = proposer.onReplies.bind(proposer);
       proposer.onReplies = (batch): void => {

@@ -10,7 +10,7 @@ import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { inProcess } from '../kit/scheduler.ts';
 
 const ballot = { epoch: 1, round: 1, proposer: 1 };
-const VALUE_BYTES = 600_000;
+const VALUE_BYTES = 300_000;
 
 /** The sizes of the messages that answer so many reads of a large value. */
 function read(count: number): number[] {
@@ -22,7 +22,8 @@ function read(count: number): number[] {
   const take = ({ epoch }: RegisterRequest): void =>
     replies.push({ ...NOTHING_HELD, kind: 'state', from: 0, epoch, ballot, clock: 1, acceptedAt: ballot, cell });
   const sizes: number[] = [];
-  replies.answer(batch, 1, take, ({ length }) => sizes.push(length));
+  let rest: RequestBatch | undefined = batch;
+  while (rest !== undefined) rest = replies.answer(rest, 1, take, ({ length }) => sizes.push(length));
   return sizes;
 }
 

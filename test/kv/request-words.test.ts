@@ -9,7 +9,7 @@ import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
 import { ClusterProgram } from './kit/cluster-program.ts';
 import { World } from './kit/cluster-world.ts';
-import { MemberWorld } from './kit/member-world.ts';
+import { BUCKET, MemberWorld } from './kit/member-world.ts';
 
 test('not to start a member that runs with another cookie, nor to reset by force', () =>
   withInside(async (cluster) => {
@@ -191,4 +191,15 @@ test('a node that finishes the founding of its former run says that the size is 
   alone.start('n1');
   alone.run(5000);
   assert.match(first.log.join(), /started with clusterSize 1, but .* agreed on 3/);
+});
+
+test('a reset by force does not delete the bucket of the locks either, with what once remembers', () => {
+  const world = new MemberWorld({ seed: 1 });
+  for (const name of ['n1', 'n2', 'n3', 'n4']) world.startNode(name);
+  world.run(3000);
+  const { settings } = world.nodes.get('n4')?.state ?? assert.fail();
+  Object.assign(settings, { locks: { bucket: BUCKET, takeoverMs: 1000 } });
+  const cluster = world.config('n4')?.cluster ?? '';
+  for (const members of [['n4'], ['n4', 'n1']]) world.ask('n4', { kind: 'force', cluster, members });
+  assert.deepEqual(world.answers, ['badarg', 'ok']);
 });

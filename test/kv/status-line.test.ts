@@ -76,9 +76,10 @@ test('a store that waits for good does not log quorum:yes, nor does one that can
     });
 });
 
-test('a bucket whose members are all missing counts when somebody runs it', () => {
+test('a bucket whose members are all missing counts when this node runs it, be it without a seat', () => {
   const { status } = sight([2, 3]);
   const left = { bucket: 'jobs', epoch: 1, seats: 1, quorum: 1, members: [{ name: 'n9', state: 'missing' }] } as const;
-  assert.equal(isAnswered({ ...status, buckets: [{ ...left, merging: [] }] }), true);
+  assert.equal(isAnswered({ ...status, buckets: [{ ...left, merging: [], notRunHere: true }] }), true);
+  assert.equal(isAnswered({ ...status, buckets: [{ ...left, merging: [] }] }), false);
   assert.equal(isAnswered({ ...status, buckets: [{ ...left, merging: [{ name: 'n1', merged: 0 }] }] }), false);
 });

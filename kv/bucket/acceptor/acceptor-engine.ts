@@ -115,8 +115,8 @@ export class AcceptorEngine implements LocalAcceptor {
     else disk.whenSynced(() => void (this.#self.signal.aborted || then()));
   }
 
-  /** A batch of another node's proposer. */
-  onRequests(batch: RequestBatch): void {
+  /** A batch of another node's proposer. After a large answer it gives what is left. */
+  onRequests(batch: RequestBatch): RequestBatch | undefined {
     if (batch.seal !== this.#seal) return this.#refuse(batch);
     const hasTrouble = troubleOf(this.#shared.table) !== null;
     const take = (message: RegisterRequest): void => {
@@ -127,7 +127,7 @@ export class AcceptorEngine implements LocalAcceptor {
       this.#carryOut(this.#replies.push);
       this.#shared.proposer?.overheard(message);
     };
-    this.#replies.answer(batch, this.core.clock, take, (bytes) => {
+    return this.#replies.answer(batch, this.core.clock, take, (bytes) => {
       const { place, epoch: e, clock } = this.core;
       const term = replyTerm(batch.ticket, place, e, clock, bytes);
       if (hasTrouble) this.#self.send(batch.from, term);
@@ -151,7 +151,7 @@ export class AcceptorEngine implements LocalAcceptor {
   }
 
   /** Sent to another incarnation, or to a member of another cluster, that had this name: nobody votes in its place. */
-  #refuse(batch: RequestBatch): void {
+  #refuse(batch: RequestBatch): undefined {
     const take = ({ kind, epoch, ballot }: RegisterRequest): void => {
       if (kind !== 'chosen' && kind !== 'forget')
         this.#replies.push({ kind: 'inactive', from: -1, epoch, ballot, clock: 0 });

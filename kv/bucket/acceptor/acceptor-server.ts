@@ -6,7 +6,7 @@ import { QuorateError } from '../../../runtime/errors.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
-import { tuple2 } from '../../../runtime/term/tuple.ts';
+import { isTagged, tuple2 } from '../../../runtime/term/tuple.ts';
 import {
   GenServer,
   Next,
@@ -29,6 +29,7 @@ import { isBeatTerm, isMovedTerm, readBeat, readMoved } from '../beats.ts';
 import { gatherPart, Lister, writePart, type KeysPart } from '../listing.ts';
 import { isSelector, type Selector } from '../selector.ts';
 import { announceTable } from './take-boot.ts';
+import { GO_ON, Pacer } from './pacer.ts';
 import { catchUp } from './catch-up.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { isSnapshotTerm, readSnapshot, readSnapshotAsk } from './snapshots.ts';
@@ -90,6 +91,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
   #attachment!: Attachment;
   #catchUps = 0;
   #lister!: Lister;
+  #pacer!: Pacer;
 
   protected override async begin(shared: Partition): Promise<InitResult<null>> {
     const { self } = this;
@@ -108,6 +110,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     const refusal = partitionsRefusal(view.configs.at(-1) ?? null, partitions);
     if (refusal !== null) throw new QuorateError('partitions_differ', refusal);
     this.#engine = new AcceptorEngine(shared, self, table.core);
+    this.#pacer = new Pacer(self, (batch) => this.#engine.onRequests(batch));
     const gather = (from: number): Promise<KeysPart> =>
       gatherPart((this.#engine.core.keys as KeyTable).from(from, PART_ENTRIES), shared.env);
     this.#lister = new Lister(shared.env, gather);
@@ -189,7 +192,8 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
 
   #take(message: unknown): void {
     const batch = readRequestTerm(message);
-    if (batch !== null) return this.#engine.onRequests(batch);
+    if (batch !== null) return this.#pacer.take(batch);
+    if (isTagged(message, GO_ON, 2)) return this.#pacer.goOn(message[1] as Atom);
     const beat = readBeat(message);
     if (beat !== null) return this.#engine.onBeat(beat);
     if (isMovedTerm(message)) return this.#engine.onMoved(readMoved(message));

@@ -5,7 +5,7 @@ import { malformed } from '../fields.ts';
 import { HINTS_MAX, pushReply, readRequests, REQUESTS_MAX, type RequestBatch } from '../wire.ts';
 
 /** A message ends with the reply that fills it. */
-const BYTES_MAX = 1 << 20;
+const BYTES_MAX = 1 << 19;
 
 export class Replies {
   readonly #writer: TermWriter = new TermWriter();
@@ -14,23 +14,29 @@ export class Replies {
     if (reply !== null) pushReply(this.#writer, reply);
   };
 
-  /** `take` pushes the reply to a request, if it has one. Throws `bad_frame`; then the rest is not answered. */
+  /**
+   * Sends one message; when that is full, gives what is left of the batch, be it nothing. `take` pushes the reply to a
+   * request, if it has one. Throws `bad_frame`; then the rest is not answered.
+   */
   answer(
     batch: RequestBatch,
     clock: number,
     take: (request: RegisterRequest) => void,
     send: (bytes: Uint8Array) => void,
-  ): void {
+  ): RequestBatch | undefined {
     const writer = this.#writer;
     writer.position = 0;
-    let count = 0;
+    let count = batch.taken ?? 0;
     let hints = 0;
-    readRequests(batch, clock, (request) => {
+    const isFull = (): boolean => writer.position >= BYTES_MAX;
+    const counting = (request: RegisterRequest): void => {
       if (request.kind !== 'chosen' && ++count > REQUESTS_MAX) throw malformed('a batch of too many requests');
       if (request.kind === 'chosen' && ++hints > HINTS_MAX) return;
       take(request);
-      if (writer.position >= BYTES_MAX) send(writer.take());
-    });
+    };
+    const end = readRequests(batch, clock, counting, isFull);
+    const rest = isFull() ? { ...batch, bytes: batch.bytes.subarray(end), taken: count } : undefined;
     if (writer.position > 0) send(writer.take());
+    return rest;
   }
 }
