@@ -14,7 +14,9 @@ export function guardExit(): void {
   Object.defineProperty(process, 'emit', {
     configurable: true,
     get: () => emit,
-    set: (other: Emit) => void (emit = guards.has(other) ? other : guarded(other)),
+    set(other: Emit) {
+      emit = guards.has(other) ? other : guarded(other);
+    },
   });
 }
 

@@ -1,0 +1,54 @@
+/** Requests that wait behind a large answer. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Pacer } from '../../kv/bucket/acceptor/pacer.ts';
+import type { RequestBatch } from '../../kv/bucket/wire.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { makePid } from '../../runtime/term/pid.ts';
+import { inProcess } from '../kit/scheduler.ts';
+
+const [ASKER, OTHER] = [nameAtom('asker@h'), nameAtom('other@h')];
+const [LARGE, REST, MALFORMED] = [-1, -2, -3];
+
+const batchOf = (ticket: number, node: Atom = ASKER, bytes = 0): RequestBatch =>
+  ({ ticket, from: makePid(node, 1, 0, 1), bytes: new Uint8Array(bytes) }) as RequestBatch;
+
+function afterLarge(what: string, isConnected: boolean, act: (pacer: Pacer) => void, expected: number[]): void {
+  test(what, (t) =>
+    inProcess((self, { outside }) => {
+      t.mock.method(outside, 'nodes', () => (isConnected ? [ASKER] : []));
+      const answered: number[] = [];
+      const pacer = new Pacer(self, ({ ticket }) => {
+        if (ticket === MALFORMED) throw new Error('malformed');
+        answered.push(ticket);
+        return ticket === LARGE ? batchOf(REST) : undefined;
+      });
+      pacer.take(batchOf(LARGE));
+      act(pacer);
+      assert.deepEqual(answered, [LARGE, ...expected]);
+      return Promise.resolve();
+    })(),
+  );
+}
+
+function askAround(pacer: Pacer): void {
+  pacer.take(batchOf(1));
+  pacer.take(batchOf(2, OTHER));
+  pacer.goOn(ASKER);
+  pacer.take(batchOf(3));
+}
+
+afterLarge('they keep their order, and other nodes do not wait', true, askAround, [2, REST, 1, 3]);
+afterLarge('they go with their connection, and the next are answered', false, askAround, [2, 3]);
+
+function askWrongly(pacer: Pacer): void {
+  for (const ticket of [MALFORMED, 1]) pacer.take(batchOf(ticket));
+  assert.throws(() => pacer.goOn(ASKER), /malformed/);
+  pacer.goOn(ASKER);
+}
+
+afterLarge('a malformed one holds up no other', true, askWrongly, [REST, 1]);
+
+const askMuch = (pacer: Pacer): void => [1, 2].forEach((ticket) => pacer.take(batchOf(ticket, ASKER, 10e6)));
+
+afterLarge('too many do not wait, and are not lost', true, askMuch, [REST, 1]);
