@@ -16,9 +16,8 @@ const FIRST_READS = 32;
 /** For so long a burst of reads is taken for one that goes on. */
 const BURST_MS = 1000;
 const NOTED_BYTES = 1024;
-/** What was asked for and given up still takes its way, at about this pace. */
-const BYTES_PER_MS = 16 * 1024;
-const GIVEN_UP_MS_MAX = (2 * BYTES_AT_ONCE) / BYTES_PER_MS;
+/** Replies to what was given up that take longer count as lost. */
+const LOST_MS = 500;
 
 const sizes: WeakMap<Operation, number> = new WeakMap();
 
@@ -44,7 +43,9 @@ export class Admission {
   /** A moving average. */
   #answerBytes = 0;
   #burstUntilMs = -Infinity;
-  #givenUpUntilMs = -Infinity;
+  /** By round, what was given up and is still on its way, the oldest first. */
+  readonly #givenUp: Map<number, { readonly bytes: number; readonly untilMs: number }> = new Map();
+  #givenUpBytes = 0;
 
   /** Without a quorum nothing is sent, and all are answered at once. */
   constructor(hasQuorum: () => boolean, own: () => Acceptor | null = () => null) {
@@ -77,9 +78,25 @@ export class Admission {
 
   /** Were its room free at once, a line that is given up from its head on would all be sent. */
   #giveUp(operation: Operation, nowMs: number): void {
-    if (!this.#hasQuorum()) return;
-    const takesMs = Math.max(weightOf(operation), this.#answerBytes) / BYTES_PER_MS;
-    this.#givenUpUntilMs = Math.min(Math.max(nowMs, this.#givenUpUntilMs) + takesMs, nowMs + GIVEN_UP_MS_MAX);
+    const bytes = Math.max(weightOf(operation), Math.floor(this.#answerBytes));
+    const { round } = operation.ballot;
+    if (bytes < NOTED_BYTES || this.#givenUp.has(round) || !this.#hasQuorum()) return;
+    this.#givenUp.set(round, { bytes, untilMs: nowMs + LOST_MS });
+    this.#givenUpBytes += bytes;
+  }
+
+  /** A reply has come. True: it was given up, and its room is free now. */
+  onHeard(round: number): boolean {
+    if (this.#givenUpBytes === 0) return false;
+    this.#givenUpBytes -= this.#givenUp.get(round)?.bytes ?? 0;
+    return this.#givenUp.delete(round);
+  }
+
+  #forgetLost(nowMs: number): void {
+    for (const [round, { untilMs }] of this.#givenUp) {
+      if (untilMs > nowMs) return;
+      this.onHeard(round);
+    }
   }
 
   next(nowMs: number): Operation | null {
@@ -98,8 +115,8 @@ export class Admission {
   #hasRoom({ kind }: Operation, nowMs: number): boolean {
     const isEarly =
       kind === 'read' && this.#reads >= FIRST_READS && nowMs >= this.#burstUntilMs && this.#own() === null;
-    const givenUp = Math.max(0, this.#givenUpUntilMs - nowMs) * BYTES_PER_MS;
-    const bytes = givenUp + Math.max(this.#bytes, this.#running * this.#answerBytes);
+    if (this.#givenUpBytes > 0) this.#forgetLost(nowMs);
+    const bytes = this.#givenUpBytes + Math.max(this.#bytes, this.#running * this.#answerBytes);
     return (this.#running < AT_ONCE && bytes < BYTES_AT_ONCE && !isEarly) || !this.#hasQuorum();
   }
 

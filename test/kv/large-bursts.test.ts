@@ -64,3 +64,18 @@ test('a node without a seat cannot know what it asks for: members answer it a li
     await Promise.all(KEYS.map((key) => client.registers.delete(key, { timeoutMs: 60_000 })));
     assert.ok(most > 500_000 && most < 5e6, `${most} bytes in a turn`);
   }));
+
+test('a steady stream gets through again behind a burst that ran out of time', () =>
+  simulate({ nodes: 3, latencyMs: [5, 5] }, (cluster) =>
+    cluster.node('n2').run(async () => {
+      await Register.set('large', 'x'.repeat(500_000));
+      const read = async (): Promise<boolean> => (await PaxosKV.get('large', { timeoutMs: 300 })).ok;
+      const reads = Array.from({ length: 200 }, read);
+      for (let i = 0; i < 120; i++) {
+        await run((self) => self.receive({ timeoutMs: 20, otherwise: null }));
+        reads.push(read());
+      }
+      const answers = await Promise.all(reads);
+      assert.deepEqual([answers[199], answers.slice(-20).includes(false)], [false, false]);
+    }),
+  ));

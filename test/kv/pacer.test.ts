@@ -49,6 +49,6 @@ function askWrongly(pacer: Pacer): void {
 
 afterLarge('a malformed one holds up no other', true, askWrongly, [REST, 1]);
 
-const askMuch = (pacer: Pacer): void => [1, 2].forEach((ticket) => pacer.take(batchOf(ticket, ASKER, 10e6)));
+const askMuch = (pacer: Pacer): void => [1, 2, 3].forEach((ticket) => pacer.take(batchOf(ticket, ASKER, 10e6)));
 
 afterLarge('too many do not wait, and are not lost', true, askMuch, [REST, 1]);

@@ -44,9 +44,9 @@ export class Pacer {
       if (rest !== undefined) this.#pause(node, { rest, line: new Line(), bytes: 0 });
       return;
     }
+    while (waiting.bytes > WAITING_BYTES_MAX) this.#answerNext(waiting);
     waiting.line.add(batch);
     waiting.bytes += BATCH_BYTES + batch.bytes.length;
-    while (waiting.bytes > WAITING_BYTES_MAX) this.#answerNext(waiting);
   }
 
   goOn(node: Atom): void {

@@ -85,3 +85,10 @@ function waitBehind({ running, config, limits }: Proposer, reply: RegisterReply,
       operation.wakeAtMs = Math.max(wakeAtMs, Math.min(nowMs + limits.attemptMs, sentAtMs + ATTEMPT_MS_MAX));
   }
 }
+
+/** Until something that runs has to be woken. */
+export function quietMs({ running }: Proposer, nowMs: number, mostMs: number): number {
+  let dueMs = nowMs + mostMs;
+  for (const { wakeAtMs, deadlineMs } of running.values()) dueMs = Math.min(dueMs, wakeAtMs, deadlineMs);
+  return dueMs - nowMs;
+}

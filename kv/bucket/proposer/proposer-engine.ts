@@ -34,7 +34,7 @@ import { Contenders, isContending, isOutdated, resume } from './contenders.ts';
 import { Forgetting } from './forgetting.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
-import { hurryRefused, Patience } from './patience.ts';
+import { hurryRefused, Patience, quietMs } from './patience.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
 import type { LocalProposer, Needs } from '../partition.ts';
@@ -128,12 +128,18 @@ export class ProposerEngine implements LocalProposer {
       stepReply(this.core, reply, now, this.#effects);
       this.#pump();
     };
-    readReplies(batch, this.core.running, take, this.#patience.onHeard);
+    readReplies(batch, this.core.running, take, this.#onLate);
   }
+
+  readonly #onLate = (round: number): void => {
+    this.#patience.onHeard(round);
+    if (this.#admission.onHeard(round)) this.#armTick(0);
+  };
 
   heard(reply: RegisterReply): void {
     if (this.#isClosed) return;
     this.#patience.onReply(this.core, reply, this.#look());
+    if (reply.from !== this.#ownPlace || this.core.config?.seats === 1) this.#onLate(reply.ballot.round);
     stepReply(this.core, reply, this.#nowMs, this.#effects);
     this.#pump();
   }
@@ -376,7 +382,7 @@ export class ProposerEngine implements LocalProposer {
     if (this.#nowMs >= this.#lookAtMs) this.#cancelLate();
     this.#startWaiting();
     if (this.#carried < this.#effects.length) this.#pump();
-    else if (this.runningCount > 0) this.#armTick(this.#quietMs());
+    else if (this.runningCount > 0) this.#armTick(Math.max(TICK_MS, quietMs(this.core, this.#nowMs, QUIET_MS)));
     this.#flush();
   };
 
@@ -386,12 +392,5 @@ export class ProposerEngine implements LocalProposer {
     const late = waiting.filter(({ deadlineMs }) => this.#nowMs >= deadlineMs);
     for (const operation of late.slice(0, LATE_AT_ONCE)) this.cancel(operation);
     if (late.length <= LATE_AT_ONCE) this.#lookAtMs = this.#nowMs + waiting.length * LOOK_MS_EACH;
-  }
-
-  /** Until something that runs has to be woken. */
-  #quietMs(): number {
-    let dueMs = this.#nowMs + QUIET_MS;
-    for (const { wakeAtMs, deadlineMs } of this.core.running.values()) dueMs = Math.min(dueMs, wakeAtMs, deadlineMs);
-    return Math.max(TICK_MS, dueMs - this.#nowMs);
   }
 }
