@@ -3,14 +3,13 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { PaxosKV, Register } from '../../kv/index.ts';
 import { Replies } from '../../kv/bucket/acceptor/replies.ts';
+import { Batches } from '../../kv/bucket/proposer/batches.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { run } from '../../runtime/index.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => i);
 const LATENCY_MS = 20;
-/** Of two members, where all of it would be 60. */
-const MEGABYTES_MAX = 25;
 
 function countReplies(t: TestContext, count: (bytes: number) => void): void {
   const { answer } = Replies.prototype;
@@ -23,16 +22,15 @@ function countReplies(t: TestContext, count: (bytes: number) => void): void {
   );
 }
 
-/** What members answer to what a node sends before it can have heard of them. */
+/** Of what a node asks before it can have had an answer. */
 async function assertFew(t: TestContext, burst: () => Promise<unknown>[]): Promise<void> {
   await simulate({ nodes: 3, latencyMs: [LATENCY_MS, LATENCY_MS] }, async (cluster) => {
     for (const key of KEYS) await cluster.node('n1').run(() => Register.set(key, 'x'.repeat(500_000)));
     await cluster.advance(1000);
-    let bytes = 0;
-    countReplies(t, (more) => (bytes += more));
+    const { mock } = t.mock.method(Batches.prototype, 'add');
     const done = cluster.node('n2').run(async () => void (await Promise.all(burst())));
-    await cluster.advance(2 * LATENCY_MS);
-    assert.ok(bytes > 1e6 && bytes < MEGABYTES_MAX * 1e6, `${bytes} bytes`);
+    await cluster.advance(1.5 * LATENCY_MS);
+    assert.ok(mock.callCount() > 0 && mock.callCount() < KEYS.length / 3, `${mock.callCount()} requests`);
     await done;
     assert.equal(await cluster.node('n2').run(() => Register.set('after', 1)), 1);
   });
@@ -66,13 +64,13 @@ test('a node without a seat cannot know what it asks for: members answer it a li
   }));
 
 test('a steady stream gets through again behind a burst that ran out of time', () =>
-  simulate({ nodes: 3, latencyMs: [5, 5] }, (cluster) =>
+  simulate({ nodes: 3, latencyMs: [10, 10] }, (cluster) =>
     cluster.node('n2').run(async () => {
       await Register.set('large', 'x'.repeat(500_000));
       const read = async (): Promise<boolean> => (await PaxosKV.get('large', { timeoutMs: 300 })).ok;
       const reads = Array.from({ length: 200 }, read);
       for (let i = 0; i < 120; i++) {
-        await run((self) => self.receive({ timeoutMs: 20, otherwise: null }));
+        await run((self) => self.receive({ timeoutMs: 15, otherwise: null }));
         reads.push(read());
       }
       const answers = await Promise.all(reads);
