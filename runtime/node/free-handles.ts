@@ -23,10 +23,12 @@ export function assertFreeHandles(what: string): void {
   }
 }
 
-/** Of a start: a thread or a module that found no handle is not at fault. Only their texts come from other threads. */
+/** Of a start: a part that found no handle is not at fault. Only their texts come from other threads. */
 export function asSystemLimit(error: unknown): unknown {
-  const isOfLoading = hasCode(error, 'thread_ended') || hasCode(error, 'module_failed');
-  if (!isOfLoading || !/\bE[MN]FILE\b/.test(messageOf(error))) return error;
+  const isOfPart = ['thread_ended', 'module_failed', 'listen_failed', 'epmd_unreachable'].some((code) =>
+    hasCode(error, code),
+  );
+  if (!isOfPart || !/\bE[MN]FILE\b|too many open files/i.test(messageOf(error))) return error;
   return new QuorateError(
     'system_limit',
     `too many files are open for a node to start, see ulimit -n: ${messageOf(error)}`,

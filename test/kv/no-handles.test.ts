@@ -93,5 +93,5 @@ test('a start with too few handles blames no thread and no module', async (t) =>
   `;
   const codes = await runWithFewHandles(t, program);
   assert.match(codes, /system_limit/);
-  assert.doesNotMatch(codes, /thread_ended|module_failed/);
+  assert.doesNotMatch(codes, /thread_ended|module_failed|listen_failed/);
 });
