@@ -19,9 +19,9 @@ class Room extends GenServer<void, Call<string, number>> {
   }
 }
 
-const kitchen = Paxtor.name('kitchen', Room);
-
 async function visit(self: Self, name: string): Promise<void> {
+  // not before Pg runs here, which the room needs: from now on others may start it on this node
+  const kitchen = Paxtor.name('kitchen', Room);
   await Pg.join('guests of the kitchen', self.pid);
   while ((await Room.call(kitchen, `${name} is here`)) < GUESTS) await delay(50);
   await Room.call(kitchen, `${name} says goodbye`);
