@@ -79,8 +79,10 @@ export function explainStuck({ buckets, waits }: ClusterStatus): string[] {
 
 const runs = ({ state }: MemberStatus): boolean => state === 'active' || state === 'merging';
 
+const isRun = ({ members, merging }: BucketStatus): boolean => merging.length > 0 || members.some(runs);
+
 /** Somebody runs it, and too few vote. */
-const isStuck = (one: BucketStatus): boolean => (one.merging.length > 0 || one.members.some(runs)) && lacksVotes(one);
+const isStuck = (one: BucketStatus): boolean => isRun(one) && lacksVotes(one);
 
 function lacksVotes({ members, quorum }: BucketStatus): boolean {
   return members.filter(({ state }) => state === 'active').length < quorum;
@@ -137,12 +139,11 @@ function bucketStatuses(state: ClusterState, own: Config): BucketStatus[] {
       return isGone(state, own, bucket, m) ? 'restarted' : 'missing';
     };
     const merging = mergingMembers(state, own, bucket);
-    // also one that ends with its node: a store does not begin to work by that
-    const isHere =
-      state.running.has(bucket) ||
-      (state.isStopping && state.leaving.has(bucket)) ||
-      state.settings.ownBuckets?.includes(bucket);
-    statuses.push({ bucket, ...configStatus(newest, stateOf), merging, ...(isHere ? {} : { notRunHere: true }) });
+    const status = { bucket, ...configStatus(newest, stateOf), merging };
+    // a store does not begin to work by a stop; but nobody waits for a bucket that all have stopped
+    const wasHere = state.leaving.has(bucket) && (state.isStopping || isRun(status));
+    const isHere = state.running.has(bucket) || wasHere || state.settings.ownBuckets?.includes(bucket);
+    statuses.push(isHere ? status : { ...status, notRunHere: true });
   }
   return statuses;
 }

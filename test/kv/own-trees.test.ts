@@ -211,4 +211,7 @@ test('a bucket without a quorum is told by those that ran it, also when they hav
       cluster.story.findLast((line) => line.includes(`${name} info`) && line.includes('[quorum:')) ?? '';
     for (const name of ['n1', 'n2']) assert.match(lastOf(name), /quorum:no/);
     assert.match(lastOf('n3'), /quorum:yes/);
+    await cluster.node('n1').run(() => Supervisor.stop('tree'));
+    await cluster.advance(5000);
+    assert.match(lastOf('n2'), /quorum:yes/, 'nobody wants it any more');
   }));
