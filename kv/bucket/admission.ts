@@ -1,13 +1,13 @@
 /**
  * How much a proposer has under way. A burst of thousands of operations, or of large values, would else wait for its
- * own answers so long that all of it is sent again and again; so the others wait here, in their order, and their time
+ * own answers so long that all of it is sent again and again; so the others wait here (backlog.ts), and their time
  * runs. Answers are taken to be about as large as the last ones. What a read or a promise brings a member sees in its
  * own table; a node without one begins a burst of reads with a few.
  */
-import { Line } from '../../runtime/fifo.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import type { Operation } from '../paxos/operation.ts';
+import { Backlog } from './backlog.ts';
 
 /** So many operations at a time. Whoever has masses of them leaves room for others. */
 export const AT_ONCE = 256;
@@ -36,7 +36,7 @@ function weightOf(operation: Operation): number {
 export class Admission {
   readonly #hasQuorum: () => boolean;
   readonly #own: () => Acceptor | null;
-  readonly #waiting: Line<Operation> = new Line();
+  readonly #waiting: Backlog<Operation> = new Backlog();
   #running = 0;
   #bytes = 0;
   #reads = 0;
@@ -78,6 +78,7 @@ export class Admission {
 
   /** Were its room free at once, a line that is given up from its head on would all be sent. */
   #giveUp(operation: Operation, nowMs: number): void {
+    this.#waiting.onInVain();
     const bytes = Math.max(weightOf(operation), Math.floor(this.#answerBytes));
     const { round } = operation.ballot;
     if (bytes < NOTED_BYTES || this.#givenUp.has(round) || !this.#hasQuorum()) return;
@@ -100,11 +101,11 @@ export class Admission {
   }
 
   next(nowMs: number): Operation | null {
-    const { first } = this.#waiting;
-    if (first === undefined || !this.#hasRoom(first, nowMs)) return null;
-    this.#waiting.delete(first);
-    this.#admit(first);
-    return first;
+    const { next } = this.#waiting;
+    if (next === undefined || !this.#hasRoom(next, nowMs)) return null;
+    this.#waiting.serve(next);
+    this.#admit(next);
+    return next;
   }
 
   /** Takes out one that waits; false when it does not. */

@@ -25,7 +25,7 @@ export interface Table {
   readonly doubts: Map<string, Doubts>;
   /** Where it is kept beside memory; null: nowhere. */
   disk: AcceptorDisk | null;
-  /** It was found on the disk, or that could not be written: others may have written since. */
+  /** It was found on the disk, that could not be written, or requests were dropped: others may have written since. */
   isBehind: boolean;
 }
 

@@ -288,7 +288,8 @@ function tooLate(state: ClusterState, open: OpenRequest): RequestAnswer {
   if (request.kind === 'leave') return DONE;
   const seats = newestOf(state.record.system)?.seats;
   const size = request.kind === 'resize' && seats !== undefined ? ` (the size is ${seats} now)` : '';
-  const then = `The time is up: steps that were begun may go on, and stay${size}; for the rest ask again`;
+  const seconds = Math.round((open.until - open.sinceMs) / 100) / 10;
+  const then = `The time is up after ${seconds} s: steps that were begun may go on, and stay${size}; for the rest ask again`;
   return refusal('timeout', `${explainRequest(state, open)}. ${then}`);
 }
 

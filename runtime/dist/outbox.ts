@@ -6,7 +6,7 @@
  * 131, Control, 131, Payload>>`. Messages over 64 KiB go out in parts when that was agreed, with others between them:
  * OTP takes a long time without a whole frame for death. Their order is the part queue's.
  *
- * Nothing is ever dropped. `send` answers false over the high-water mark, and the sender should await `drained`. Parts
+ * Nothing is dropped while the connection is to last. `send` answers false over the high-water mark, and the sender should await `drained`. Parts
  * that wait count for large messages only: a small one passes them.
  */
 import { PART_BYTES } from '../codec/fragments.ts';
@@ -74,6 +74,8 @@ export class Outbox {
   #writer = new TermWriter(BUFFER_BYTES);
   #scheduled = false;
   #closed = false;
+  /** Its end takes a turn, in which gigabytes more could be sent: they are not taken. */
+  #isOverloaded = false;
   /** The writer has half a frame: what runs now is a getter in its term, and what that sends goes behind it. */
   #isWriting = false;
   readonly #nested: EncodedMessage[] = [];
@@ -93,7 +95,7 @@ export class Outbox {
 
   /** @throws `not_sendable`; nothing has been sent then. */
   send(signal: Signal): boolean {
-    if (this.#closed) return true;
+    if (this.#closed || this.#isOverloaded) return this.#closed;
     if (this.#isWriting) return this.#nested.push(encodeSignal(signal)) > 0;
     try {
       return this.#write(signal);
@@ -135,7 +137,7 @@ export class Outbox {
 
   /** Only `original` is read: another form may have a term in it that is too deep there. */
   protected sendAs(original: Uint8Array, control: Uint8Array, payload: Uint8Array | null): boolean {
-    if (this.#closed) return true;
+    if (this.#closed || this.#isOverloaded) return this.#closed;
     if (!this.#mustQueue(control.length + (payload?.length ?? 0))) return this.#writeFrame(control, payload);
     return this.#queue({ control, payload, sender: senderOf(readControl(new TermReader(original)).signal) });
   }
@@ -153,7 +155,7 @@ export class Outbox {
    */
   drained(): Promise<void> {
     const { highWaterBytes } = this.#options;
-    if (this.#closed || this.pendingBytes <= highWaterBytes) return Promise.resolve();
+    if (this.#closed || (this.pendingBytes <= highWaterBytes && !this.#isOverloaded)) return Promise.resolve();
     const forParts = this.#frontBytes <= highWaterBytes;
     return new Promise((resolve) => this.#waiters.push({ forParts, resolve }));
   }
@@ -256,6 +258,7 @@ export class Outbox {
   #queue(signal: EncodedSignal): boolean {
     if (!this.#parts.admit(signal)) return this.#writeFrame(signal.control, signal.payload);
     this.#schedule();
+    this.#checkBacklog();
     return this.pendingBytes <= this.#options.highWaterBytes;
   }
 
@@ -285,11 +288,17 @@ export class Outbox {
     return this.#options.connection.bufferedBytes + this.#writer.position;
   }
 
+  #checkBacklog(): void {
+    if (this.#closed || this.#isOverloaded || this.pendingBytes <= this.#options.backlogBytesMax) return;
+    this.#isOverloaded = true;
+    this.#options.onOverload();
+  }
+
   /** Looks at what waits: wakes senders, or gives up. */
   #settle(): void {
-    const { connection, backlogBytesMax, highWaterBytes, onOverload } = this.#options;
+    const { connection, highWaterBytes } = this.#options;
     this.#behindBytes = connection.bufferedBytes;
-    if (this.pendingBytes > backlogBytesMax && !this.#closed) onOverload();
+    this.#checkBacklog();
     if (this.#waiters.length === 0 || this.#frontBytes > highWaterBytes / 2) return;
     const partsWait = this.pendingBytes > highWaterBytes / 2;
     const released = this.#waiters.filter(({ forParts }) => !(forParts && partsWait));

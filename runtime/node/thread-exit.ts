@@ -1,4 +1,6 @@
 /** A worker thread that exits must not depend on the program's listeners for that, nor on their order. */
+import { writeOrLose } from '../log.ts';
+import { describeValue } from '../term/describe-value.ts';
 
 type Emit = (event: string, ...args: unknown[]) => boolean;
 
@@ -26,7 +28,8 @@ function guarded(emit: Emit): Emit {
     for (const duty of duties) duty();
     try {
       return emit.call(process, event, ...args);
-    } catch {
+    } catch (error) {
+      writeOrLose(`quorate: an exit listener of a worker thread has thrown ${describeValue(error)}\n`);
       return true; // the exit is the cause of the end
     } finally {
       for (const duty of duties) duty();

@@ -176,7 +176,7 @@ test('a start on a full disk names it', { skip: unlessThorough || skipWithoutMou
   t.after(() => cluster.end());
   await (await cluster.start(1)).stop();
   assert.throws(() => writeFileSync(join(disk.folder, 'filler'), Buffer.alloc(2 ** 21)), { code: 'ENOSPC' });
-  const message = /cannot save the boot record .*ENOSPC.*free some space there; start again then$/;
+  const message = /cannot save the boot record .*ENOSPC.*free some space there .*inodes\); start again then$/;
   await assert.rejects(cluster.start(1), { code: 'state_unusable', message });
 });
 

@@ -212,7 +212,7 @@ test('a member whose disk was full needs no room for its whole table, and has le
     await fullFor(1, member);
     assert.match(
       member.trouble ?? '',
-      /no space left\): it needs \d+ KB there, free some space there; it is tried again/,
+      /no space left\): it needs \d+ KB there, free some space there .*; it is tried again/,
     );
     const { bytes } = disk;
     await fullFor(10, member);

@@ -1,7 +1,7 @@
 /** Requests that wait behind a large answer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Pacer } from '../../kv/bucket/acceptor/pacer.ts';
+import { GO_ON, Pacer } from '../../kv/bucket/acceptor/pacer.ts';
 import type { RequestBatch } from '../../kv/bucket/wire.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { makePid } from '../../runtime/term/pid.ts';
@@ -49,6 +49,20 @@ function askWrongly(pacer: Pacer): void {
 
 afterLarge('a malformed one holds up no other', true, askWrongly, [REST, 1]);
 
-const askMuch = (pacer: Pacer): void => [1, 2, 3].forEach((ticket) => pacer.take(batchOf(ticket, ASKER, 10e6)));
+function askMuch(pacer: Pacer): void {
+  const taken = [1, 2, 3].map((ticket) => pacer.take(batchOf(ticket, ASKER, 40e6)));
+  assert.deepEqual(taken, [true, true, false]);
+}
 
-afterLarge('too many do not wait, and are not lost', true, askMuch, [REST, 1]);
+afterLarge('too many are dropped, and hurry none', true, askMuch, []);
+
+test('they go on only when the connection has room', (t) =>
+  inProcess(async (self, { outside, env }) => {
+    let drain = (): void => undefined;
+    t.mock.method(outside, 'drained', () => new Promise<void>((resolve) => (drain = resolve)));
+    new Pacer(self, () => batchOf(REST)).take(batchOf(LARGE));
+    for (let turn = 0; turn < 3; turn++) await new Promise<void>((resolve) => env.yieldTurn(resolve));
+    assert.equal(await self.receive({ timeoutMs: 0, otherwise: null }), null);
+    drain();
+    assert.deepEqual([...((await self.receive()) as unknown[])], [GO_ON, ASKER]);
+  })());

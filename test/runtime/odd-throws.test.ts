@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { describeTerm, isDown, LocalNode, offload } from '../../runtime/index.ts';
 import { LISTENERS, ODD } from '../fixtures/odd-throws.ts';
+import { until } from '../kit/wait.ts';
 
 const odd = new URL('../fixtures/odd-throws.js', import.meta.url).href;
 
@@ -82,8 +83,10 @@ for (const kind of Object.keys(LISTENERS))
 test('offloaded work that exits leaves no half-ended thread to the next', async (t) => {
   const node = await LocalNode.start({ threads: 0, logger: false });
   t.after(() => node.stop());
+  const { mock } = t.mock.method(process.stderr, 'write', () => true);
   await assert.rejects(
     node.run(() => offload(odd, 'exitPast', ['throws'])),
     { code: 'thread_ended' },
   );
+  await until(() => mock.calls.some((call) => /exit listener.*a listener that fails/.test(String(call.arguments))));
 });

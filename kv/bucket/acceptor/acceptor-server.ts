@@ -192,7 +192,10 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
 
   #take(message: unknown): void {
     const batch = readRequestTerm(message);
-    if (batch !== null) return this.#pacer.take(batch);
+    if (batch !== null) {
+      if (!this.#pacer.take(batch)) this.#shared.table.isBehind = true;
+      return;
+    }
     if (isTagged(message, GO_ON, 2)) return this.#pacer.goOn(message[1] as Atom);
     const beat = readBeat(message);
     if (beat !== null) return this.#engine.onBeat(beat);

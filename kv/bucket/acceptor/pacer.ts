@@ -11,8 +11,8 @@ import type { RequestBatch } from '../wire.ts';
 
 /** With the node whose requests may go on: the process tells itself. */
 export const GO_ON: Atom = nameAtom('$go_on');
-/** More are answered all the same: who does not read then loses his connection by its own limit. */
-const WAITING_BYTES_MAX = 16 << 20;
+/** More are dropped as by a network: to answer them could take gigabytes. */
+const WAITING_BYTES_MAX = 64 << 20;
 const BATCH_BYTES = 1024;
 const BATCHES_IN_A_TURN = 16;
 
@@ -36,17 +36,19 @@ export class Pacer {
     this.#answer = answer;
   }
 
-  take(batch: RequestBatch): void {
+  /** False: it is dropped. */
+  take(batch: RequestBatch): boolean {
     const node = batch.from.nodeAtom;
     const waiting = this.#waiting.get(node);
     if (waiting === undefined) {
       const rest = this.#answer(batch);
       if (rest !== undefined) this.#pause(node, { rest, line: new Line(), bytes: 0 });
-      return;
+      return true;
     }
-    while (waiting.bytes > WAITING_BYTES_MAX) this.#answerNext(waiting);
+    if (waiting.bytes > WAITING_BYTES_MAX) return false;
     waiting.line.add(batch);
     waiting.bytes += BATCH_BYTES + batch.bytes.length;
+    return true;
   }
 
   goOn(node: Atom): void {

@@ -35,12 +35,12 @@ export class Patience {
     this.onHeard(reply.ballot.round);
   }
 
-  readonly onHeard = (round: number): void => {
+  onHeard(round: number): void {
     const waitedMs = this.#givenUp.size === 0 ? undefined : this.#givenUp.get(round);
     if (waitedMs === undefined) return;
     this.#givenUp.delete(round);
     this.#allow(Math.max(this.limits.attemptMs, 3 * waitedMs));
-  };
+  }
 
   /** The time of a read says nothing: it waits for no disk. */
   onDone({ isExposed, sentAtMs }: Operation, nowMs: number): void {

@@ -139,6 +139,7 @@ export class ProposerEngine implements LocalProposer {
   heard(reply: RegisterReply): void {
     if (this.#isClosed) return;
     this.#patience.onReply(this.core, reply, this.#look());
+    // the own acceptor's reply does not say that the wire is free, unless there is none
     if (reply.from !== this.#ownPlace || this.core.config?.seats === 1) this.#onLate(reply.ballot.round);
     stepReply(this.core, reply, this.#nowMs, this.#effects);
     this.#pump();

@@ -248,7 +248,7 @@ async function writeNew(path: string, text: string): Promise<void> {
 }
 
 const REMEDIES: Readonly<Record<string, string>> = {
-  ENOSPC: 'free some space there; ',
+  ENOSPC: 'free some space there (see df, and df -i for inodes); ',
   EMFILE: 'this process has too many files open, see ulimit -n; ',
   ENFILE: 'the system has too many files open; ',
   EROFS: 'mount it for writing; ',

@@ -63,5 +63,8 @@ function overText(state: ClusterState, bucket: string): string | null {
   if (newest === null) return null;
   const voting = votingMembers(state, bucket, newest).map((m) => m.name);
   if (voting.length < quorumSize(newest.seats)) return null;
-  return `bucket ${bucket}: nothing is waited for any more; ${list(voting)} ${voting.length > 1 ? 'vote' : 'votes'}`;
+  // a member that cannot save its record waits for its disk, and the bucket goes on without it
+  const { name, system } = state.record;
+  const isLeftOut = !voting.includes(name) && newestOf(system)?.members.some((m) => m.name === name) === true;
+  return `bucket ${bucket}: ${isLeftOut ? `it answers without ${name}` : 'nothing is waited for any more'}; ${list(voting)} ${voting.length > 1 ? 'vote' : 'votes'}`;
 }
