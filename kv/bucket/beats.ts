@@ -13,6 +13,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
 import { PROTOCOL_VERSION } from '../cluster/messages/system-messages.ts';
+import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Ballot, Config } from '../paxos/messages.ts';
 import { assertVersion, type Addressee } from './wire.ts';
 import { isCount, readConfig } from './config-terms.ts';
@@ -23,6 +24,11 @@ const BEATEN: Atom = nameAtom('beaten');
 const MOVED: Atom = nameAtom('moved');
 /** A node may have a hundred thousand tickets: the rest comes with the next answer. */
 export const OBSERVATIONS_MAX = 1000;
+
+/** Does it count as hearing a node? Also while all merge, if it voted before: holders cannot wait for that (10.8). */
+export function vouches({ active, place, sealed, config }: Acceptor): boolean {
+  return active || (place >= 0 && sealed !== null && config?.forced !== true);
+}
 
 export interface Beat extends Addressee {
   readonly from: Pid;

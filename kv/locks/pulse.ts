@@ -20,9 +20,9 @@ const SENT_MAX = 256;
 
 export class Pulse {
   #config: Config | null = null;
-  /** Place of this node's own member, while it votes. */
+  /** Place of this node's own member, while it vouches. */
   #ownPlace = -1;
-  /** When it was last seen to vote. */
+  /** When it was last seen to. */
   #ownMs = -Infinity;
   /** By place: when the newest beat was sent that this member has answered. */
   #heardMs: number[] = [];
@@ -51,7 +51,7 @@ export class Pulse {
     this.#sentMs.clear();
   }
 
-  /** -1: it does not vote now. Until it was last seen to it has heard this node as any other member. */
+  /** -1: it does not vouch now. Until it was last seen to it has heard this node as any other member. */
   setOwnPlace(place: number, nowMs: number): void {
     if (place !== this.#ownPlace && this.#ownPlace in this.#heardMs) this.#heardMs[this.#ownPlace] = this.#ownMs;
     this.#ownPlace = place;

@@ -15,7 +15,7 @@ import type { Bind, Cell, Config, Key, RegisterReply, RegisterRequest } from '..
 import { hasMember, stepRefusal } from '../../cluster/config.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Turns } from '../../server/turns.ts';
-import { beatenTerm, movedTerm, OBSERVATIONS_MAX, type Beat, type Moved } from '../beats.ts';
+import { beatenTerm, movedTerm, OBSERVATIONS_MAX, vouches, type Beat, type Moved } from '../beats.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { dropIfSwamped, troubleOf } from '../table.ts';
 import { Joining } from './joining.ts';
@@ -135,16 +135,13 @@ export class AcceptorEngine implements LocalAcceptor {
     });
   }
 
-  /**
-   * A node with tickets says that it is there. Only a member that votes can vouch for it: who does not answer, or
-   * stands elsewhere, does not count for it.
-   */
+  /** A node with tickets says that it is there. Who does not answer, or stands elsewhere, does not count for it. */
   onBeat({ from, seal, ticket, epoch, number, known }: Beat): void {
     if (seal !== this.#seal) return;
     const doubts = this.#tickets.heard(from);
-    const { place, active, epoch: own, config } = this.core;
+    const { place, epoch: own, config } = this.core;
     if (config !== null && own === epoch + 1) this.#self.send(from, movedTerm({ proof: ticket, config }));
-    if (!active || own !== epoch) return;
+    if (!vouches(this.core) || own !== epoch) return;
     const lives = doubts.slice(known, known + OBSERVATIONS_MAX);
     const term = beatenTerm({ ticket, place, epoch, number, count: doubts.length, lives });
     this.#whenSafe(() => this.#self.send(from, term));
