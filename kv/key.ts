@@ -2,6 +2,7 @@
  * Keys and values as the store holds them: both as encoded terms, one character per byte. A value is encoded once, by
  * its caller's thread, travels and lies as that, and is decoded by who reads it.
  */
+import { TOO_LARGE } from '../runtime/codec/byte-writer.ts';
 import { canonicalKey, decodeCanonicalKey } from '../runtime/codec/canonical.ts';
 import { hasTooManyPatterns, termToText, textToTerm } from '../runtime/codec/terms.ts';
 import { hasCode, stringOf, type NotSendableError } from '../runtime/errors.ts';
@@ -9,6 +10,8 @@ import { canBeName } from '../runtime/term/atom.ts';
 
 /** Largest encoded value. */
 export const VALUE_BYTES_MAX: number = 1024 * 1024;
+/** Encoding is given up here: a sparse array is small in memory, and may be gigabytes. Texts ask for triple room. */
+const ENCODED_BYTES_MAX = 4 * VALUE_BYTES_MAX;
 
 /** What is wrong with a key, a value or an option, and where in it. */
 export interface Invalid {
@@ -32,7 +35,7 @@ export function invalid(path: string, message: string): { readonly ok: false } &
 export function encodeKey(key: unknown): Checked<string> {
   // whatever was left out by mistake would be one and the same
   if (key === undefined) return invalid('key', 'the key is undefined');
-  return checked('key', () => storable('key', key, canonicalKey(key, true), decodeKey));
+  return checked('key', () => storable('key', key, canonicalKey(key, true, ENCODED_BYTES_MAX), decodeKey));
 }
 
 /** The term that is encoded to this key again: `float(1)` stays one. */
@@ -42,7 +45,7 @@ export function decodeKey(key: string): unknown {
 
 /** The value as it is stored, small enough. */
 export function encodeValue(value: unknown): Checked<string> {
-  return checked('value', () => storable('value', value, termToText(value, 'value'), decodeValue));
+  return checked('value', () => storable('value', value, termToText(value, 'value', ENCODED_BYTES_MAX), decodeValue));
 }
 
 /** The value of a cell: a new one each time, so that callers may change it. Null when nothing is there. */
@@ -59,11 +62,16 @@ function checked<T>(root: string, check: () => Checked<T>): Checked<T> {
   try {
     return check();
   } catch (error) {
+    if (error === TOO_LARGE) return tooLarge(root, 'far too many');
     if (!hasCode(error, 'not_sendable')) return invalid(root, `the ${root} cannot be read: ${stringOf(error)}`);
     const { path, message } = error as NotSendableError;
     const here = path.replace(/^(term|key|value|message)/, root);
     return invalid(here, message.replace(path, here));
   }
+}
+
+function tooLarge(root: string, bytes: number | string): Checked<never> {
+  return invalid(root, `the ${root} has ${bytes} bytes when encoded, at most ${VALUE_BYTES_MAX} are stored`);
 }
 
 /** No smaller term can be more than readers take on. */
@@ -77,8 +85,7 @@ function storable(
   decode: (encoded: string) => unknown,
 ): Checked<string> {
   const bytes = encoded.length;
-  if (bytes > VALUE_BYTES_MAX)
-    return invalid(root, `the ${root} has ${bytes} bytes when encoded, at most ${VALUE_BYTES_MAX} are stored`);
+  if (bytes > VALUE_BYTES_MAX) return tooLarge(root, bytes);
   if (typeof given === 'object' && !ArrayBuffer.isView(given)) {
     if (bytes > SURELY_READ_BYTES) decode(encoded);
     if (hasTooManyPatterns(encoded))

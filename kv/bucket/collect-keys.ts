@@ -10,8 +10,10 @@ import { KeyMap } from '../key-map.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import { acceptorName, proposerName } from '../cluster/messages/view.ts';
 import { decodeKey } from '../key.ts';
+import { sameBallot } from '../paxos/ballot.ts';
+import { newestChange } from '../paxos/change.ts';
 import { joined } from '../paxos/entries.ts';
-import type { Cell, Config, Entry, Incarnation, Key, NodeName } from '../paxos/messages.ts';
+import type { Ballot, Cell, Config, Entry, Incarnation, Key, NodeName } from '../paxos/messages.ts';
 import { choice, quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { settleDisputes, type Cells, type Newest } from './disputes.ts';
@@ -219,9 +221,24 @@ export async function collectInstance(
 ): Promise<Map<NodeName, Entry | null | undefined> | null> {
   const layout = await layoutOf(at, bucket);
   if (layout === null) return null;
-  const asked = await askMembers(at, bucket, partitionOf(key, layout.partitions), { kind: 'key', key }, 0);
+  const asked = await askMembers(at, bucket, partitionOf(key, layout.partitions), { kind: 'key', key }, 0, true);
   if (asked === null) return null;
   return new Map(asked.parts.map(([name, part]) => [name, part === null ? null : part.entries[0]?.[1]]));
+}
+
+/** Is that still the newest change of the key, for a quorum? Unlike a read it moves no value. False: a read tells. */
+export async function isUnchanged(
+  at: Scheduler,
+  bucket: string,
+  partition: number,
+  key: Key,
+  change: Ballot,
+): Promise<boolean> {
+  const asked = await askMembers(at, bucket, partition, { kind: 'key', key }, 0);
+  if (asked === null) return false;
+  const cells = asked.parts.map(([, part]) => part?.entries[0]?.[1].cell);
+  const same = cells.filter((cell) => cell?.live === true && sameBallot(newestChange(cell), change));
+  return same.length >= quorumSize(asked.config.seats);
 }
 
 /** Null: it is not connected, does not answer, or does not vote. */
@@ -240,6 +257,7 @@ async function askMembers(
   partition: number,
   selector: Selector | null,
   from: number,
+  awaitsAll = false,
 ): Promise<Asked | null> {
   const proposer = nameAtom(proposerName(bucket, partition));
   const view = await ask(at, (self) => ProposerServer.call(proposer, { kind: 'view' }, { self }));
@@ -263,7 +281,7 @@ async function askMembers(
     });
     return [name, answer === null ? null : partOrNone(at, bucket, name, answer)];
   };
-  const enough = selector?.kind === 'key' ? Infinity : quorumSize(config.seats);
+  const enough = awaitsAll ? Infinity : quorumSize(config.seats);
   const parts = await allOrEnough(at, config.members.map(askMember), enough);
   return { config, parts, idleCount };
 }

@@ -27,7 +27,7 @@ import { endOfWatch, Watcher, type WatchEvent, type WatchPlan } from './watcher.
  * was chosen; when the hint of that was lost, seconds after it. It ends (`done`) with `return()`, a `break` out of the
  * loop, `signal`, or the end of the calling process or of the bucket on this node; begun and left alone, it goes on. A
  * reader that does not keep up finds a gap (`overflow`) after `eventsMax` events, and costs no more memory than twice
- * that.
+ * that; so does one for which 64 MiB wait to be sent.
  *
  * The first `next()` rejects with `invalid_value` or `no_node`; with `no_bucket` when this node does not run the
  * bucket. A function in the place of the options throws at once.

@@ -17,10 +17,10 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
-import { collectCells } from '../bucket/collect-keys.ts';
+import { collectCells, isUnchanged } from '../bucket/collect-keys.ts';
 import { isLearnedTerm, readLearned, takenTerm } from '../bucket/learner/feed-terms.ts';
 import type { Fed, GapReason } from '../bucket/learner/learner.ts';
-import { LearnerServer } from '../bucket/learner/learner-server.ts';
+import { LearnerServer, type Feeding } from '../bucket/learner/learner-server.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import { ProposerServer } from '../bucket/proposer/proposer-server.ts';
 import { layoutOf } from '../bucket/routes.ts';
@@ -32,7 +32,7 @@ import { KeyMap } from '../key-map.ts';
 import { decodeKey, decodeValue } from '../key.ts';
 import { tokenOf } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
-import type { Cell, Key } from '../paxos/messages.ts';
+import type { Ballot, Cell, Key } from '../paxos/messages.ts';
 import { sameIncarnation } from '../paxos/quorum.ts';
 import { plain } from '../operations/results.ts';
 import { pause, runRequest } from '../operations/run-request.ts';
@@ -53,6 +53,8 @@ const TOGETHER_MS = 1000;
 const AGAIN_MS = 20;
 const CALL_MS = 1000;
 const READS_AT_ONCE = 8;
+/** Such a value is not read only to see that it is the same. */
+const LARGE_BYTES = 16 * 1024;
 
 export type WatchEvent<T = unknown> =
   /** The key has this value. `token` grows with every change of the key, also after it was gone. */
@@ -103,6 +105,8 @@ export class Watcher {
   #lookMs = LOOK_MS;
   /** What a look is reckoned to take. */
   #tookMs = 0;
+  /** The change that was told last, if its value is large. */
+  #large: Ballot | null = null;
 
   constructor(at: Scheduler, self: Self, plan: WatchPlan, queue: EventQueue<WatchEvent>) {
     this.#at = at;
@@ -147,12 +151,20 @@ export class Watcher {
       if (isLearnedTerm(message)) await this.#take(message[1], message[2]);
       else if (message === TIME && isOvertaken) await this.#lookAt([...this.#overtaken.keys()], 'gap');
       else if (message === TIME) {
-        if (!(await this.#isFed())) return;
-        await this.#look('calm');
+        const feeds = await this.#askFeeders();
+        if (feeds === 'lost') return;
+        if (feeds === 'calm' && !(await this.#isUnchanged())) await this.#look('calm');
         lookAtMs = this.#nextLookMs();
         againAtMs = env.now() + OVERTAKEN_MS;
       } else if (this.#feeders.some(({ isEnd }) => isEnd(message))) return;
     }
+  }
+
+  async #isUnchanged(): Promise<boolean> {
+    const { bucket, selector } = this.#plan;
+    const [feeder] = this.#feeders;
+    if (this.#large === null || selector.kind !== 'key' || feeder === undefined || this.#isAlone) return false;
+    return isUnchanged(this.#at, bucket, feeder.partition, selector.key, this.#large);
   }
 
   /** Watches of prefixes look at the same moments: members go through their table once for all who ask together. */
@@ -193,6 +205,8 @@ export class Watcher {
 
   async #tell(key: Key, told: readonly Told[]): Promise<void> {
     for (const one of told) {
+      const isLarge = one.kind === 'value' && String(one.cell.value).length >= LARGE_BYTES;
+      this.#large = isLarge ? newestChange(one.cell) : null;
       switch (one.kind) {
         case 'value': {
           const token = tokenOf(newestChange(one.cell));
@@ -319,19 +333,25 @@ export class Watcher {
     return null;
   }
 
-  async #isActive(to: Pid | RemoteName): Promise<boolean> {
-    const answer = await orNull(LearnerServer.call(to, { kind: 'feeding' }, { self: this.#self, timeoutMs: CALL_MS }));
-    return answer?.isActive === true;
+  #feedingOf(to: Pid | RemoteName): Promise<Feeding | null> {
+    return orNull(LearnerServer.call(to, { kind: 'feeding' }, { self: this.#self, timeoutMs: CALL_MS }));
   }
 
-  /** Do all feeders still hear of what is chosen? Alone it looks for one that does. */
-  async #isFed(): Promise<boolean> {
+  async #isActive(to: Pid | RemoteName): Promise<boolean> {
+    return (await this.#feedingOf(to))?.isActive === true;
+  }
+
+  /** Do all feeders still hear of what is chosen? Alone it looks for one that does. `busy`: a look would overtake. */
+  async #askFeeders(): Promise<'calm' | 'busy' | 'lost'> {
+    let isBusy = false;
     for (const { to, partition } of this.#feeders) {
-      if (await this.#isActive(to)) continue;
+      const feeding = await this.#feedingOf(to);
+      isBusy ||= feeding?.hasMore === true;
+      if (feeding?.isActive === true) continue;
       // a member that is connected may not vote yet: asking it anew each time would tell a gap each time
-      if (!this.#isAlone || (await this.#activeMember(partition)) !== null) return false;
+      if (!this.#isAlone || (await this.#activeMember(partition)) !== null) return 'lost';
     }
-    return true;
+    return isBusy ? 'busy' : 'calm';
   }
 
   /** The other members that are connected, in any order. */

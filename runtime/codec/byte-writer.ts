@@ -6,11 +6,15 @@
 
 const SIZE_MIN = 256;
 
+/** Thrown by a writer that would have to grow beyond its `bytesMax`. */
+export const TOO_LARGE: Error = new RangeError('too large');
+
 export class ByteWriter {
   buffer: Uint8Array;
   position = 0;
   /** A thread of this node reads it: who gave a pid or reference goes along. */
   toOwnNode = false;
+  bytesMax: number = Infinity;
   readonly #size: number;
 
   constructor(size = 4096) {
@@ -81,6 +85,7 @@ export class ByteWriter {
   }
 
   #grow(needed: number): void {
+    if (needed > this.bytesMax) throw TOO_LARGE;
     const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.buffer.length * 2, this.#size));
     grown.set(this.buffer.subarray(0, this.position));
     this.buffer = grown;

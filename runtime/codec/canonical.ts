@@ -18,14 +18,15 @@ let scratch: TermWriter | null = null;
  * `asKey` is for keys that people of JavaScript choose: 0 and -0, which are `===`, have one encoding, and bytes have
  * another one than the string that they would be.
  *
- * @throws `not_sendable`
+ * @throws `not_sendable`; `TOO_LARGE` at about `bytesMax`
  */
-export function canonicalKey(value: unknown, asKey = false): string {
+export function canonicalKey(value: unknown, asKey = false, bytesMax: number = Infinity): string {
   const writer = scratch ?? new TermWriter(256, true);
   // A getter in the value may ask for a key itself.
   scratch = null;
   writer.position = 0;
   writer.asKey = asKey;
+  writer.bytesMax = bytesMax;
   writer.term(value, 'key');
   const key = readLatin1(writer.buffer, 0, writer.position);
   if (writer.buffer.length <= BYTES_KEPT_MAX) scratch = writer;

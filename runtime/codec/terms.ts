@@ -45,12 +45,13 @@ let reading: Buffer = Buffer.allocUnsafeSlow(4096);
  * A term, without the version byte, as a string with one character (U+0000 to U+00FF) per byte. So it lies in memory as
  * compactly as bytes, nobody can change it, and the garbage collector has one thing to look at.
  *
- * @throws `not_sendable`
+ * @throws `not_sendable`; `TOO_LARGE` at about `bytesMax`
  */
-export function termToText(value: unknown, root = 'term'): string {
+export function termToText(value: unknown, root = 'term', bytesMax: number = Infinity): string {
   const writer = writing ?? new TermWriter(512);
   writing = null; // a getter in the value may come here again
   writer.position = 0;
+  writer.bytesMax = bytesMax;
   writer.term(value, root);
   const text = readLatin1(writer.buffer, 0, writer.position);
   if (writer.buffer.length <= TEXT_BYTES_KEPT_MAX) writing = writer;

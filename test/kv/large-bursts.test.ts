@@ -4,6 +4,7 @@ import { test, type TestContext } from 'node:test';
 import { PaxosKV, Register } from '../../kv/index.ts';
 import { Replies } from '../../kv/bucket/acceptor/replies.ts';
 import { Batches } from '../../kv/bucket/proposer/batches.ts';
+import { encodeKey, encodeValue } from '../../kv/key.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { run } from '../../runtime/index.ts';
 import { withInside } from './kit/cluster-inside.ts';
@@ -77,3 +78,10 @@ test('a steady stream gets through again behind a burst that ran out of time', (
       assert.deepEqual([answers[199], answers.slice(-20).includes(false)], [false, false]);
     }),
   ));
+
+test('what is far too large is refused before all of it is encoded', (t) => {
+  const get = t.mock.fn();
+  const sparse = Object.defineProperty([], 5e6, { get, enumerable: true });
+  for (const encode of [encodeKey, encodeValue]) assert.match(JSON.stringify(encode(sparse)), /at most 1048576/);
+  assert.equal(get.mock.callCount(), 0);
+});

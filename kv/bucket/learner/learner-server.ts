@@ -3,6 +3,7 @@
  * nothing that is not in the acceptor's table: restarted it begins anew, and its watchers, which see its end, come back
  * and look for themselves what is there.
  */
+import { innerOf } from '../../../runtime/process/inner.ts';
 import { isDown, type Down } from '../../../runtime/process/message.ts';
 import { samePid, type Pid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';
@@ -19,13 +20,15 @@ import type { Taken } from '../../server/gate.ts';
 import { isCount, isPid, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { isTakenTerm, learnedTerm } from './feed-terms.ts';
-import { Feed, Learned } from './learner.ts';
+import { Feed, Learned, type Fed } from './learner.ts';
 import { isSelector, type Selector } from '../selector.ts';
 import { takePart, type Partition } from '../partition.ts';
 
 /** Is this node's acceptor a member that votes? Another one hears of nothing. */
 export interface Feeding {
   readonly isActive: boolean;
+  /** It has more for who asks, which waits in its lane. */
+  readonly hasMore?: boolean;
 }
 
 export interface WatchRequest {
@@ -65,7 +68,8 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
   #shared!: Partition;
 
   protected override begin(shared: Partition): InitResult<Learned> {
-    const learned = new Learned(shared.env);
+    const { outside } = innerOf(this.self).scheduler;
+    const learned = new Learned(shared.env, (node) => outside.drained(node));
     this.#shared = shared;
     takePart(shared, 'learner', learned, this.self.signal);
     return Next.ok(learned);
@@ -78,7 +82,8 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
   ): CallResult<Learned, Feeding> {
     // nobody else can say for a watcher what it is to be fed
     if (request.kind === 'watch' && samePid(request.pid, from[0])) this.#watch(request, learned);
-    return Next.reply({ isActive: this.#shared.acceptor?.core.active === true }, learned);
+    const hasMore = (this.#watching.get(from[0].key)?.feed.bytes ?? 0) > 0;
+    return Next.reply({ isActive: this.#shared.acceptor?.core.active === true, hasMore }, learned);
   }
 
   protected override onCast(_message: never, learned: Learned): CastResult<Learned> {
@@ -98,9 +103,10 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
     // A watcher that comes again, after a lost answer or since another partition's learner ended, has given up what it
     // had.
     this.#drop(pid, learned);
-    const feed = new Feed(selector, entriesMax, (list) => {
+    const send = (list: readonly Fed[]): void => {
       if (!self.signal.aborted) self.send(pid, learnedTerm(id, list));
-    });
+    };
+    const feed = new Feed(selector, entriesMax, send, pid.node === self.node ? null : pid.nodeAtom);
     const monitor = self.monitor(pid);
     this.#watching.set(pid.key, { id, feed, monitor });
     learned.add(feed);

@@ -8,12 +8,14 @@
  * A watcher that does not keep up costs a bounded number of entries: what is over that is dropped, and it is told so.
  */
 import type { Env } from '../../../runtime/env.ts';
+import type { Atom } from '../../../runtime/term/atom.ts';
 import { KeyMap } from '../../key-map.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
 import { addTo, removeFrom } from '../../../runtime/sets.ts';
 import { Prefixes, selectsOf, type Selector, type Selects } from '../selector.ts';
+import { Lanes, type Drained } from './lanes.ts';
 
 /** Why a watcher may have missed something. */
 export type GapReason =
@@ -42,16 +44,32 @@ interface Offered {
 /** As many as a cell remembers changes. */
 const OFFERS_MAX = 16;
 const KEYS_MAX = 10_000;
+/** Less than this is sent at once. */
+const MUCH_BYTES = 4096;
+/** A message ends with the entry that fills it. */
+const MESSAGE_BYTES = 1 << 19;
+/** Of a feed whose lane is slower than what is written. */
+const WAITING_BYTES_MAX = 64 << 20;
+
+function bytesOf(fed: Fed): number {
+  if (fed.kind === 'gap') return 0;
+  return fed.key.length + (typeof fed.cell?.value === 'string' ? fed.cell.value.length : 0);
+}
 
 export class Feed {
   readonly selector: Selector;
   readonly selects: Selects;
+  /** The watcher's; null: this one. */
+  readonly node: Atom | null;
+  /** Of what is not sent yet. */
+  bytes = 0;
   readonly #send: (list: readonly Fed[]) => void;
-  #list: Fed[] = [];
+  readonly #list: Fed[] = [];
   #credit: number;
   #gap: GapReason | null = null;
 
-  constructor(selector: Selector, credit: number, send: (list: readonly Fed[]) => void) {
+  constructor(selector: Selector, credit: number, send: (list: readonly Fed[]) => void, node: Atom | null = null) {
+    this.node = node;
     this.selector = selector;
     this.selects = selectsOf(selector);
     this.#credit = credit;
@@ -60,10 +78,12 @@ export class Feed {
 
   /** `cell` null: the key is forgotten. */
   push(key: Key, cell: Cell | null): void {
-    if (this.#credit <= 0) this.#gap = 'overflow';
+    if (this.#credit <= 0 || this.bytes > WAITING_BYTES_MAX) this.#gap = 'overflow';
     if (this.#gap !== null) return;
     this.#credit -= 1;
-    this.#list.push({ kind: 'cell', key, cell });
+    const fed = { kind: 'cell', key, cell } as const;
+    this.#list.push(fed);
+    this.bytes += bytesOf(fed);
   }
 
   gap(reason: GapReason): void {
@@ -75,16 +95,18 @@ export class Feed {
     this.#credit += count;
   }
 
+  /** Sends one message. */
   flush(): void {
-    if (this.#gap !== null && this.#credit > 0) {
+    const least = this.bytes - MESSAGE_BYTES;
+    let count = 0;
+    while (count < this.#list.length && this.bytes > least) this.bytes -= bytesOf(this.#list[count++] as Fed);
+    const list = this.#list.splice(0, count);
+    if (this.#gap !== null && this.#credit > 0 && this.#list.length === 0) {
       this.#credit -= 1;
-      this.#list.push({ kind: 'gap', reason: this.#gap });
+      list.push({ kind: 'gap', reason: this.#gap });
       this.#gap = null;
     }
-    if (this.#list.length === 0) return;
-    const list = this.#list;
-    this.#list = [];
-    this.#send(list);
+    if (list.length > 0) this.#send(list);
   }
 }
 
@@ -95,8 +117,10 @@ export class Learned {
   readonly #byPrefix: Prefixes<Feed> = new Prefixes();
   readonly #offered: Map<Key, Offered> = new KeyMap();
   readonly #due: Set<Feed> = new Set();
+  readonly #lanes: Lanes;
 
-  constructor(env: Env) {
+  constructor(env: Env, drained?: Drained) {
+    this.#lanes = new Lanes(env, drained);
     this.#env = env;
   }
 
@@ -115,6 +139,7 @@ export class Learned {
     if (feed.selector.kind === 'key') removeFrom(this.#byKey, feed.selector.key, feed);
     else this.#byPrefix.delete(feed.selector, feed);
     this.#due.delete(feed);
+    this.#lanes.delete(feed);
     if (this.#feeds.size === 0) this.#offered.clear();
   }
 
@@ -143,7 +168,7 @@ export class Learned {
     for (const feed of this.#feeds) this.flushSoon(feed).gap(reason);
   }
 
-  /** At the end of this turn it sends what it has by then. */
+  /** At the end of this turn it sends what it has by then, or enters its lane. */
   flushSoon(feed: Feed): Feed {
     if (this.#due.size === 0) this.#env.endOfTurn(this.#flush);
     this.#due.add(feed);
@@ -151,7 +176,10 @@ export class Learned {
   }
 
   readonly #flush = (): void => {
-    for (const feed of this.#due) feed.flush();
+    for (const feed of this.#due) {
+      if (feed.bytes < MUCH_BYTES) feed.flush();
+      else this.#lanes.add(feed);
+    }
     this.#due.clear();
   };
 

@@ -1,0 +1,69 @@
+/** Watches of large values: many of one key, and those at which nothing happens. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Feed, Learned, type Fed } from '../../kv/bucket/learner/learner.ts';
+import { Batches } from '../../kv/bucket/proposer/batches.ts';
+import { PaxosKV, Register } from '../../kv/index.ts';
+import type { Cell } from '../../kv/paxos/messages.ts';
+import { simulate } from '../../kv/testing/index.ts';
+import { afterTurn, realEnv } from '../../runtime/env.ts';
+import { nameAtom } from '../../runtime/term/atom.ts';
+import { until } from '../kit/wait.ts';
+
+const KEY = { kind: 'key', key: 'k' } as const;
+const LARGE = 'x'.repeat(1e6);
+
+function learn(learned: Learned, round: number): void {
+  const history: Cell['history'] = [{ epoch: 1, round, proposer: 1 }];
+  learned.learned('k', { live: true, value: LARGE, history } as Cell);
+}
+
+test('a large value goes to a few watchers in each turn, and to none that has left', async () => {
+  const learned = new Learned(realEnv);
+  const sent: number[] = [];
+  const feeds = Array.from({ length: 100 }, (_, i) => new Feed(KEY, 10, () => sent.push(i)));
+  for (const feed of feeds) learned.add(feed);
+  learn(learned, 1);
+  await afterTurn(realEnv);
+  assert.ok(sent.length > 0 && sent.length <= 10, `${sent.length}`);
+  learned.delete(feeds[50] as Feed);
+  await until(() => sent.includes(99));
+  assert.equal(sent.length, 99);
+});
+
+test('a node that does not read holds up no other, and finds a gap behind what was kept for it', async () => {
+  let drain = (): void => undefined;
+  const drained = new Promise<void>((resolve) => (drain = resolve));
+  const learned = new Learned(realEnv, () => drained);
+  const [far, near]: [Fed[], Fed[]] = [[], []];
+  learned.add(new Feed(KEY, 1000, (list) => far.push(...list), nameAtom('far@h')));
+  learned.add(new Feed(KEY, 1000, (list) => near.push(...list)));
+  for (let round = 1; round <= 100; round++) {
+    learn(learned, round);
+    await afterTurn(realEnv);
+  }
+  await until(() => near.length === 100);
+  assert.equal(far.length, 1);
+  drain();
+  await until(() => far.at(-1)?.kind === 'gap');
+  assert.ok(far.length > 60 && far.length < 80, `${far.length}`);
+  assert.deepEqual(far.slice(0, -1), near.slice(0, far.length - 1));
+});
+
+test('a large value that stays is not read again, and a change that was not fed is still found', (t) =>
+  simulate({ nodes: 3 }, async (cluster) => {
+    const told: number[] = [];
+    const follow = async (): Promise<void> => {
+      for await (const event of PaxosKV.watch<string>('k')) if (event.kind === 'value') told.push(event.value.length);
+    };
+    await cluster.node('n1').run(() => Register.set('k', LARGE));
+    await cluster.node('n2').run(() => void follow());
+    await cluster.until(() => told.length === 1);
+    const { mock } = t.mock.method(Batches.prototype, 'add');
+    await cluster.advance(20_000);
+    assert.equal(mock.callCount(), 0);
+    t.mock.method(Learned.prototype, 'learned', () => undefined);
+    await cluster.node('n1').run(() => Register.set('k', 'small'));
+    await cluster.advance(7000);
+    assert.deepEqual(told, [1e6, 5]);
+  }));
