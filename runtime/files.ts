@@ -3,7 +3,7 @@
  * some that forget what was not synced, tear what was half written, and fill up.
  */
 import { constants } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, readdir, readlink, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { constants as system } from 'node:os';
 import { dirname, join } from 'node:path';
 import { hasCode } from './errors.ts';
@@ -67,8 +67,9 @@ export function openFolder(place: string, now: () => number): Folder {
       try {
         return await readdir(place);
       } catch (error) {
-        if (hasCode(error, 'ENOENT')) return [];
-        throw error;
+        if (!hasCode(error, 'ENOENT')) throw error;
+        await assertNoDeadLink(place);
+        return [];
       }
     },
     async create(name, isLog = false) {
@@ -168,6 +169,7 @@ export async function makeFolder(path: string): Promise<void> {
   try {
     await mkdir(path, { mode: 0o700 });
   } catch (error) {
+    await assertNoDeadLink(path);
     // somebody else was quicker
     if (!hasCode(error, 'EEXIST') || !(await isFolder(path))) throw error;
   }
@@ -175,6 +177,14 @@ export async function makeFolder(path: string): Promise<void> {
   await syncFolder(dirname(path)).catch((error: unknown) => {
     if (!hasCode(error, 'EACCES')) throw error;
   });
+}
+
+/** What a link leads to may come later, as a volume does: it is not known to be empty. */
+async function assertNoDeadLink(path: string): Promise<void> {
+  if (dirname(path) === path || (await isFolder(path))) return;
+  const target = await readlink(path).catch(() => null);
+  if (target !== null) throw new Error(`${path} is a link to ${target}, where there is no folder`);
+  return assertNoDeadLink(dirname(path));
 }
 
 async function isFolder(path: string): Promise<boolean> {

@@ -33,9 +33,11 @@ export async function runResetCommand(command: ResetCommand): Promise<number> {
       else throw new CommandError('state', (error as Error).message, error);
     }
   };
-  const below = rememberedNodes(folder).filter((name) => name.includes('@'));
   // first, as it may turn out to be the folder of something else
   await forget(`the node in ${folder}`, folder);
+  // who names the folder of a node means that one alone
+  const isOfOne = named !== undefined && removed + running.length > 0;
+  const below = isOfOne ? [] : rememberedNodes(folder).filter((name) => name.includes('@'));
   await Promise.all(below.map((name) => forget(name, nodeFolder(folder, name))));
   if (removed > 0) {
     printLines([
@@ -45,7 +47,7 @@ export async function runResetCommand(command: ResetCommand): Promise<number> {
   // not with the folder above, which may be that of anything
   for (const own of rememberedNodes(folder)
     .filter((name) => !below.includes(name))
-    .map((name) => join(folder, name))) {
+    .map((name) => (name.includes('@') ? nodeFolder(folder, name) : join(folder, name)))) {
     const owner = await ownerOf(own);
     if (owner !== null) printLines([`${owner} has a folder of its own there: ${resetCommandFor(own)} forgets it`]);
   }

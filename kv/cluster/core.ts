@@ -35,7 +35,7 @@ import {
   type Settings,
 } from './messages/hello.ts';
 import { answerSnapshot, joinStep, takeSnapshot } from './join.ts';
-import { connectedHellos, hangsOnJoiner, hasMergedQuorum, hasVotingQuorum } from './evidence.ts';
+import { connectedHellos, hangsOnJoiner, hasMergedQuorum, hasVotingQuorum, isKept } from './evidence.ts';
 import { noteLate } from './late.ts';
 import { noteStarts, tryDisk } from './heirs.ts';
 import { knowPeer, peersToTry } from './peers.ts';
@@ -187,7 +187,7 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
     learn(state, CLUSTER_CHAIN, hello.configs, effects);
     state.record = changeBuckets(state.record, Object.keys(hello.buckets), (alone, bucket) => {
       const there = hello.buckets[bucket] as BucketHello;
-      return recordChain(learnOfBucket(alone, bucket, there.configs, effects), bucket, there);
+      return recordChain(learnOfBucket(state, alone, bucket, there.configs, effects), bucket, there);
     });
     for (const name of hello.knows) if (name !== state.record.name) knowPeer(state, name);
   }
@@ -240,7 +240,7 @@ function withVotes(here: RunningBucket, input: ClusterInput & { kind: 'bucketAct
 
 /** Records decided configurations, in order. What that means for rounds and Hellos is seen at the end of the step. */
 function learn(state: ClusterState, chain: string, configs: readonly Config[], effects: ClusterEffect[]): void {
-  if (chain !== CLUSTER_CHAIN) state.record = learnOfBucket(state.record, chain, configs, effects);
+  if (chain !== CLUSTER_CHAIN) state.record = learnOfBucket(state, state.record, chain, configs, effects);
   // a configuration of the cluster seals this node's votes under the one before
   else if (state.unsaved === null) learnOfCluster(state, configs, effects);
 }
@@ -264,6 +264,7 @@ function learnOfCluster(state: ClusterState, configs: readonly Config[], effects
 }
 
 function learnOfBucket(
+  state: ClusterState,
   before: BootRecord,
   bucket: string,
   configs: readonly Config[],
@@ -277,7 +278,7 @@ function learnOfBucket(
     record = next;
     if (config.forced) effects.push({ kind: 'log', level: 'error', text: forcedText(config) });
     else if (config.fresh && known !== null)
-      effects.push({ kind: 'log', level: config.seats === 1 ? 'info' : 'error', text: freshText(config) });
+      effects.push({ kind: 'log', level: config.seats === 1 ? 'info' : 'error', text: freshText(state, config) });
     if ((config.forced || config.fresh) && known !== null) effects.push({ kind: 'dataLost', bucket, config });
   }
   return record;
@@ -295,8 +296,10 @@ function forcedText(config: Config): string {
 }
 
 /** Values are in memory: those who held them have all ended since. Who runs a single node knows that. */
-function freshText(config: Config): string {
-  if (config.seats === 1) return `bucket ${config.bucket ?? ''} begins empty: its only member was started again`;
+function freshText(state: ClusterState, config: Config): string {
+  const onDisk = isKept(state, config.bucket ?? '') ? ', and has found none of its values on the disk' : '';
+  if (config.seats === 1)
+    return `bucket ${config.bucket ?? ''} begins empty: its only member was started again${onDisk}`;
   const names = (config.prev ?? config).members.map((m) => m.name).join(', ');
   return `bucket ${config.bucket ?? ''} begins anew, empty: all that held its values (${names}) ended before others had taken them over`;
 }

@@ -1,6 +1,6 @@
 /** Files that somebody removes, mixes up or damages: no member votes with less than it has promised. */
 import assert from 'node:assert/strict';
-import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { checkClusterOptions } from '../../kv/cluster/options.ts';
@@ -212,4 +212,18 @@ test('two members with damage in different buckets do not wait for each other, h
     for (const path of filesOf(join(cluster.folder, `${n}/buckets/b${n}/0`), 'checkpoint-')) writeFileSync(path, 'x');
   const nodes = await Promise.all([cluster.start(1), cluster.start(2, { buckets: ['b2', 'b1'] }), cluster.start(3)]);
   await Promise.all(nodes.map((node) => node.ask('wholeReady', PATIENCE_MS)));
+});
+
+test('a link to a volume that is not there yet is no empty folder', async (t) => {
+  const cluster = await clusterOf(t, ALONE);
+  const [first] = await startReady(cluster, 1);
+  await fill(first);
+  await first?.kill();
+  const [away, volume] = [join(cluster.folder, 'away'), join(cluster.folder, 'volume')];
+  renameSync(join(cluster.folder, '1', 'buckets'), away);
+  symlinkSync(volume, join(cluster.folder, '1', 'buckets'));
+  await assert.rejects(cluster.start(1), { code: 'state_unusable', message: /buckets is a link to \S+volume/ });
+  renameSync(away, volume);
+  const [again] = await startReady(cluster, 1);
+  assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
 });

@@ -86,6 +86,11 @@ test("reset leaves a folder alone whose record.json is somebody else's", () =>
     await mkdir(join(folder, 'buckets'), { recursive: true });
     await writeFile(join(folder, 'record.json'), '{ "mine": 1 }');
     await assert.rejects(removeRecord(folder), { code: 'state_foreign' });
+    const storage = await openRecordFile(folder);
+    await assert.rejects(
+      storage.load().finally(() => storage.release()),
+      { code: 'state_foreign' },
+    );
     assert.deepEqual((await readdir(folder)).sort(), ['buckets', 'record.json']);
   }));
 

@@ -100,9 +100,7 @@ export async function removeRecord(stateDir: string): Promise<boolean> {
   const path = join(stateDir, RECORD_FILE);
   const text = await readIfThere(path);
   if (text === null && !(await hasValues(stateDir))) return false;
-  // ours begins with its checksum, and damage makes no JSON of that
-  if (/^\s*[[{]/.test(text ?? ''))
-    throw new StateError('state_foreign', `${path} is no boot record: nothing is removed there`);
+  assertNotJson(path, text ?? '', 'nothing is removed there');
   const lock = await takeFolder(stateDir, () => lockFolder(stateDir));
   try {
     await rm(path, { force: true });
@@ -116,6 +114,11 @@ export async function removeRecord(stateDir: string): Promise<boolean> {
     await lock.release();
   }
   return true;
+}
+
+/** Ours begins with its checksum, and damage makes no JSON of that. */
+function assertNotJson(path: string, text: string, remedy: string): void {
+  if (/^\s*[[{]/.test(text)) throw new StateError('state_foreign', `${path} is no boot record: ${remedy}`);
 }
 
 /** The node whose folder that is, also while it runs; null when that cannot be told. */
@@ -184,6 +187,7 @@ async function loadRecord(stateDir: string): Promise<BootRecord | null> {
   const path = join(stateDir, RECORD_FILE);
   const text = await readIfThere(path);
   if (text === null) return null;
+  assertNotJson(path, text, 'give the node a stateDir of its own');
   const newline = text.indexOf('\n');
   const body = text.slice(newline + 1);
   if (newline < 0 || text.slice(0, newline) !== checksum(body)) {

@@ -209,6 +209,9 @@ test("reset forgets a program's own folder, by the option or the variable, and n
   await start('--state-dir', folder);
   renameSync(own, join(folder, 'first'));
   assert.match((await machine.run(['reset', '--state-dir', folder])).stdout, /--state-dir \S+first forgets it/);
+  await start('--state-dir', join(folder, 'first'));
+  const { stdout } = await machine.run(['reset', '--state-dir', join(folder, 'first')]);
+  assert.match(stdout, /first is forgotten[^]*first.n1%40\S+ forgets it/);
   assert.match((await machine.run(['reset'])).stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
 });
 
