@@ -251,13 +251,14 @@ interface Asked {
   readonly idleCount: number;
 }
 
+/** Until a quorum of those who vote has answered, unless it `isOfAll`. */
 async function askMembers(
   at: Scheduler,
   bucket: string,
   partition: number,
   selector: Selector | null,
   from: number,
-  awaitsAll = false,
+  isOfAll = false,
 ): Promise<Asked | null> {
   const proposer = nameAtom(proposerName(bucket, partition));
   const view = await ask(at, (self) => ProposerServer.call(proposer, { kind: 'view' }, { self }));
@@ -270,7 +271,7 @@ async function askMembers(
     const acceptor = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(name));
     const answer = await ask(at, async (self) => {
       if (view.isForeign !== true || selector?.kind !== 'key') {
-        const wish = { kind: 'keys', selector, from, epoch: config.epoch } as const;
+        const wish = { kind: 'keys', selector, from, ...(isOfAll ? {} : { epoch: config.epoch }) } as const;
         const timeoutMs = name === self.node ? OWN_PART_MS : PART_MS;
         const part = await AcceptorServer.call(acceptor, wish, { self, timeoutMs });
         if (part === null) idleCount += 1;
@@ -281,7 +282,7 @@ async function askMembers(
     });
     return [name, answer === null ? null : partOrNone(at, bucket, name, answer)];
   };
-  const enough = awaitsAll ? Infinity : quorumSize(config.seats);
+  const enough = isOfAll ? Infinity : quorumSize(config.seats);
   const parts = await allOrEnough(at, config.members.map(askMember), enough);
   return { config, parts, idleCount };
 }

@@ -49,6 +49,8 @@ const LOOK_PAUSES = 20;
 const LOOK_GROWS_MS = 10;
 /** How long the feed has to bring what a look has seen before it. */
 const OVERTAKEN_MS = 250;
+/** So many looks in a row are left out for a feed that has more to bring. */
+const PUT_OFF_MAX = 3;
 const TOGETHER_MS = 1000;
 const AGAIN_MS = 20;
 const CALL_MS = 1000;
@@ -142,6 +144,7 @@ export class Watcher {
     const { env } = this.#at;
     let lookAtMs = this.#nextLookMs();
     let againAtMs = 0;
+    let putOff = 0;
     for (;;) {
       const isOvertaken = this.#overtaken.size > 0;
       const message: unknown = await this.#self.receive({
@@ -153,7 +156,8 @@ export class Watcher {
       else if (message === TIME) {
         const feeds = await this.#askFeeders();
         if (feeds === 'lost') return;
-        if (feeds === 'calm' && !(await this.#isUnchanged())) await this.#look('calm');
+        putOff = feeds === 'busy' && putOff < PUT_OFF_MAX ? putOff + 1 : 0;
+        if (putOff === 0 && !(await this.#isUnchanged())) await this.#look('calm');
         lookAtMs = this.#nextLookMs();
         againAtMs = env.now() + OVERTAKEN_MS;
       } else if (this.#feeders.some(({ isEnd }) => isEnd(message))) return;

@@ -6,8 +6,8 @@
  * 131, Control, 131, Payload>>`. Messages over 64 KiB go out in parts when that was agreed, with others between them:
  * OTP takes a long time without a whole frame for death. Their order is the part queue's.
  *
- * Nothing is dropped while the connection is to last. `send` answers false over the high-water mark, and the sender should await `drained`. Parts
- * that wait count for large messages only: a small one passes them.
+ * Nothing is dropped while the connection is to last. `send` answers false over the high-water mark, and the
+ * sender should await `drained`. Parts that wait count for large messages only: a small one passes them.
  */
 import { PART_BYTES } from '../codec/fragments.ts';
 import type { Fragment } from '../codec/fragments.ts';

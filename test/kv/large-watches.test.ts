@@ -31,7 +31,8 @@ test('a large value goes to a few watchers in each turn, and to none that has le
   assert.equal(sent.length, 99);
 });
 
-test('a node that does not read holds up no other, and finds a gap behind what was kept for it', async () => {
+test('a node that does not read holds up no other, and finds a gap behind what was kept for it', async (t) => {
+  t.mock.method(realEnv, 'setTimer', () => ({ cancel: () => undefined }));
   let drain = (): void => undefined;
   const drained = new Promise<void>((resolve) => (drain = resolve));
   const learned = new Learned(realEnv, () => drained);
@@ -48,6 +49,14 @@ test('a node that does not read holds up no other, and finds a gap behind what w
   await until(() => far.at(-1)?.kind === 'gap');
   assert.ok(far.length > 60 && far.length < 80, `${far.length}`);
   assert.deepEqual(far.slice(0, -1), near.slice(0, far.length - 1));
+});
+
+test('a connection that others keep full still brings what is watched', async () => {
+  const learned = new Learned(realEnv, () => new Promise(() => undefined));
+  const far: Fed[] = [];
+  learned.add(new Feed(KEY, 1000, (list) => far.push(...list), nameAtom('far@h')));
+  for (let round = 1; round <= 4; round++) learn(learned, round);
+  await until(() => far.length === 4);
 });
 
 test('a large value that stays is not read again, and a change that was not fed is still found', (t) =>

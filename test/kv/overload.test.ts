@@ -41,9 +41,9 @@ for (const [how, optionsOf] of Object.entries({ timeoutMs: () => ({ timeoutMs: P
       }),
     ));
 
-function served(count: number, isInVain: (turn: number) => boolean): number[] {
-  const backlog = new Backlog<{ readonly number: number }>();
-  for (let number = 0; number < count; number++) backlog.add({ number });
+function served(count: number, isInVain: (turn: number) => boolean, keys: number = count): number[] {
+  const backlog = new Backlog<{ readonly number: number; readonly kind: 'put'; readonly key: string }>();
+  for (let number = 0; number < count; number++) backlog.add({ number, kind: 'put', key: `${number % keys}` });
   const order: number[] = [];
   for (let { next } = backlog; next !== undefined; { next } = backlog) {
     backlog.serve(next);
@@ -56,6 +56,12 @@ test('one that is given up lets only a few overtake', () =>
   assert.deepEqual(
     served(12, (turn) => turn === 1),
     [0, 1, 11, 10, 9, 8, 7, 6, 5, 2, 3, 4],
+  ));
+
+test('writes of one key keep their order', () =>
+  assert.deepEqual(
+    served(8, () => true, 2),
+    [0, 1, 3, 5, 7, 2, 4, 6],
   ));
 
 test('a backlog is served from both ends in linear time, each once', () =>

@@ -56,13 +56,17 @@ function askMuch(pacer: Pacer): void {
 
 afterLarge('too many are dropped, and hurry none', true, askMuch, []);
 
-test('they go on only when the connection has room', (t) =>
-  inProcess(async (self, { outside, env }) => {
-    let drain = (): void => undefined;
-    t.mock.method(outside, 'drained', () => new Promise<void>((resolve) => (drain = resolve)));
-    new Pacer(self, () => batchOf(REST)).take(batchOf(LARGE));
-    for (let turn = 0; turn < 3; turn++) await new Promise<void>((resolve) => env.yieldTurn(resolve));
-    assert.equal(await self.receive({ timeoutMs: 0, otherwise: null }), null);
-    drain();
-    assert.deepEqual([...((await self.receive()) as unknown[])], [GO_ON, ASKER]);
-  })());
+for (const hasRoom of [true, false])
+  test(`they go on only ${hasRoom ? 'when the connection has room' : 'after a while, when others keep it full'}`, (t) =>
+    inProcess(async (self, { outside, env }) => {
+      let drain = (): void => undefined;
+      t.mock.method(outside, 'drained', () => new Promise<void>((resolve) => (drain = resolve)));
+      const { mock } = t.mock.method(env, 'setTimer', () => ({ cancel: () => undefined }));
+      new Pacer(self, () => batchOf(REST)).take(batchOf(LARGE));
+      for (let turn = 0; turn < 3; turn++) await new Promise<void>((resolve) => env.yieldTurn(resolve));
+      mock.restore();
+      assert.equal(await self.receive({ timeoutMs: 0, otherwise: null }), null);
+      if (hasRoom) drain();
+      else mock.calls[0]?.arguments[1]?.();
+      assert.deepEqual([...((await self.receive()) as unknown[])], [GO_ON, ASKER]);
+    })());

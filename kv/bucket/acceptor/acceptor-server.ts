@@ -51,7 +51,7 @@ const PART_ENTRIES = 2000;
 /**
  * What this acceptor holds, without values: a part of it (`from`: the first shard) with the number of the next shard in
  * front, or the one key that is selected. A part is as a vote: null unless the member votes (in `epoch`, if
- * given), since one that merges has only some of what was chosen.
+ * given), since one that merges has only some of what was chosen. So is one key, if `epoch` is given.
  */
 export type AcceptorCall = Call<
   { readonly kind: 'keys'; readonly selector: Selector | null; readonly from: number; readonly epoch?: number },
@@ -143,15 +143,15 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     asker: From,
   ): CallResult<null, Uint8Array | null> {
     const { core } = this.#engine;
+    const asked = epoch ?? core.epoch;
+    const votes = (): boolean => core.active && core.epoch === asked;
+    if (!votes() && (selector?.kind !== 'key' || epoch !== undefined)) return Next.reply(null, null);
     if (selector?.kind === 'key') {
       const entry = core.keys.get(selector.key);
       const entries = entry === undefined ? [] : [[selector.key, entry] as const];
       return Next.reply(writePart({ next: SHARDS, entries }, selector), null);
     }
     const { self } = this;
-    const asked = epoch ?? core.epoch;
-    const votes = (): boolean => core.active && core.epoch === asked;
-    if (!votes()) return Next.reply(null, null);
     this.#lister
       .ask(
         from,

@@ -7,6 +7,7 @@ import { innerOf } from '../../../runtime/process/inner.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
+import { awaitRoom } from '../room.ts';
 import type { RequestBatch } from '../wire.ts';
 
 /** With the node whose requests may go on: the process tells itself. */
@@ -78,6 +79,6 @@ export class Pacer {
     const { env, outside } = innerOf(self).scheduler;
     this.#waiting.set(node, waiting);
     const wake = (): void => void (self.signal.aborted || self.send(self.pid, tuple2(GO_ON, node)));
-    env.yieldTurn(() => void (self.signal.aborted || outside.drained(node).then(wake, wake)));
+    void awaitRoom(env, () => outside.drained(node)).then(wake);
   }
 }

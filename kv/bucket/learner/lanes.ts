@@ -2,11 +2,13 @@
  * Each watcher is sent its own copy: one large value for a thousand of them is a gigabyte. So feeds with much to send
  * take turns, in a lane for each node, which rests until the thread has had a turn and the connection has room.
  */
-import { afterTurn, type Env } from '../../../runtime/env.ts';
+import type { Env } from '../../../runtime/env.ts';
 import { Line } from '../../../runtime/fifo.ts';
 import type { Atom } from '../../../runtime/term/atom.ts';
+import { awaitRoom } from '../room.ts';
 
-const BYTES_A_TURN = 4 << 20;
+/** Between two rests: to this node, to another, and into a connection that stays full. */
+const BYTES = { near: 4 << 20, far: 1 << 20, full: 1 << 17 };
 
 interface Sender {
   readonly node: Atom | null;
@@ -41,17 +43,16 @@ export class Lanes {
 
   async #serve(node: Atom | null, lane: Line<Sender>): Promise<void> {
     this.#lanes.set(node, lane);
-    while (lane.size > 0) {
-      sendSome(lane);
-      await afterTurn(this.#env);
-      if (node !== null) await this.#drained?.(node);
-    }
+    const drained = async (): Promise<void> => (node === null ? undefined : this.#drained?.(node));
+    const most = node === null ? BYTES.near : BYTES.far;
+    for (let hasRoom = true; lane.size > 0; hasRoom = await awaitRoom(this.#env, drained))
+      sendSome(lane, hasRoom ? most : BYTES.full);
     this.#lanes.delete(node);
   }
 }
 
-function sendSome(lane: Line<Sender>): void {
-  for (let sent = 0, sender = lane.first; sender !== undefined && sent < BYTES_A_TURN; sender = lane.first) {
+function sendSome(lane: Line<Sender>, most: number): void {
+  for (let sent = 0, sender = lane.first; sender !== undefined && sent < most; sender = lane.first) {
     const before = sender.bytes;
     lane.delete(sender);
     sender.flush();

@@ -66,5 +66,6 @@ function overText(state: ClusterState, bucket: string): string | null {
   // a member that cannot save its record waits for its disk, and the bucket goes on without it
   const { name, system } = state.record;
   const isLeftOut = !voting.includes(name) && newestOf(system)?.members.some((m) => m.name === name) === true;
-  return `bucket ${bucket}: ${isLeftOut ? `it answers without ${name}` : 'nothing is waited for any more'}; ${list(voting)} ${voting.length > 1 ? 'vote' : 'votes'}`;
+  const how = isLeftOut ? `it answers without ${name}` : 'nothing is waited for any more';
+  return `bucket ${bucket}: ${how}; ${list(voting)} ${voting.length > 1 ? 'vote' : 'votes'}`;
 }
