@@ -42,6 +42,8 @@ export class Admission {
   #reads = 0;
   /** A moving average. */
   #answerBytes = 0;
+  /** Since the last tick. A member that is a quorum by itself answers at once, and never has much under way. */
+  #answeredBytes = 0;
   #burstUntilMs = -Infinity;
   /** By round, what was given up and is still on its way, the oldest first. */
   readonly #givenUp: Map<number, { readonly bytes: number; readonly untilMs: number }> = new Map();
@@ -73,7 +75,13 @@ export class Admission {
     if (outcome.kind === 'no_quorum' || outcome.kind === 'unknown') this.#giveUp(operation, nowMs);
     if (outcome.kind !== 'ok') return;
     const value = outcome.cell?.value;
-    this.#answerBytes += ((typeof value === 'string' ? value.length : 0) - this.#answerBytes) / 8;
+    const bytes = typeof value === 'string' ? value.length : 0;
+    this.#answerBytes += (bytes - this.#answerBytes) / 8;
+    if (bytes >= NOTED_BYTES) this.#answeredBytes += bytes;
+  }
+
+  onTick(): void {
+    this.#answeredBytes = 0;
   }
 
   /** Were its room free at once, a line that is given up from its head on would all be sent. */
@@ -117,7 +125,7 @@ export class Admission {
     const isEarly =
       kind === 'read' && this.#reads >= FIRST_READS && nowMs >= this.#burstUntilMs && this.#own() === null;
     if (this.#givenUpBytes > 0) this.#forgetLost(nowMs);
-    const bytes = this.#givenUpBytes + Math.max(this.#bytes, this.#running * this.#answerBytes);
+    const bytes = this.#givenUpBytes + Math.max(this.#bytes, this.#running * this.#answerBytes, this.#answeredBytes);
     return (this.#running < AT_ONCE && bytes < BYTES_AT_ONCE && !isEarly) || !this.#hasQuorum();
   }
 

@@ -2,6 +2,7 @@
  * Events between the process that watches and the loop that takes them: bounded, since the process waits while it is
  * full.
  */
+import { WAITING_BYTES_MAX } from '../bucket/learner/learner.ts';
 
 interface Taker<T> {
   readonly resolve: (result: IteratorResult<T, undefined>) => void;
@@ -10,7 +11,8 @@ interface Taker<T> {
 
 export class EventQueue<T> {
   readonly #eventsMax: number;
-  readonly #events: T[] = [];
+  readonly #events: { readonly event: T; readonly bytes: number }[] = [];
+  #bytes = 0;
   readonly #takers: Taker<T>[] = [];
   #hasSpace: (() => void) | null = null;
   #error: Error | null = null;
@@ -21,21 +23,26 @@ export class EventQueue<T> {
   }
 
   /** Resolves when there is space for another one. */
-  push(event: T): Promise<void> | undefined {
+  push(event: T, bytes = 0): Promise<void> | undefined {
     if (this.isEnded) return undefined;
     const taker = this.#takers.shift();
-    if (taker === undefined) this.#events.push(event);
-    else taker.resolve({ done: false, value: event });
-    if (this.#events.length < this.#eventsMax) return undefined;
+    if (taker === undefined) {
+      this.#events.push({ event, bytes });
+      this.#bytes += bytes;
+    } else taker.resolve({ done: false, value: event });
+    if (this.#events.length < this.#eventsMax && this.#bytes < WAITING_BYTES_MAX) return undefined;
     return new Promise((resolve) => (this.#hasSpace = resolve));
   }
 
   take(): Promise<IteratorResult<T, undefined>> {
-    const event = this.#events.shift();
-    if (event !== undefined) {
-      this.#hasSpace?.();
-      this.#hasSpace = null;
-      return Promise.resolve({ done: false, value: event });
+    const first = this.#events.shift();
+    if (first !== undefined) {
+      this.#bytes -= first.bytes;
+      if (this.#bytes < WAITING_BYTES_MAX) {
+        this.#hasSpace?.();
+        this.#hasSpace = null;
+      }
+      return Promise.resolve({ done: false, value: first.event });
     }
     const error = this.#error;
     this.#error = null;

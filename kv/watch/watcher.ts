@@ -209,12 +209,15 @@ export class Watcher {
 
   async #tell(key: Key, told: readonly Told[]): Promise<void> {
     for (const one of told) {
-      const isLarge = one.kind === 'value' && String(one.cell.value).length >= LARGE_BYTES;
-      this.#large = isLarge ? newestChange(one.cell) : null;
+      const bytes = one.kind === 'value' ? String(one.cell.value).length : 0;
+      this.#large = one.kind === 'value' && bytes >= LARGE_BYTES ? newestChange(one.cell) : null;
       switch (one.kind) {
         case 'value': {
           const token = tokenOf(newestChange(one.cell));
-          await this.#queue.push({ kind: 'value', key: decodeKey(key), value: decodeValue(one.cell.value), token });
+          await this.#queue.push(
+            { kind: 'value', key: decodeKey(key), value: decodeValue(one.cell.value), token },
+            bytes,
+          );
           break;
         }
         case 'erased':

@@ -4,9 +4,14 @@ import { test, type TestContext } from 'node:test';
 import { PaxosKV, Register } from '../../kv/index.ts';
 import { Replies } from '../../kv/bucket/acceptor/replies.ts';
 import { Batches } from '../../kv/bucket/proposer/batches.ts';
+import { localBucket } from '../../kv/bucket/local.ts';
+import { createOperationOf } from '../../kv/bucket/requests.ts';
 import { encodeKey, encodeValue } from '../../kv/key.ts';
 import { simulate } from '../../kv/testing/index.ts';
+import { canonicalKey } from '../../runtime/codec/canonical.ts';
+import { realEnv } from '../../runtime/env.ts';
 import { run } from '../../runtime/index.ts';
+import { until } from '../kit/wait.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => i);
@@ -85,3 +90,16 @@ test('what is far too large is refused before all of it is encoded', (t) => {
   for (const encode of [encodeKey, encodeValue]) assert.match(JSON.stringify(encode(sparse)), /at most 1048576/);
   assert.equal(get.mock.callCount(), 0);
 });
+
+test('a member that is a quorum by itself does not answer the burst of another thread in one turn', () =>
+  withInside(async (cluster) => {
+    const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
+    assert.ok(member);
+    await member.registers.set('large', 'x'.repeat(500_000));
+    const proposer = localBucket(member.node.scheduler, 'PaxosKV', 0)?.proposer;
+    const request = { kind: 'get', key: canonicalKey('large'), timeoutMs: 60_000 } as const;
+    let answered = 0;
+    for (const _ of KEYS) proposer?.run(createOperationOf(request, realEnv, realEnv.now(), () => answered++));
+    assert.ok(answered < 10, `${answered} at once`);
+    await until(() => answered === KEYS.length);
+  }));

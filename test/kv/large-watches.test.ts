@@ -3,19 +3,21 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Feed, Learned, type Fed } from '../../kv/bucket/learner/learner.ts';
 import { Batches } from '../../kv/bucket/proposer/batches.ts';
+import { EventQueue } from '../../kv/watch/event-queue.ts';
 import { PaxosKV, Register } from '../../kv/index.ts';
-import type { Cell } from '../../kv/paxos/messages.ts';
+import type { Cell, RegisterRequest } from '../../kv/paxos/messages.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { afterTurn, realEnv } from '../../runtime/env.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
+import { memoryKept } from '../kit/heap.ts';
 import { until } from '../kit/wait.ts';
 
 const KEY = { kind: 'key', key: 'k' } as const;
 const LARGE = 'x'.repeat(1e6);
 
-function learn(learned: Learned, round: number): void {
+function learn(learned: Learned, round: number, value: string = LARGE): void {
   const history: Cell['history'] = [{ epoch: 1, round, proposer: 1 }];
-  learned.learned('k', { live: true, value: LARGE, history } as Cell);
+  learned.learned('k', { live: true, value, history } as Cell);
 }
 
 test('a large value goes to a few watchers in each turn, and to none that has left', async () => {
@@ -37,8 +39,11 @@ test('a node that does not read holds up no other, and finds a gap behind what w
   const drained = new Promise<void>((resolve) => (drain = resolve));
   const learned = new Learned(realEnv, () => drained);
   const [far, near]: [Fed[], Fed[]] = [[], []];
-  learned.add(new Feed(KEY, 1000, (list) => far.push(...list), nameAtom('far@h')));
-  learned.add(new Feed(KEY, 1000, (list) => near.push(...list)));
+  for (const all of [far, near]) {
+    const take = (list: readonly Fed[]): void => (all.push(...list), feed.taken(list.length));
+    const feed: Feed = new Feed(KEY, 1000, take, all === far ? nameAtom('far@h') : null);
+    learned.add(feed);
+  }
   for (let round = 1; round <= 100; round++) {
     learn(learned, round);
     await afterTurn(realEnv);
@@ -76,3 +81,41 @@ test('a large value that stays is not read again, and a change that was not fed 
     await cluster.advance(7000);
     assert.deepEqual(told, [1e6, 5]);
   }));
+
+test('many small values for many watchers take turns too', async () => {
+  const learned = new Learned(realEnv);
+  let sent = 0;
+  for (let i = 0; i < 1000; i++) learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
+  for (let round = 1; round <= 100; round++) learn(learned, round, 'small');
+  await afterTurn(realEnv);
+  assert.ok(sent < 50_000, `${sent}`);
+  await until(() => sent === 100_000);
+});
+
+test('what waits for a reader who takes nothing is bounded in bytes', async () => {
+  const learned = new Learned(realEnv);
+  const queue = new EventQueue<number>(1000);
+  let [sent, queued] = [0, 0];
+  learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
+  for (let round = 1; round <= 100; round++) {
+    learn(learned, round);
+    await afterTurn(realEnv);
+  }
+  while (queue.push(++queued, LARGE.length) === undefined);
+  assert.deepEqual([sent, queued], [68, 68]);
+});
+
+test('the values of puts that have lost are not all kept for a watch', async () => {
+  const learned = new Learned(realEnv);
+  const offer = (key: string): WeakRef<Cell> => {
+    const fast = { value: LARGE } as Cell;
+    learned.add(new Feed({ kind: 'key', key }, 1, () => undefined));
+    learned.offered({ kind: 'prepare', key, fast } as RegisterRequest);
+    return new WeakRef(fast);
+  };
+  const offers = Array.from({ length: 100 }, (_, i) => offer(`${i}`));
+  await afterTurn(realEnv);
+  memoryKept(); // which collects
+  const kept = offers.filter((one) => one.deref() !== undefined).length;
+  assert.ok(learned.isWatched && kept > 0 && kept < 40, `${kept}`);
+});

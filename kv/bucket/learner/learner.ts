@@ -8,6 +8,7 @@
  * A watcher that does not keep up costs a bounded number of entries: what is over that is dropped, and it is told so.
  */
 import type { Env } from '../../../runtime/env.ts';
+import { Fifo } from '../../../runtime/fifo.ts';
 import type { Atom } from '../../../runtime/term/atom.ts';
 import { KeyMap } from '../../key-map.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
@@ -48,12 +49,19 @@ const KEYS_MAX = 10_000;
 const MUCH_BYTES = 4096;
 /** A message ends with the entry that fills it. */
 const MESSAGE_BYTES = 1 << 19;
-/** Of a feed whose lane is slower than what is written. */
-const WAITING_BYTES_MAX = 64 << 20;
+/** Of what a watcher has not taken, sent or not. */
+export const WAITING_BYTES_MAX: number = 64 << 20;
+/** What an entry costs beside its key and its value. */
+const ENTRY_BYTES = 256;
+/** Nothing ever overtakes the offer of a put that has lost. */
+const OFFERED_BYTES_MAX = 16 << 20;
+
+function sizeOf(cell: Cell | null): number {
+  return ENTRY_BYTES + (typeof cell?.value === 'string' ? cell.value.length : 0);
+}
 
 function bytesOf(fed: Fed): number {
-  if (fed.kind === 'gap') return 0;
-  return fed.key.length + (typeof fed.cell?.value === 'string' ? fed.cell.value.length : 0);
+  return fed.kind === 'gap' ? 0 : fed.key.length + sizeOf(fed.cell);
 }
 
 export class Feed {
@@ -66,6 +74,9 @@ export class Feed {
   readonly #send: (list: readonly Fed[]) => void;
   readonly #list: Fed[] = [];
   #credit: number;
+  /** The bytes of each message that is not taken yet, and of all. */
+  readonly #sent: Fifo<number> = new Fifo();
+  #sentBytes = 0;
   #gap: GapReason | null = null;
 
   constructor(selector: Selector, credit: number, send: (list: readonly Fed[]) => void, node: Atom | null = null) {
@@ -76,12 +87,14 @@ export class Feed {
     this.#send = send;
   }
 
-  /** `cell` null: the key is forgotten. */
-  push(key: Key, cell: Cell | null): void {
-    if (this.#credit <= 0 || this.bytes > WAITING_BYTES_MAX) this.#gap = 'overflow';
+  get #hasRoom(): boolean {
+    return this.#credit > 0 && this.bytes + this.#sentBytes < WAITING_BYTES_MAX;
+  }
+
+  push(fed: Fed): void {
+    if (!this.#hasRoom) this.#gap = 'overflow';
     if (this.#gap !== null) return;
     this.#credit -= 1;
-    const fed = { kind: 'cell', key, cell } as const;
     this.#list.push(fed);
     this.bytes += bytesOf(fed);
   }
@@ -90,23 +103,27 @@ export class Feed {
     this.#gap ??= reason;
   }
 
-  /** The watcher has taken that many. */
+  /** The watcher has taken a message with that many. */
   taken(count: number): void {
     this.#credit += count;
+    this.#sentBytes -= this.#sent.shift() ?? 0;
   }
 
   /** Sends one message. */
   flush(): void {
-    const least = this.bytes - MESSAGE_BYTES;
-    let count = 0;
-    while (count < this.#list.length && this.bytes > least) this.bytes -= bytesOf(this.#list[count++] as Fed);
+    let [count, bytes] = [0, 0];
+    while (count < this.#list.length && bytes < MESSAGE_BYTES) bytes += bytesOf(this.#list[count++] as Fed);
+    this.bytes -= bytes;
+    this.#sentBytes += bytes;
     const list = this.#list.splice(0, count);
-    if (this.#gap !== null && this.#credit > 0 && this.#list.length === 0) {
+    if (this.#gap !== null && this.#hasRoom && this.#list.length === 0) {
       this.#credit -= 1;
       list.push({ kind: 'gap', reason: this.#gap });
       this.#gap = null;
     }
-    if (list.length > 0) this.#send(list);
+    if (list.length === 0) return;
+    this.#sent.push(bytes);
+    this.#send(list);
   }
 }
 
@@ -118,6 +135,8 @@ export class Learned {
   readonly #offered: Map<Key, Offered> = new KeyMap();
   readonly #due: Set<Feed> = new Set();
   readonly #lanes: Lanes;
+  /** What was offered since all that is kept was last weighed. */
+  #unweighedBytes = 0;
 
   constructor(env: Env, drained?: Drained) {
     this.#lanes = new Lanes(env, drained);
@@ -153,14 +172,18 @@ export class Learned {
     if (this.#feeds.size === 0) return;
     const feeds = this.#feedsOf(key);
     if (feeds.length === 0) return;
-    const cells = this.#lineOf(key, cell);
-    for (const feed of feeds) for (const one of cells) this.flushSoon(feed).push(key, one);
+    for (const one of this.#lineOf(key, cell)) this.#push(feeds, { kind: 'cell', key, cell: one });
   }
 
   forgotten(key: Key): void {
     if (this.#feeds.size === 0) return;
     this.#offered.delete(key);
-    for (const feed of this.#feedsOf(key)) this.flushSoon(feed).push(key, null);
+    this.#push(this.#feedsOf(key), { kind: 'cell', key, cell: null });
+  }
+
+  #push(feeds: readonly Feed[], fed: Fed): void {
+    // one that has something to send is due, or in its lane
+    for (const feed of feeds) (feed.bytes > 0 ? feed : this.flushSoon(feed)).push(fed);
   }
 
   gap(reason: GapReason): void {
@@ -189,11 +212,23 @@ export class Learned {
     return found;
   }
 
+  #isSelected(key: Key): boolean {
+    for (const feed of this.#byPrefix.candidates(key)) if (feed.selects(key)) return true;
+    return this.#byKey.has(key);
+  }
+
   #keep(key: Key, cell: Cell): void {
-    if (this.#feedsOf(key).length === 0) return;
+    if (!this.#isSelected(key)) return;
+    if ((this.#unweighedBytes += key.length + sizeOf(cell)) > OFFERED_BYTES_MAX) this.#weigh();
     const { cells } = this.#offeredFor(key);
     cells.push(cell);
     if (cells.length > OFFERS_MAX) cells.shift();
+  }
+
+  #weigh(): void {
+    let bytes = (this.#unweighedBytes = 0);
+    for (const [key, { cells }] of this.#offered) bytes += cells.reduce((sum, cell) => sum + sizeOf(cell), key.length);
+    if (bytes > OFFERED_BYTES_MAX) this.#offered.clear();
   }
 
   /** The cells that became known with this one, oldest first; none when it is known already. */

@@ -381,6 +381,7 @@ export class ProposerEngine implements LocalProposer {
     hurryRefused(this.core, this.#look());
     stepTime(this.core, this.#nowMs, this.#effects);
     if (this.#nowMs >= this.#lookAtMs) this.#cancelLate();
+    this.#admission.onTick();
     this.#startWaiting();
     if (this.#carried < this.#effects.length) this.#pump();
     else if (this.runningCount > 0) this.#armTick(Math.max(TICK_MS, quietMs(this.core, this.#nowMs, QUIET_MS)));

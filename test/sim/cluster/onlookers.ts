@@ -52,12 +52,16 @@ export class Onlookers {
 
   /** After `readEverything`: the watches that go on come to tell the same. */
   async finish(): Promise<void> {
-    const findBehind = (): Watch | undefined =>
-      [...this.#watches].find(
-        ([watch, life]) => !life.isOver && !watch.hasEnded && !isUpToDate(watch, this.#steps),
-      )?.[0];
-    await this.#world.run(this.#world.nowMs + PATIENCE_MS, () => findBehind() === undefined);
-    const behind = findBehind();
+    const isBehind = (watch: Watch): boolean => !watch.hasEnded && !isUpToDate(watch, this.#steps);
+    const going = (): Watch[] => [...this.#watches].flatMap(([watch, life]) => (life.isOver ? [] : [watch]));
+    await this.#world.run(this.#world.nowMs + PATIENCE_MS, () => !going().some(isBehind));
+    const told = going().map((watch) => ({ ...watch, events: [...watch.events] }));
+    if (told.some(isBehind)) {
+      // a write whose outcome is unknown may have taken effect after the reads; what these ones stir up does not count
+      this.readEverything();
+      await this.#world.run(this.#world.nowMs + PATIENCE_MS, () => this.openCount === 0);
+    }
+    const behind = told.find(isBehind);
     if (behind !== undefined) throw new Violation(`${behind.name} stays behind`);
     for (const { key } of KEYS) {
       const steps = this.#steps.filter((step) => step.key === key && !step.isRefused);
