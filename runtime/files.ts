@@ -180,7 +180,7 @@ export async function makeFolder(path: string): Promise<void> {
 }
 
 /** What a link leads to may come later, as a volume does: it is not known to be empty. */
-async function assertNoDeadLink(path: string): Promise<void> {
+export async function assertNoDeadLink(path: string): Promise<void> {
   if (dirname(path) === path || (await isFolder(path))) return;
   const target = await readlink(path).catch(() => null);
   if (target !== null) throw new Error(`${path} is a link to ${target}, where there is no folder`);

@@ -49,7 +49,7 @@ test('a node that does not read holds up no other, and finds a gap behind what w
     await afterTurn(realEnv);
   }
   await until(() => near.length === 100);
-  assert.equal(far.length, 1);
+  assert.equal(far.length, 2);
   drain();
   await until(() => far.at(-1)?.kind === 'gap');
   assert.ok(far.length > 60 && far.length < 80, `${far.length}`);
@@ -60,8 +60,8 @@ test('a connection that others keep full still brings what is watched', async ()
   const learned = new Learned(realEnv, () => new Promise(() => undefined));
   const far: Fed[] = [];
   learned.add(new Feed(KEY, 1000, (list) => far.push(...list), nameAtom('far@h')));
-  for (let round = 1; round <= 4; round++) learn(learned, round);
-  await until(() => far.length === 4);
+  for (let round = 1; round <= 7; round++) learn(learned, round, 'x'.repeat(180_000));
+  await until(() => far.length === 7);
 });
 
 test('a large value that stays is not read again, and a change that was not fed is still found', (t) =>
@@ -107,15 +107,27 @@ test('what waits for a reader who takes nothing is bounded in bytes', async () =
 
 test('the values of puts that have lost are not all kept for a watch', async () => {
   const learned = new Learned(realEnv);
-  const offer = (key: string): WeakRef<Cell> => {
-    const fast = { value: LARGE } as Cell;
+  const offer = (key: string, value: string = LARGE): WeakRef<Cell> => {
+    const fast = { value } as Cell;
     learned.add(new Feed({ kind: 'key', key }, 1, () => undefined));
     learned.offered({ kind: 'prepare', key, fast } as RegisterRequest);
     return new WeakRef(fast);
   };
+  const small = offer('small', '');
   const offers = Array.from({ length: 100 }, (_, i) => offer(`${i}`));
   await afterTurn(realEnv);
   memoryKept(); // which collects
   const kept = offers.filter((one) => one.deref() !== undefined).length;
-  assert.ok(learned.isWatched && kept > 0 && kept < 40, `${kept}`);
+  assert.ok(learned.isWatched && small.deref() !== undefined && kept > 0 && kept < 40, `${kept}`);
+});
+
+test('a lane that has sent little holds nothing back, however long the turn takes', async () => {
+  const learned = new Learned({ ...realEnv, yieldTurn: () => undefined });
+  let sent = 0;
+  learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
+  for (let round = 1; round <= 5; round++) {
+    learn(learned, round, 'x'.repeat(10_000));
+    await afterTurn(realEnv);
+  }
+  assert.equal(sent, 5);
 });

@@ -14,6 +14,7 @@ import type { RequestBatch } from '../wire.ts';
 export const GO_ON: Atom = nameAtom('$go_on');
 /** More are dropped as by a network: to answer them could take gigabytes. */
 const WAITING_BYTES_MAX = 64 << 20;
+const REST_MS_MAX = 1000;
 const BATCH_BYTES = 1024;
 const BATCHES_IN_A_TURN = 16;
 
@@ -79,6 +80,6 @@ export class Pacer {
     const { env, outside } = innerOf(self).scheduler;
     this.#waiting.set(node, waiting);
     const wake = (): void => void (self.signal.aborted || self.send(self.pid, tuple2(GO_ON, node)));
-    void awaitRoom(env, () => outside.drained(node)).then(wake);
+    void awaitRoom(env, REST_MS_MAX, () => outside.drained(node)).then(wake);
   }
 }

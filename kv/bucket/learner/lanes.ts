@@ -8,7 +8,8 @@ import type { Atom } from '../../../runtime/term/atom.ts';
 import { awaitRoom } from '../room.ts';
 
 /** Between two rests: to this node, to another, and into a connection that stays full. */
-const BYTES = { near: 4 << 20, far: 1 << 20, full: 1 << 17 };
+const BYTES = { near: 4 << 20, far: 1 << 20, full: 1 << 15 };
+const REST_MS_MAX = 200;
 
 interface Sender {
   readonly node: Atom | null;
@@ -18,13 +19,19 @@ interface Sender {
   flush(): void;
 }
 
+interface Lane {
+  readonly line: Line<Sender>;
+  /** Until its next rest is over. Below zero after a large value: a full connection takes many rests for that. */
+  bytesLeft: number;
+}
+
 /** Resolves when the connection to that node has room, or is gone. */
 export type Drained = (node: Atom) => Promise<void>;
 
 export class Lanes {
   readonly #env: Env;
   readonly #drained: Drained | undefined;
-  readonly #lanes: Map<Atom | null, Line<Sender>> = new Map();
+  readonly #lanes: Map<Atom | null, Lane> = new Map();
 
   constructor(env: Env, drained?: Drained) {
     this.#env = env;
@@ -32,31 +39,40 @@ export class Lanes {
   }
 
   add(sender: Sender): void {
-    const lane = this.#lanes.get(sender.node);
-    if (lane === undefined) void this.#serve(sender.node, new Line([sender]));
-    else lane.add(sender);
+    const lane = this.#lanes.get(sender.node) ?? this.#open(sender.node);
+    lane.line.add(sender);
+    sendSome(lane);
   }
 
   delete(sender: Sender): void {
-    this.#lanes.get(sender.node)?.delete(sender);
+    this.#lanes.get(sender.node)?.line.delete(sender);
   }
 
-  async #serve(node: Atom | null, lane: Line<Sender>): Promise<void> {
+  #open(node: Atom | null): Lane {
+    const lane: Lane = { line: new Line(), bytesLeft: node === null ? BYTES.near : BYTES.far };
     this.#lanes.set(node, lane);
+    void this.#serve(node, lane, lane.bytesLeft);
+    return lane;
+  }
+
+  async #serve(node: Atom | null, lane: Lane, most: number): Promise<void> {
     const drained = async (): Promise<void> => (node === null ? undefined : this.#drained?.(node));
-    const most = node === null ? BYTES.near : BYTES.far;
-    for (let hasRoom = true; lane.size > 0; hasRoom = await awaitRoom(this.#env, drained))
-      sendSome(lane, hasRoom ? most : BYTES.full);
-    this.#lanes.delete(node);
+    for (;;) {
+      const hasRoom = await awaitRoom(this.#env, REST_MS_MAX, drained);
+      if (hasRoom && lane.line.size === 0) return void this.#lanes.delete(node);
+      lane.bytesLeft = hasRoom ? most : Math.min(0, lane.bytesLeft) + BYTES.full;
+      sendSome(lane);
+    }
   }
 }
 
-function sendSome(lane: Line<Sender>, most: number): void {
-  for (let sent = 0, sender = lane.first; sender !== undefined && sent < most; sender = lane.first) {
+function sendSome(lane: Lane): void {
+  const { line } = lane;
+  for (let sender = line.first; sender !== undefined && lane.bytesLeft > 0; sender = line.first) {
     const before = sender.bytes;
-    lane.delete(sender);
+    line.delete(sender);
     sender.flush();
-    sent += before - sender.bytes;
-    if (sender.bytes > 0) lane.add(sender);
+    lane.bytesLeft -= before - sender.bytes;
+    if (sender.bytes > 0) line.add(sender);
   }
 }

@@ -225,10 +225,15 @@ export class Learned {
     if (cells.length > OFFERS_MAX) cells.shift();
   }
 
+  /** The keys with the most go: their loss can only lead to a gap that is reported. */
   #weigh(): void {
-    let bytes = (this.#unweighedBytes = 0);
-    for (const [key, { cells }] of this.#offered) bytes += cells.reduce((sum, cell) => sum + sizeOf(cell), key.length);
-    if (bytes > OFFERED_BYTES_MAX) this.#offered.clear();
+    const weights = [...this.#offered].map(([key, { cells }]) => ({
+      key,
+      bytes: cells.reduce((sum, cell) => sum + sizeOf(cell), key.length),
+    }));
+    let kept = (this.#unweighedBytes = 0);
+    for (const { key, bytes } of weights.sort((a, b) => a.bytes - b.bytes))
+      if ((kept += bytes) > OFFERED_BYTES_MAX) this.#offered.delete(key);
   }
 
   /** The cells that became known with this one, oldest first; none when it is known already. */

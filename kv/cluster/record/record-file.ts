@@ -12,7 +12,7 @@ import { FolderInUse, isLockThere, lockFolder, type FolderLock } from './folder-
 import { endsInTime, HANGS, LOOKS_MAX } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import { createTurns, inTurns, type RecordStorage } from './record-storage.ts';
-import { isOverQuota, makeFolder, syncFolder } from '../../../runtime/files.ts';
+import { assertNoDeadLink, isOverQuota, makeFolder, syncFolder } from '../../../runtime/files.ts';
 
 const RECORD_FILE = 'record.json';
 /** Beside it: what this node keeps of buckets that are on disk. */
@@ -99,7 +99,7 @@ async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Pr
 export async function removeRecord(stateDir: string): Promise<boolean> {
   const path = join(stateDir, RECORD_FILE);
   const text = await readIfThere(path);
-  if (text === null && !(await hasValues(stateDir))) return false;
+  if (!(await hasValues(stateDir)) && text === null) return false;
   assertNotJson(path, text ?? '', 'nothing is removed there');
   const lock = await takeFolder(stateDir, () => lockFolder(stateDir));
   try {
@@ -150,6 +150,7 @@ async function removeValues(buckets: string): Promise<void> {
 /** Rejects with `state_unusable`: a folder that cannot be read is not empty. */
 async function pathsIn(folder: string, named: RegExp): Promise<string[]> {
   try {
+    if (basename(folder) === BUCKETS_FOLDER) await assertNoDeadLink(folder);
     return (await readdir(folder)).filter((name) => named.test(name)).map((name) => join(folder, name));
   } catch (error) {
     if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return [];
