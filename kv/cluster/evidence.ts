@@ -183,7 +183,7 @@ export function votingMembers(state: ClusterState, bucket: string, config: Confi
   });
 }
 
-/** Is the newest configuration of the bucket known to be complete: a quorum of its members was seen active? */
+/** Is the newest configuration of the bucket known to be complete: a quorum was seen to do without former members? */
 export function isComplete(state: ClusterState, bucket: string): boolean {
   const chain = chainOf(state.record, bucket);
   return newestOf(chain)?.epoch === completeSince(chain);
@@ -207,7 +207,10 @@ export function hasVotingQuorum(state: ClusterState, bucket: string, config: Con
   return votingMembers(state, bucket, config).length >= quorumSize(config.seats);
 }
 
-/** Is it a quorum only with members that stop, while a new one has still to merge? That one needs the former ones. */
+/**
+ * Has a new member still to merge, and may need the former ones for that? It will where there is a quorum only with
+ * members that stop. Elsewhere after a single loss: so who gave it the seat, and is there, keeps what it holds.
+ */
 export function hangsOnJoiner(state: ClusterState, bucket: string, config: Config): boolean {
   const voting = votingMembers(state, bucket, config);
   const stays = (m: Incarnation): boolean =>
@@ -215,7 +218,14 @@ export function hangsOnJoiner(state: ClusterState, bucket: string, config: Confi
       ? !isLeaving(state, bucket)
       : (bucketThere(state, bucket, m)?.leaving ?? state.peers.get(m.name)?.hasLeft) !== true;
   const isJoiner = (m: Incarnation): boolean => !voting.includes(m) && !hasMember(config.prev ?? config, m) && stays(m);
-  return voting.filter(stays).length < quorumSize(config.seats) && config.members.some(isJoiner);
+  if (voting.filter(stays).length < quorumSize(config.seats)) return config.members.some(isJoiner);
+  if (config.prev === null || config.forced === true) return false;
+  // one that is away, or cannot write, must not hold up the step that replaces it
+  const getsOn = (m: Incarnation): boolean => isJoiner(m) && saidBy(state, bucket, m)?.unwritable !== true;
+  const isFormer = (m: Incarnation): boolean => !hasMember(config, m) && stays(m);
+  return (
+    presentMembers(state, bucket, config.prev).some(isFormer) && presentMembers(state, bucket, config).some(getsOn)
+  );
 }
 
 /** A boot that had a seat and has none any more; it never gets one again. */
@@ -250,7 +260,7 @@ export function isHalfForgotten(state: ClusterState, own: Config, bucket: string
 
 /** Does it say that it has not got yet what it has to merge? */
 function isFetching(state: ClusterState, bucket: string, member: Incarnation): boolean {
-  const said = member.name === state.record.name ? saidOf(ownHello(state), bucket) : bucketThere(state, bucket, member);
+  const said = saidBy(state, bucket, member);
   return said !== undefined && said.running && said.merged < 100 && said.unwritable !== true;
 }
 
@@ -345,6 +355,11 @@ export function bucketThere(
 ): BucketHello | undefined {
   const hello = helloOf(state, name);
   return hello?.id === id ? saidOf(hello, bucket) : undefined;
+}
+
+/** The same, also of this node. */
+function saidBy(state: ClusterState, bucket: string, member: Incarnation): BucketHello | undefined {
+  return member.name === state.record.name ? saidOf(ownHello(state), bucket) : bucketThere(state, bucket, member);
 }
 
 function byName(a: { readonly name: string }, b: { readonly name: string }): number {

@@ -243,3 +243,22 @@ test('a founder that cannot save is named by the one that waits for it', () => {
   assert.equal(waits.length, 1);
   assert.match(waits.join(), /no cluster yet.* n2 cannot write to the state folder/);
 });
+
+test('no step of a bucket is said to be about to happen while the cluster has no quorum to decide it', () => {
+  let isFirst = true;
+  const world = new World({
+    seed: 4,
+    clusterSize: 1,
+    founders: () => ['n1'],
+    remember: () => null,
+    mayFound: () => isFirst,
+  });
+  for (const name of ['n1', 'n2']) world.start(name, BUCKET);
+  world.run(5000);
+  isFirst = false;
+  world.crash('n1');
+  world.start('n1', BUCKET);
+  world.run(5000);
+  const { waits } = statusOf(world.nodes.get('n1')?.state ?? assert.fail());
+  assert.match(waits.join('\n'), /the seat of n1 needs a quorum of the cluster to be taken again/);
+});

@@ -153,6 +153,11 @@ function foundersText(state: ClusterState): string {
   return `; that is for its founders, ${list(founders)}: ${gone}`;
 }
 
+/** Each step of a bucket is decided by the members of the cluster. */
+function aboutTo(state: ClusterState): string {
+  return countCluster(state).hasQuorum ? 'is about to' : 'needs a quorum of the cluster to';
+}
+
 /** What a bucket waits for on this node; null when it works and all who have a seat vote. */
 export const explainBucket: (state: ClusterState, bucket: string) => string | null = rememberedByBucket(
   (state, bucket) => {
@@ -168,7 +173,8 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
       const needed = `${counted(q, 'node', 'nodes')} with a seat (${members}) ${q === 1 ? 'has' : 'have'}`;
       return `bucket ${bucket} is not founded: ${needed} to run it (a new one: see docs/deploy.md)`;
     }
-    if (resetsOf(newest) < resetsOf(own)) return `bucket ${bucket} is about to go on with what the survivors hold`;
+    if (resetsOf(newest) < resetsOf(own))
+      return `bucket ${bucket} ${aboutTo(state)} go on with what the survivors hold`;
     return (
       explainQuorum(state, own, bucket, newest) ??
       explainSeatless(state, own, bucket, newest) ??
@@ -234,7 +240,7 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
             state,
             down.filter((name) => !without.includes(name)),
           )
-        : `; the seat of ${list(missing)} is about to be taken again`;
+        : `; the seat of ${list(missing)} ${aboutTo(state)} be taken again`;
     const left = deserters(state, own, bucket, newest);
     const force =
       left.length === 0
@@ -261,7 +267,7 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
   const needed = holders.length < newest.mergeSize ? `, ${newest.mergeSize} members are needed for that` : '';
   return (
     `${lost}, and ${list(holders)} alone cannot tell what was decided${needed}: ` +
-    'it goes on with what is left there in some seconds'
+    `it goes on with what is left there ${countCluster(state).hasQuorum ? 'in some seconds' : 'when the cluster has a quorum'}`
   );
 }
 
@@ -274,5 +280,5 @@ function explainSeatless(state: ClusterState, own: Config, bucket: string, newes
     const until = `until it has its seat again and has merged${unsaved === null ? '' : `; ${unsaved}`}`;
     return `${me.name} lost bucket ${bucket} (restarted, or was away for too long): it works as a client ${until}`;
   }
-  return vacantSeats(newest) > 0 ? `bucket ${bucket} is about to take a seat for ${me.name}` : null;
+  return vacantSeats(newest) > 0 ? `bucket ${bucket} ${aboutTo(state)} take a seat for ${me.name}` : null;
 }
