@@ -183,7 +183,10 @@ export async function makeFolder(path: string): Promise<void> {
 export async function assertNoDeadLink(path: string): Promise<void> {
   if (dirname(path) === path || (await isFolder(path))) return;
   const target = await readlink(path).catch(() => null);
-  if (target !== null) throw new Error(`${path} is a link to ${target}, where there is no folder`);
+  if (target !== null)
+    throw new Error(
+      `${path} is a link to ${target}, where there is no folder: bring that back, or remove the link if it is gone for good`,
+    );
   return assertNoDeadLink(dirname(path));
 }
 

@@ -295,7 +295,7 @@ function forcedText(config: Config): string {
   return `${what} was reset by force: it goes on with what ${names} hold, in epoch ${config.epoch}; values may be lost or be back`;
 }
 
-/** Values are in memory: those who held them have all ended since. Who runs a single node knows that. */
+/** All who held the values have ended since, and no disk has them. Who runs a single node knows that. */
 function freshText(state: ClusterState, config: Config): string {
   const onDisk = isKept(state, config.bucket ?? '') ? ', and has found none of its values on the disk' : '';
   if (config.seats === 1)

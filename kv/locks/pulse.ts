@@ -51,7 +51,7 @@ export class Pulse {
     this.#sentMs.clear();
   }
 
-  /** -1: it does not vouch now. Until it was last seen to it has heard this node as any other member. */
+  /** -1: it does not vouch now; the last moment at which it did counts as an answered beat. */
   setOwnPlace(place: number, nowMs: number): void {
     if (place !== this.#ownPlace && this.#ownPlace in this.#heardMs) this.#heardMs[this.#ownPlace] = this.#ownMs;
     this.#ownPlace = place;
