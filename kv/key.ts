@@ -53,6 +53,14 @@ export function decodeValue(encoded: unknown): unknown {
   return typeof encoded === 'string' ? textToTerm(encoded) : null;
 }
 
+/** From this size on it is worth some trouble not to send a value again. */
+export const LARGE_BYTES: number = 16 * 1024;
+
+/** Of the value as it is stored; 0 where there is none. */
+export function valueBytes(cell: { readonly value: unknown } | null | undefined): number {
+  return typeof cell?.value === 'string' ? cell.value.length : 0;
+}
+
 /** Can there be an atom, and so a node or a bucket, of that name? */
 export function isName(name: unknown): name is string {
   return typeof name === 'string' && name !== '' && canBeName(name);

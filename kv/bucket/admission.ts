@@ -4,6 +4,7 @@
  * runs. Answers are taken to be about as large as the last ones. What a read or a promise brings a member sees in its
  * own table; a node without one begins a burst of reads with a few.
  */
+import { valueBytes } from '../key.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import type { Operation } from '../paxos/operation.ts';
@@ -41,7 +42,7 @@ export class Admission {
   #bytes = 0;
   #reads = 0;
   /** A moving average. */
-  #answerBytes = 0;
+  #meanAnswerBytes = 0;
   /** Since the last tick. A member that is a quorum by itself answers at once, and never has much under way. */
   #answeredBytes = 0;
   #burstUntilMs = -Infinity;
@@ -74,9 +75,8 @@ export class Admission {
     if (operation.kind === 'read' && this.#reads-- >= FIRST_READS) this.#burstUntilMs = nowMs + BURST_MS;
     if (outcome.kind === 'no_quorum' || outcome.kind === 'unknown') this.#giveUp(operation, nowMs);
     if (outcome.kind !== 'ok') return;
-    const value = outcome.cell?.value;
-    const bytes = typeof value === 'string' ? value.length : 0;
-    this.#answerBytes += (bytes - this.#answerBytes) / 8;
+    const bytes = valueBytes(outcome.cell);
+    this.#meanAnswerBytes += (bytes - this.#meanAnswerBytes) / 8;
     if (bytes >= NOTED_BYTES) this.#answeredBytes += bytes;
   }
 
@@ -87,7 +87,7 @@ export class Admission {
   /** Were its room free at once, a line that is given up from its head on would all be sent. */
   #giveUp(operation: Operation, nowMs: number): void {
     this.#waiting.onInVain();
-    const bytes = Math.max(weightOf(operation), Math.floor(this.#answerBytes));
+    const bytes = Math.max(weightOf(operation), Math.floor(this.#meanAnswerBytes));
     const { round } = operation.ballot;
     if (bytes < NOTED_BYTES || this.#givenUp.has(round) || !this.#hasQuorum()) return;
     this.#givenUp.set(round, { bytes, untilMs: nowMs + LOST_MS });
@@ -125,7 +125,8 @@ export class Admission {
     const isEarly =
       kind === 'read' && this.#reads >= FIRST_READS && nowMs >= this.#burstUntilMs && this.#own() === null;
     if (this.#givenUpBytes > 0) this.#forgetLost(nowMs);
-    const bytes = this.#givenUpBytes + Math.max(this.#bytes, this.#running * this.#answerBytes, this.#answeredBytes);
+    const bytes =
+      this.#givenUpBytes + Math.max(this.#bytes, this.#running * this.#meanAnswerBytes, this.#answeredBytes);
     return (this.#running < AT_ONCE && bytes < BYTES_AT_ONCE && !isEarly) || !this.#hasQuorum();
   }
 

@@ -2,7 +2,7 @@
  * Events between the process that watches and the loop that takes them: bounded, since the process waits while it is
  * full.
  */
-import { WAITING_BYTES_MAX } from '../bucket/learner/learner.ts';
+import { UNTAKEN_BYTES_MAX } from '../bucket/learner/learner.ts';
 
 interface Taker<T> {
   readonly resolve: (result: IteratorResult<T, undefined>) => void;
@@ -30,7 +30,7 @@ export class EventQueue<T> {
       this.#events.push({ event, bytes });
       this.#bytes += bytes;
     } else taker.resolve({ done: false, value: event });
-    if (this.#events.length < this.#eventsMax && this.#bytes < WAITING_BYTES_MAX) return undefined;
+    if (this.#events.length < this.#eventsMax && this.#bytes < UNTAKEN_BYTES_MAX) return undefined;
     return new Promise((resolve) => (this.#hasSpace = resolve));
   }
 
@@ -38,7 +38,7 @@ export class EventQueue<T> {
     const first = this.#events.shift();
     if (first !== undefined) {
       this.#bytes -= first.bytes;
-      if (this.#bytes < WAITING_BYTES_MAX) {
+      if (this.#bytes < UNTAKEN_BYTES_MAX) {
         this.#hasSpace?.();
         this.#hasSpace = null;
       }

@@ -12,7 +12,8 @@ import { readWatchOptions, type WatchOptions } from '../operations/kv-options.ts
 import { presentScheduler } from '../operations/run-request.ts';
 import { spawnShut } from '../server/gate.ts';
 import { EventQueue } from './event-queue.ts';
-import { endOfWatch, Watcher, type WatchEvent, type WatchPlan } from './watcher.ts';
+import type { WatchPlan } from './feeders.ts';
+import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
 
 /**
  * The values of a key, or with `{ prefix }` of all keys that begin so, as an async iterator: at first what is there,

@@ -3,6 +3,7 @@
  * when it votes, as if they had been on their way for so long; whatever came since is newer, and stays.
  */
 import { KeyMap } from '../../key-map.ts';
+import { valueBytes } from '../../key.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import type { Accept, Ballot, Chosen, Key, RegisterRequest } from '../../paxos/messages.ts';
 
@@ -27,9 +28,9 @@ export class Missed {
     const before = this.#said.get(key);
     if (kind === 'chosen' && before !== undefined && sameBallot(before.acceptedAt, ballot)) before.chosen = message;
     if (kind !== 'accept' || (before === undefined && this.#said.size >= KEYS_MAX)) return;
-    this.#bytes += bytesOf(message) - bytesOf(before?.accept ?? null);
+    this.#bytes += valueBytes(message.cell) - valueBytes(before?.accept?.cell);
     const accept = this.#bytes <= BYTES_MAX ? message : null;
-    if (accept === null) this.#bytes -= bytesOf(message);
+    if (accept === null) this.#bytes -= valueBytes(message.cell);
     this.#said.set(key, { key, accept, acceptedAt: ballot, chosen: null });
   }
 
@@ -40,8 +41,4 @@ export class Missed {
     this.#bytes = 0;
     for (const one of said.values()) yield one.accept?.epoch === epoch ? one : { ...one, accept: null, chosen: null };
   }
-}
-
-function bytesOf(accept: Accept | null): number {
-  return typeof accept?.cell.value === 'string' ? accept.cell.value.length : 0;
 }

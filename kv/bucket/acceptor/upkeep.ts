@@ -9,6 +9,7 @@
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { Fifo } from '../../../runtime/fifo.ts';
 import { KeyMap } from '../../key-map.ts';
+import { valueBytes } from '../../key.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
@@ -245,8 +246,7 @@ export class Upkeep implements LocalUpkeep {
       this.#want(chore, 0);
       return void this.#shared.env.setTimer(FETCH_AGAIN_MS, this.#fetchNext, true);
     }
-    const value = settled.cell?.value;
-    const fitting = FETCH_BYTES / (typeof value === 'string' ? value.length : 0);
+    const fitting = FETCH_BYTES / valueBytes(settled.cell);
     this.#fetchingMax = Math.max(1, Math.min(AT_ONCE, this.#fetchingMax + 1, Math.floor(fitting)));
     // the others are a quorum without this member: at their pace a slower disk here would fall ever further behind
     const { disk } = this.#shared.table;

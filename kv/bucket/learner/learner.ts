@@ -11,6 +11,7 @@ import type { Env } from '../../../runtime/env.ts';
 import { Fifo } from '../../../runtime/fifo.ts';
 import type { Atom } from '../../../runtime/term/atom.ts';
 import { KeyMap } from '../../key-map.ts';
+import { valueBytes } from '../../key.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
@@ -50,14 +51,14 @@ const MUCH_BYTES = 4096;
 /** A message ends with the entry that fills it. */
 const MESSAGE_BYTES = 1 << 19;
 /** Of what a watcher has not taken, sent or not. */
-export const WAITING_BYTES_MAX: number = 64 << 20;
+export const UNTAKEN_BYTES_MAX: number = 64 << 20;
 /** What an entry costs beside its key and its value. */
 const ENTRY_BYTES = 256;
 /** Nothing ever overtakes the offer of a put that has lost. */
 const OFFERED_BYTES_MAX = 16 << 20;
 
 function sizeOf(cell: Cell | null): number {
-  return ENTRY_BYTES + (typeof cell?.value === 'string' ? cell.value.length : 0);
+  return ENTRY_BYTES + valueBytes(cell);
 }
 
 function bytesOf(fed: Fed): number {
@@ -88,7 +89,7 @@ export class Feed {
   }
 
   get #hasRoom(): boolean {
-    return this.#credit > 0 && this.bytes + this.#sentBytes < WAITING_BYTES_MAX;
+    return this.#credit > 0 && this.bytes + this.#sentBytes < UNTAKEN_BYTES_MAX;
   }
 
   push(fed: Fed): void {

@@ -1,10 +1,10 @@
 /** How long an attempt waits for its replies: one that is slow is not lost, and the next would be no quicker. */
+import { LARGE_BYTES, valueBytes } from '../../key.ts';
 import type { RegisterReply } from '../../paxos/messages.ts';
 import { countBits, type Operation } from '../../paxos/operation.ts';
 import { PROPOSER_LIMITS, type Proposer, type ProposerLimits } from '../../paxos/proposer-state.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 
-const LARGE_BYTES = 16 * 1024;
 /** After so long it is lost, whatever else arrives. */
 const ATTEMPT_MS_MAX = 20_000;
 const GIVEN_UP_MAX = 1024;
@@ -76,8 +76,8 @@ export function hurryRefused({ running, config, idle, limits }: Proposer, nowMs:
  * more, and the line would never get shorter.
  */
 function waitBehind({ running, config, limits }: Proposer, reply: RegisterReply, nowMs: number): void {
-  const value = reply.kind === 'state' || reply.kind === 'promise' ? reply.cell?.value : undefined;
-  if (typeof value !== 'string' || value.length < LARGE_BYTES || config === null) return;
+  const cell = reply.kind === 'state' || reply.kind === 'promise' ? reply.cell : null;
+  if (valueBytes(cell) < LARGE_BYTES || config === null) return;
   for (const operation of running.values()) {
     const { phase, refused, answeredCount, sentAtMs, wakeAtMs } = operation;
     const isAsking = (phase === 'reading' || phase === 'preparing') && answeredCount < quorumSize(config.seats);
