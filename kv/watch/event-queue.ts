@@ -22,7 +22,11 @@ export class EventQueue<T> {
     this.#eventsMax = eventsMax;
   }
 
-  /** Resolves when there is space for another one. */
+  get #isFull(): boolean {
+    return this.#events.length >= this.#eventsMax || this.#bytes >= UNTAKEN_BYTES_MAX;
+  }
+
+  /** Resolves when there is space for another one; of several in a row only the last does. */
   push(event: T, bytes = 0): Promise<void> | undefined {
     if (this.isEnded) return undefined;
     const taker = this.#takers.shift();
@@ -30,7 +34,7 @@ export class EventQueue<T> {
       this.#events.push({ event, bytes });
       this.#bytes += bytes;
     } else taker.resolve({ done: false, value: event });
-    if (this.#events.length < this.#eventsMax && this.#bytes < UNTAKEN_BYTES_MAX) return undefined;
+    if (!this.#isFull) return undefined;
     return new Promise((resolve) => (this.#hasSpace = resolve));
   }
 
@@ -38,7 +42,7 @@ export class EventQueue<T> {
     const first = this.#events.shift();
     if (first !== undefined) {
       this.#bytes -= first.bytes;
-      if (this.#bytes < UNTAKEN_BYTES_MAX) {
+      if (!this.#isFull) {
         this.#hasSpace?.();
         this.#hasSpace = null;
       }

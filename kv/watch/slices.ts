@@ -7,6 +7,8 @@ import { Fifo } from '../../runtime/fifo.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 
 const SLICE_MS = 10;
+/** On a busy thread it is as long as the rest of the turn was, up to this. */
+const SLICE_MS_MAX = 50;
 
 interface Slice {
   endsAtMs: number;
@@ -27,7 +29,8 @@ async function serve(thread: object, env: Env): Promise<void> {
   const slice: Slice = { endsAtMs: env.now() + SLICE_MS, waiting: new Fifo() };
   slices.set(thread, slice);
   for (await afterTurn(env); slice.waiting.first !== undefined; await afterTurn(env)) {
-    slice.endsAtMs = env.now() + SLICE_MS;
+    const restMs = env.now() - slice.endsAtMs;
+    slice.endsAtMs = env.now() + Math.min(SLICE_MS_MAX, Math.max(SLICE_MS, restMs));
     do {
       slice.waiting.shift()?.();
       await Promise.resolve(); // it does its work

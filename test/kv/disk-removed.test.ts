@@ -223,7 +223,10 @@ test('a link to a volume that is not there yet is no empty folder', async (t) =>
   renameSync(join(cluster.folder, '1', 'buckets'), away);
   symlinkSync(volume, join(cluster.folder, '1', 'buckets'));
   await assert.rejects(cluster.start(1), { code: 'state_unusable', message: /buckets is a link to \S+volume/ });
-  await assert.rejects(removeRecord(join(cluster.folder, '1')), { code: 'state_unusable' });
+  await assert.rejects(removeRecord(join(cluster.folder, '1')), {
+    code: 'state_unusable',
+    message: /or remove the link/,
+  });
   renameSync(away, volume);
   const [again] = await startReady(cluster, 1);
   assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);

@@ -5,6 +5,7 @@ import { LearnerServer } from '../../kv/bucket/learner/learner-server.ts';
 import { ProposerEngine } from '../../kv/bucket/proposer/proposer-engine.ts';
 import { PaxosKV, Register, startQuorate } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
+import { EventQueue } from '../../kv/watch/event-queue.ts';
 import { askTogether } from '../../kv/watch/together.ts';
 import { Tracks } from '../../kv/watch/tracks.ts';
 import { afterTurn, realEnv } from '../../runtime/env.ts';
@@ -42,7 +43,7 @@ test('what is fed to many watches at once is taken in many turns', async (t) => 
   });
   await Register.set('k', 2);
   await until(() => taken >= 100);
-  assert.ok(most <= 15, `${most}`);
+  assert.ok(most <= 60, `${most}`);
 });
 
 for (const what of [{ key: 'k' }, { prefix: 'k' }])
@@ -94,3 +95,14 @@ for (const isFeeding of [true, false])
       await cluster.advance(3000);
       assert.equal(told.includes('gap'), !isFeeding);
     }));
+
+test('a gap and a value that overfill a queue have both to be made up for', async () => {
+  const queue = new EventQueue<string>(1);
+  let hasSpace = false;
+  void queue.push('gap');
+  void queue.push('value')?.then(() => (hasSpace = true));
+  for (const expected of [false, true]) {
+    await queue.take();
+    assert.equal(hasSpace, expected);
+  }
+});
