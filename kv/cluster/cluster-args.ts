@@ -9,6 +9,7 @@ import type { RecordStorage } from './record/record-storage.ts';
 export interface ClusterArgs {
   readonly options: CheckedClusterOptions;
   readonly locks?: Settings['locks'];
+  readonly silenceMs?: Settings['silenceMs'];
   /** Those that are started after this process, whenever it is. */
   readonly buckets?: readonly string[];
   readonly storage: RecordStorage;

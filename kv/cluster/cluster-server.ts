@@ -108,6 +108,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         clusterSize: options.clusterSize,
         takesAnySize: options.takesAnySize,
         locks: args.locks,
+        silenceMs: args.silenceMs,
         ownBuckets: args.buckets ?? [],
         ...(storage.folder === null ? {} : { resetCommand: resetCommandFor(storage.folder) }),
       },

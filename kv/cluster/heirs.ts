@@ -21,6 +21,7 @@ import type { ClusterState, OpenRequest, Peer, StepContext } from './state.ts';
 /** For how long a node that stops stays when its heir gets no further: longer when all has been slow so far. */
 const HAND_OVER_MS = 15_000;
 const HAND_OVER_MS_MAX = 60_000;
+const NEXT_STEP_MS = 5000;
 
 /**
  * Nodes without a seat; first those that run most of the buckets that run here, as only they can take values over; and
@@ -167,7 +168,9 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   const chains = [state.record.system, ...buckets.map((bucket) => chainOf(state.record, bucket))];
   const steps = chains.map((chain) => [epochOf(chain), isZero(chain.vote.promised), chain.vote.config === null]);
   const progress = JSON.stringify([steps, merging]);
-  const patienceMs = Math.min(HAND_OVER_MS_MAX, Math.max(HAND_OVER_MS, 4 * (now - open.sinceMs)));
+  // one that has gone silent holds up all others until that is noticed, which may take a quarter longer than it says
+  const noticedMs = 1.25 * (state.settings.silenceMs ?? 0) + NEXT_STEP_MS;
+  const patienceMs = Math.min(HAND_OVER_MS_MAX, Math.max(HAND_OVER_MS, noticedMs, 4 * (now - open.sinceMs)));
   if (progress !== open.progress) open.until = now + patienceMs;
   open.progress = progress;
 }

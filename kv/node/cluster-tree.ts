@@ -53,6 +53,7 @@ export interface TreeOptions {
   readonly buckets: readonly BucketSpec[];
   /** Null: this node keeps no locks. */
   readonly locks: LockTimes | null;
+  readonly silenceMs?: number;
   /** Of the state folder, where who starts the tree has taken that. */
   readonly lockName?: string | undefined;
 }
@@ -175,11 +176,11 @@ export async function openStorage(
 }
 
 function startTree(self: Self, starter: Pid, tree: TreeOptions, storage: RecordStorage, env: Env): Promise<Pid> {
-  const { locks } = tree;
+  const { options, locks, silenceMs } = tree;
   // one that keeps no locks itself is a member for those of others
   const ofLocks = { bucket: LOCK_BUCKET, takeoverMs: (locks ?? LOCK_TIMES).takeoverMs };
   // its log lines go to those who watch the cluster
-  const args = { options: tree.options, locks: ofLocks, storage, env, log: () => undefined, ...createKept() };
+  const args = { options, locks: ofLocks, silenceMs, storage, env, log: () => undefined, ...createKept() };
   const cluster = clusterChild({ ...args, buckets: tree.buckets.map(({ bucket }) => bucket) }, (own) => {
     guardSupervisor(own, 'the supervisor of the store');
     own.send(starter, own.pid);

@@ -17,6 +17,7 @@ import { asSystemLimit } from '../../runtime/node/free-handles.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
+import { silenceMsOf } from '../../runtime/node/network-options.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
 import { assertKnown, assertOptions, assertTimeout } from '../../runtime/process/assert-options.ts';
 import { reserveNames } from '../../runtime/process/reserved-names.ts';
@@ -156,7 +157,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   const given = { clusterSize, founders, bootstrap, join: looksUp ? undefined : join, stateDir: folder };
   const checked = checkClusterOptions(options.name, given, looksUp);
   const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets, storage);
-  const tree: TreeOptions = { options: checked, buckets: own, locks: lockTimes(locks) };
+  const tree: TreeOptions = { options: checked, buckets: own, locks: lockTimes(locks), silenceMs: silenceMsOf(more) };
   const finder = looksUp ? finderOf(options.name, join) : null;
   assertNodeOptions(nodeOptions, 'startQuorate');
   for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);

@@ -8,13 +8,15 @@ const DEFAULT_SILENCE_MS = 5000;
 const ONE_THREAD_SILENCE_MS = 15_000;
 const DEFAULT_TICKTIME_MS = 60_000;
 
+export function silenceMsOf({ silenceMs, threads, netTicktimeMs = DEFAULT_TICKTIME_MS }: NodeOptions): number {
+  return silenceMs ?? Math.min(threads === 0 ? ONE_THREAD_SILENCE_MS : DEFAULT_SILENCE_MS, netTicktimeMs);
+}
+
 export function networkOptions(
   node: Pick<NetworkOptions, 'nodeName' | 'creation' | 'admission'>,
   options: NodeOptions,
 ): Omit<NetworkOptions, 'tls'> {
-  const { cookie = '', hidden = true, listen = {}, netTicktimeMs = DEFAULT_TICKTIME_MS, threads } = options;
-  const defaultMs = threads === 0 ? ONE_THREAD_SILENCE_MS : DEFAULT_SILENCE_MS;
-  const { silenceMs = Math.min(defaultMs, netTicktimeMs) } = options;
+  const { cookie = '', hidden = true, listen = {}, netTicktimeMs = DEFAULT_TICKTIME_MS } = options;
   return {
     ...node,
     cookie,
@@ -22,7 +24,7 @@ export function networkOptions(
     listen: { host: listen.host ?? defaultListenHost(options), port: listen.port ?? 0 },
     epmd: options.epmd ?? null,
     netTicktimeMs,
-    silenceMs,
+    silenceMs: silenceMsOf(options),
     limits: options.limits ?? {},
     keepFloats: options.keepFloats ?? false,
   };

@@ -45,3 +45,20 @@ for (const storage of ['memory', 'disk'] as const) {
         await loseSecond(storage, step, (cluster) => cluster.advance((i * STEP_MS) / times(6)));
     });
 }
+
+for (const [stopping, silent, afterMs] of [
+  [['n1', 'n2', 'n3'], 'n4', 900],
+  [['n2', 'n3'], 'n1', 300],
+] as const)
+  test(`${stopping.join(', ')} stop together, and hand over although ${silent} goes silent`, () =>
+    simulate({ nodes: 3 + stopping.length, clusterSize: 3, seed: 1, latencyMs: [40, 48] }, async (cluster) => {
+      await cluster.node('n5').run(() => PaxosKV.put('key', 'value'));
+      await cluster.advance(500);
+      const stopped = Promise.all(stopping.map((name) => cluster.stop(name)));
+      await cluster.advance(afterMs);
+      cluster.cut(silent);
+      await stopped;
+      await cluster.advance(5000);
+      const found = await cluster.node('n5').run(() => PaxosKV.get('key'));
+      assert.equal(found.ok ? found.value : found.error, 'value');
+    }));

@@ -91,6 +91,8 @@ export interface Settings {
   readonly takesAnySize?: boolean | undefined;
   /** Those that the node is started with. */
   readonly ownBuckets?: readonly string[];
+  /** How long this node may be silent and still count as connected; the others are taken to be alike. */
+  readonly silenceMs?: number | undefined;
   /** The command that makes this node forget its cluster. */
   readonly resetCommand?: string;
   /** Where locks are kept, and how long after the last word of its members somebody may still believe in one. */
