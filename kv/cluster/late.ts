@@ -6,7 +6,7 @@
 import type { NodeName } from '../paxos/messages.ts';
 import { sourcesOf } from '../paxos/transfer.ts';
 import { hasMember } from './config.ts';
-import { hasVotingQuorum, ownBoot, presentMembers } from './evidence.ts';
+import { hasVotingQuorum, isLeaving, ownBoot, presentMembers } from './evidence.ts';
 import { mergedOf } from './messages/hello.ts';
 import { chainOf, newestOf } from './record/record.ts';
 import type { ClusterEffect, ClusterState, StepContext } from './state.ts';
@@ -19,7 +19,8 @@ export function noteLate(state: ClusterState, context: StepContext, effects: Clu
     const known = state.late.get(bucket);
     const { boot } = here;
     const merged = mergedOf(here);
-    if (!cannotMerge(state, bucket)) state.late.delete(bucket);
+    // one that stops takes no seat again, and a start on a full disk would hold its end up
+    if (isLeaving(state, bucket) || !cannotMerge(state, bucket)) state.late.delete(bucket);
     else if (known?.boot !== boot || known.merged !== merged)
       state.late.set(bucket, { boot, since: context.now, merged, isOver: false });
     else if (!known.isOver && context.now - known.since >= PATIENCE_MS) {

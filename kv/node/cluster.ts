@@ -6,6 +6,7 @@ import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
 import { writeOrLose } from '../../runtime/log.ts';
 import { withScheduler } from '../../runtime/node/default.ts';
+import { silenceMsOf } from '../../runtime/node/network-options.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { isCleanExit } from '../../runtime/process/crash.ts';
@@ -274,7 +275,9 @@ export const Cluster: {
         const checked = checkClusterOptions(self.node, options);
         const storage = await openOnce(self, checked);
         const log = (_level: string, text: string): void => writeOrLose(`${self.node} ${text}\n`);
-        const { start } = clusterChild({ options: checked, storage, env: realEnv, log, ...kept });
+        // a process does not see the options of its node: the longer of the defaults
+        const silenceMs = silenceMsOf({ threads: 0 });
+        const { start } = clusterChild({ options: checked, silenceMs, storage, env: realEnv, log, ...kept });
         if (typeof start !== 'function') throw new QuorateError('badarg', 'the cluster child starts by a function');
         return start(self, ...extra);
       },

@@ -72,12 +72,12 @@ export class Feeders {
     });
   }
 
-  /** Undefined: a former one. */
+  /** Undefined: it was given up. */
   withId(id: number): Feeder | undefined {
     return this.all.find((one) => one.id === id);
   }
 
-  /** Anew. False: some are missing. */
+  /** Gives up those that it has, and asks to be fed anew. False: some are missing. */
   async find(): Promise<boolean> {
     const { bucket, selector } = this.#plan;
     for (const { monitor } of this.all) this.#self.demonitor(monitor, { flush: true });

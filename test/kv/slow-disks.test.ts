@@ -80,3 +80,16 @@ test('attempts get longer by a quorum that is late, not by silence or by one mem
   for (let i = 0; i < 12; i++) patience.onDone(attempt, 1);
   assert.equal(patience.limits.attemptMs, 500);
 });
+
+test('a member that stops with a full disk, beside another, does not start its buckets anew meanwhile', async (t) => {
+  const log: string[] = [];
+  const world = new SlowWorld(1, 1, 5, { clusterSize: 3, storage: 'disk', logger: (_, text) => log.push(text) });
+  t.after(() => world.end());
+  await world.slowDownTo(20);
+  const [, full, other] = world.sites;
+  assert.ok(full && other);
+  full.fullDisk = 1;
+  for (const disk of full.folders.values()) disk.freeBytes = 0;
+  await world.settled(Promise.all([world.stop(full), world.stop(other)]));
+  assert.doesNotMatch(log.join('\n'), /acceptor did not start/);
+});
