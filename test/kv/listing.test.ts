@@ -230,7 +230,9 @@ test('a list believes neither a fast value that not all have, nor at first sight
 test('however many watches begin, a member has only so many of their questions at a time', (t) =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
-      await PaxosKV.put('key', 1);
+      // watches of one prefix would share their question
+      const prefixes = Array.from({ length: 2 * LOOKS_AT_ONCE }, (_, i) => `${i}/`);
+      await Promise.all(prefixes.map((key) => PaxosKV.put(key, 1)));
       const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
       let [open, most] = [0, 0];
       t.mock.method(AcceptorServer, 'call', async (...args: unknown[]) => {
@@ -238,7 +240,7 @@ test('however many watches begin, a member has only so many of their questions a
         await new Promise((resolve) => setTimeout(resolve, 100));
         return call(...args).finally(() => open--);
       });
-      await Promise.all(Array.from({ length: 2 * LOOKS_AT_ONCE }, () => PaxosKV.watch({ prefix: 'k' }).next()));
+      await Promise.all(prefixes.map((prefix) => PaxosKV.watch({ prefix }).next()));
       assert.equal(most, LOOKS_AT_ONCE);
     }),
   ));

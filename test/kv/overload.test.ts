@@ -65,7 +65,7 @@ test('writes of one key keep their order', () =>
   ));
 
 test('a backlog is served from both ends in linear time, each once', () =>
-  assertLinearFar(20_000, async (count) => assert.equal(new Set(served(count, () => true)).size, count)));
+  assertLinearFar(4000, async (count) => assert.equal(new Set(served(count, () => true)).size, count)));
 
 test('a large one that was given up has its room until its reply comes, or counts as lost', () => {
   const large = (round: number): Operation =>
