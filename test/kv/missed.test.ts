@@ -4,9 +4,10 @@ import { test } from 'node:test';
 import { Missed } from '../../kv/bucket/acceptor/missed.ts';
 import { createAcceptor, stepAcceptor, type Acceptor } from '../../kv/paxos/acceptor.ts';
 import { makeCell } from '../../kv/paxos/change.ts';
+import { createChange, type Operation } from '../../kv/paxos/operation.ts';
 import { adopt } from '../../kv/paxos/transfer.ts';
 import type { Accept, Ballot } from '../../kv/paxos/messages.ts';
-import { configOf } from './paxos/small-cluster.ts';
+import { configOf, SmallCluster, type InFlight } from './paxos/small-cluster.ts';
 
 const config = configOf(3);
 
@@ -68,4 +69,37 @@ test('values have so much room; what is above it is known by its ballot', () => 
   const { acceptor, left } = take(missed);
   assert.deepEqual(left, ['k64', 'k65', 'k66', 'k67', 'k68']);
   assert.equal(acceptor.keys.size, 65);
+});
+
+test('a change that all others have refused is not taken late, and so not applied twice', () => {
+  const append = (letter: string): Operation =>
+    createChange('k', (cell) => ({
+      draft: { live: true, value: ((cell?.value ?? '') as string) + letter, bind: null },
+      result: null,
+    }));
+  const cluster = new SmallCluster(3);
+  const merging = cluster.acceptors[0] as Acceptor;
+  merging.active = false;
+  cluster.finish(0, append('a'));
+  // its promises overtake the ballot with which the next change begins
+  const other = cluster.start(2, append('c'));
+  cluster.deliverAll(({ message }) => message.kind === 'prepare');
+  cluster.drop(() => true);
+  const change = cluster.start(0, append('b'));
+  const kept = cluster.inFlight.find(({ member }) => member === 0) as InFlight;
+  cluster.deliverAll(({ message }) => message.kind !== 'prepare');
+  cluster.drop(() => true);
+  merging.active = true;
+  const missed = new Missed();
+  missed.add(kept.message as Accept);
+  for (const { accept } of missed.take(1)) if (accept !== null) stepAcceptor(merging, accept, []);
+  for (const [proposer, operation] of [
+    [2, other],
+    [0, change],
+  ] as const)
+    for (let i = 0; i < 10 && !cluster.outcomes.has(operation); i++) {
+      cluster.pass(proposer, operation.wakeAtMs - cluster.nowMs);
+      cluster.deliverAll();
+    }
+  assert.deepEqual([cluster.cellAt(1, 'k')?.value, cluster.outcomeOf(change).kind], ['acb', 'ok']);
 });

@@ -34,11 +34,19 @@ export class Missed {
     this.#said.set(key, { key, accept, acceptedAt: ballot, chosen: null });
   }
 
-  /** The newest of each key, and it is forgotten here. What was meant for another epoch can only be asked for. */
+  /** The newest of each key, and it is forgotten here. */
   *take(epoch: number): Generator<Said> {
     const said = this.#said;
     this.#said = new KeyMap();
     this.#bytes = 0;
-    for (const one of said.values()) yield one.accept?.epoch === epoch ? one : { ...one, accept: null, chosen: null };
+    for (const one of said.values()) yield mayBeTaken(one, epoch) ? one : { ...one, accept: null, chosen: null };
   }
+}
+
+/**
+ * Not what was meant for another epoch. Nor a change, unless it is chosen: this member has said that it does not vote,
+ * so if the others have refused it its proposer takes it for not made, and makes it again (PROTOCOL.md, 3.12).
+ */
+function mayBeTaken({ accept, chosen }: Said, epoch: number): boolean {
+  return accept?.epoch === epoch && (accept.next === null || chosen !== null);
 }
