@@ -3,7 +3,7 @@
  * one thread under a seeded scheduler with virtual time. This file is the only one in the runtime that touches the
  * clock, timers or a random source (lint forbids them elsewhere).
  */
-import { randomFillSync } from 'node:crypto';
+import { randomFillSync, randomInt } from 'node:crypto';
 import { monitorEventLoopDelay, performance, type IntervalHistogram } from 'node:perf_hooks';
 import type { Folder } from './files.ts';
 
@@ -61,7 +61,8 @@ const atNextTick = (fn: () => void): void => process.nextTick(fn);
 export const realEnv: Env = {
   now: () => performance.now(),
   systemTime: () => Date.now(),
-  random: () => Math.random(),
+  // not Math.random: where a program seeds or replaces that, the proposers of all nodes would have the same ballots
+  random: () => (randomInt(2 ** 26) * 2 ** 27 + randomInt(2 ** 27)) / 2 ** 53,
   randomBytes: (size) => randomFillSync(new Uint8Array(size)),
   setTimer(delayMs, fn, unref = false) {
     // Node may ring up to a millisecond early: whoever waits for a time of the clock would be woken twice.

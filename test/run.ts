@@ -9,6 +9,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node
 import { availableParallelism, tmpdir } from 'node:os';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { UNSAFE } from './kit/safety.ts';
 import { forTests } from './tooling/environment.ts';
 import { JOINED } from './tooling/repository.ts';
 
@@ -16,7 +17,8 @@ const HELP = `npm test -- [WORD...] [options]
 
   WORD      only the files whose path holds one of these words: npm test -- codec dist/handshake
   --all     also what takes long, which is skipped otherwise
-  --again   files in which something failed are run a second time, one by one, and the second time counts
+  --again   files in which something failed are run a second time, one by one, and the second time counts;
+            not when a promise of safety was broken
   --help    this text
 
 Other options go to Node's own runner, as in: npm test -- codec --test-name-pattern float
@@ -98,7 +100,7 @@ function findTests(filters: readonly string[], isAll: boolean): string[] {
 
 interface Outcome {
   readonly status: number;
-  /** The files in which something failed. */
+  /** The files in which something failed; none when a second run could not make up for it. */
   readonly failed: readonly string[];
 }
 
@@ -144,7 +146,7 @@ function runTests(files: readonly string[], options: readonly string[], filesAtO
     if (signal !== null) console.error(`the test runner was ended by ${signal}`);
     // it is not there when the runner refused an option
     const named = existsSync(failedFile) ? readFileSync(failedFile, 'utf8').split('\n') : [];
-    const failed = new Set(named.filter(Boolean).map(compiled));
+    const failed = new Set(named.includes(UNSAFE) ? [] : named.filter(Boolean).map(compiled));
     return { status: status ?? 1, failed: files.filter((file) => failed.has(file)) };
   } finally {
     rmSync(folder, { recursive: true, force: true });

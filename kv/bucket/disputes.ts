@@ -9,13 +9,15 @@ import type { Settled } from './requests.ts';
 
 const READ_MS = 10_000;
 const READS_AT_ONCE = 64;
+const LOOKS_MAX = 3;
 
 export type Cells = (readonly [Key, Cell])[];
 /** What was accepted last; with its ballot if it is disputed. */
 export type Newest = (readonly [key: Key, cell: Cell, disputedAt: Ballot | null])[];
 
 /**
- * Only what has not moved at a second look is read: that decides it, but would get in the way of a writer who is at it.
+ * A read decides, but would get in the way of a writer who is at it: so it looks again first, and a value that
+ * has moved meanwhile is listed as it is. No key is left out for an end that may never be chosen.
  * Null: there is no quorum.
  */
 export async function settleDisputes(
@@ -30,12 +32,19 @@ export async function settleDisputes(
     if (disputedAt === null) cells.push([key, cell]);
     else open.set(key, disputedAt);
   }
-  if (open.size === 0) return cells;
-  for (const [key, cell, disputedAt] of (await lookAgain([...open.keys()])) ?? []) {
-    const before = open.get(key);
-    if (before === undefined || (disputedAt !== null && sameBallot(before, disputedAt))) continue;
-    open.delete(key);
-    cells.push([key, cell]);
+  for (let looks = 0, isMoving = open.size > 0; isMoving && looks < LOOKS_MAX; looks++) {
+    isMoving = false;
+    for (const [key, cell, disputedAt] of (await lookAgain([...open.keys()])) ?? []) {
+      const before = open.get(key);
+      if (before === undefined || (disputedAt !== null && sameBallot(before, disputedAt))) continue;
+      if (disputedAt === null || cell.live) {
+        open.delete(key);
+        cells.push([key, cell]);
+      } else {
+        open.set(key, disputedAt);
+        isMoving = true;
+      }
+    }
   }
   const read = async (key: Key): Promise<boolean> => {
     const request = { kind: 'get', key, timeoutMs: READ_MS } as const;

@@ -1,5 +1,6 @@
 /** What a member says of its keys to whoever lists them: everything but the values. */
 import { afterTurn, type Env } from '../../runtime/env.ts';
+import { sameBallot } from '../paxos/ballot.ts';
 import type { Cell, Config, Holding, Key, KeyedEntry } from '../paxos/messages.ts';
 import { knownChosen, quorumSize, type Choice } from '../paxos/quorum.ts';
 import { readEntries, writeEntry } from './entry-fields.ts';
@@ -28,9 +29,11 @@ export function writePart({ next, entries }: KeysPart, selector: Selector | null
 /**
  * Whether the key is there. The newest acceptance may be that of too few, and never be chosen. One that was chosen may
  * have been erased before the list began, and forgotten by who answered later (`paxos/read.ts`): but not if it is seen
- * again after that.
+ * again after that. And an end counts only when it is said to be chosen: members list what is not on their disks yet.
  */
 export function isDisputed(newest: Choice, held: readonly Holding[], config: Config, isAgain: boolean): boolean {
+  if (!newest.cell.live && !held.some((one) => one.chosen && sameBallot(one.acceptedAt, newest.acceptedAt)))
+    return true;
   const alike = held.filter(({ cell }) => (cell?.live === true) === newest.cell.live).length;
   if (alike === held.length && !newest.fast) return false;
   return !knownChosen(newest, held, config) || (!isAgain && alike < quorumSize(config.seats));

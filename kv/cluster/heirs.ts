@@ -1,4 +1,5 @@
 /** Who gets the seat of a member that stops or is gone, and how long one that stops stays for that. */
+import { checkIntervalMs } from '../../runtime/dist/peer.ts';
 import { isZero } from '../paxos/ballot.ts';
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { hasMember, hasRecord, memberNamed } from './config.ts';
@@ -21,6 +22,7 @@ import type { ClusterState, OpenRequest, Peer, StepContext } from './state.ts';
 /** For how long a node that stops stays when its heir gets no further: longer when all has been slow so far. */
 const HAND_OVER_MS = 15_000;
 const HAND_OVER_MS_MAX = 60_000;
+/** From when a silent node is noticed until the others have got on without it. */
 const NEXT_STEP_MS = 5000;
 
 /**
@@ -168,8 +170,9 @@ export function noteProgress(state: ClusterState, open: OpenRequest, { now }: St
   const chains = [state.record.system, ...buckets.map((bucket) => chainOf(state.record, bucket))];
   const steps = chains.map((chain) => [epochOf(chain), isZero(chain.vote.promised), chain.vote.config === null]);
   const progress = JSON.stringify([steps, merging]);
-  // one that has gone silent holds up all others until that is noticed, which may take a quarter longer than it says
-  const noticedMs = 1.25 * (state.settings.silenceMs ?? 0) + NEXT_STEP_MS;
+  // one that has gone silent holds up all others until that is noticed
+  const { silenceMs = 0 } = state.settings;
+  const noticedMs = silenceMs + checkIntervalMs(silenceMs) + NEXT_STEP_MS;
   const patienceMs = Math.min(HAND_OVER_MS_MAX, Math.max(HAND_OVER_MS, noticedMs, 4 * (now - open.sinceMs)));
   if (progress !== open.progress) open.until = now + patienceMs;
   open.progress = progress;

@@ -205,6 +205,7 @@ class VersionsOf {
    * is written, and whoever heard of an error here with `not-applied` would write another one.
    */
   async written(ver: number, head: Head): Promise<void> {
+    if (runningScheduler() === null) return;
     const last = this.known;
     if (last === undefined || last.life !== head.life || ver > last.ver)
       known.set(presentScheduler(), this.#bucket, this.#encoded, { ver, life: head.life });

@@ -124,16 +124,13 @@ export function stepAcceptor(acceptor: Acceptor, message: RegisterRequest, effec
 
 function refuse(acceptor: Acceptor, message: RegisterRequest, effects: AcceptorEffect[]): void {
   if (message.kind === 'chosen' || message.kind === 'forget') return;
-  const { place: from, epoch, clock } = acceptor;
+  const { place: from, epoch, clock, config } = acceptor;
   const b = message.ballot;
   if (message.epoch > epoch)
     effects.push({ kind: 'reply', message: { kind: 'behind', from, epoch, ballot: b, clock } });
-  else if (message.epoch < epoch && acceptor.config !== null) {
-    effects.push({
-      kind: 'reply',
-      message: { kind: 'oldEpoch', from, epoch, ballot: b, clock, config: acceptor.config },
-    });
-  } else effects.push({ kind: 'reply', message: { kind: 'inactive', from, epoch, ballot: b, clock } });
+  else if (message.epoch < epoch && config !== null)
+    effects.push({ kind: 'reply', message: { kind: 'oldEpoch', from, epoch, ballot: b, clock, config } });
+  else effects.push({ kind: 'reply', message: { kind: 'inactive', from, epoch, ballot: b, clock } });
 }
 
 function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): void {
@@ -168,6 +165,7 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
     watch(m.key, null, m.cell, effects);
   } else if (!entry.fast && sameBallot(entry.acceptedAt, m.ballot)) {
     entry.acceptedEpoch = acceptor.epoch; // a duplicate, or what a merge brought: now really accepted in this epoch
+    entry.promised = maxBallot(entry.promised, promised); // a merge brings no promises
   } else {
     if (isLower(m.ballot, entry.promised)) return nack(acceptor, m.ballot, entry.promised, effects);
     const before = entry.cell;

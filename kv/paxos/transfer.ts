@@ -12,6 +12,7 @@
  *   the highest acceptance.
  */
 import { isZero, isLower, maxBallot, sameBallot, ZERO } from './ballot.ts';
+import { NOTHING_HELD } from './change.ts';
 import { setConfig, type Acceptor, type AcceptorEffect, type SealedState } from './acceptor.ts';
 import { bytesOf, joined } from './entries.ts';
 import { choice, placeOf, type Choice } from './quorum.ts';
@@ -152,6 +153,9 @@ function mergeKey(
 ): void {
   const chosen = choice(held) ?? (isForced ? highestFast(held) : null);
   const own = acceptor.keys.get(key);
+  // What its sources would have told a retry (3.13) it tells from now on, also where it keeps its own entry.
+  const floorOf = (one: Holding): Ballot => (isForced || one === NOTHING_HELD ? acceptor.floor : one.floorBefore);
+  if (own !== undefined) for (const one of held) own.floorBefore = maxBallot(own.floorBefore, floorOf(one));
   if (chosen === null) return;
   const isOwnNewest = own !== undefined && (chosen.fast || (!own.fast && !isLower(own.acceptedAt, chosen.acceptedAt)));
   if (isOwnNewest && !isZero(own.acceptedAt) && !isForced) return judgeAnew(key, own, effects);
@@ -171,8 +175,6 @@ function judgeAnew(key: Key, own: Entry, effects: AcceptorEffect[]): void {
 
 function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[], floor: Ballot): Entry {
   const { acceptedAt, fast, cell } = chosen;
-  let floorBefore = own === undefined ? floor : maxBallot(own.floorBefore, floor);
-  for (const holding of held) floorBefore = maxBallot(floorBefore, holding.floorBefore);
   return {
     promised: own === undefined ? acceptedAt : maxBallot(own.promised, acceptedAt),
     acceptedAt,
@@ -180,7 +182,7 @@ function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[
     cell,
     chosen: held.some((h) => h.chosen && h.fast === fast && sameBallot(h.acceptedAt, acceptedAt)),
     acceptedEpoch: 0,
-    floorBefore,
+    floorBefore: held.reduce((most, one) => maxBallot(most, one.floorBefore), floor),
     seen: [],
   };
 }

@@ -145,9 +145,9 @@ export class Feeders {
     for (const { to, partition, name } of this.all) {
       const askedAtMs = this.#at.env.now();
       const feeding = await this.#feedingOf(to);
-      if (feeding === null && (this.#fedAtMs.get(name) ?? -Infinity) > askedAtMs) return 'busy';
-      isBusy ||= feeding?.hasMore === true;
-      if (feeding?.isActive === true) continue;
+      const isSlow = feeding === null && (this.#fedAtMs.get(name) ?? -Infinity) > askedAtMs;
+      isBusy ||= isSlow || feeding?.hasMore === true;
+      if (isSlow || feeding?.isActive === true) continue;
       // a member that is connected may not vote yet: asking it anew each time would tell a gap each time
       if (!this.isAlone || (await this.#activeMember(partition)) !== null) return 'lost';
     }

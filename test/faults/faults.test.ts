@@ -8,6 +8,7 @@ import { now, readHistory } from './history.ts';
 import { skipWithoutNamespaces } from './namespaces.ts';
 import { ProxyNetwork } from './proxies.ts';
 import { longestGapMs, run, type RunOptions, type RunReport } from './run.ts';
+import { assertSafe } from '../kit/safety.ts';
 import { unlessThorough } from '../kit/thorough.ts';
 
 const LOAD = { clients: 3, pauseMs: 10, timeoutMs: 3_000, cheat: 'none' } as const;
@@ -58,7 +59,7 @@ test(
         ),
       );
       t.diagnostic(`longest time without an answer on the other two nodes: ${gaps.join(' ms and ')} ms`);
-      assert.deepEqual(checkHistory(history.operations), []);
+      assertSafe(checkHistory(history.operations));
       assert.ok(Math.max(...gaps) < 2_000, `gaps of ${gaps.join(' and ')} ms`);
     } finally {
       await cluster.end();
@@ -79,7 +80,8 @@ test(
       progress: (line) => lines.push(line),
     });
     t.diagnostic(summary(report));
-    assert.deepEqual([report.violations, report.troubles], [[], []], lines.join('\n'));
+    assertSafe(report.violations, lines.join('\n'));
+    assert.deepEqual(report.troubles, [], lines.join('\n'));
     assert.deepEqual(Object.keys(report.faults).sort(), ['kill', 'link', 'restart', 'stop']);
   },
 );
@@ -96,7 +98,8 @@ test(
       progress: () => undefined,
     });
     t.diagnostic(summary(report));
-    assert.deepEqual([report.violations, report.troubles], [[], []]);
+    assertSafe(report.violations);
+    assert.deepEqual(report.troubles, []);
   },
 );
 

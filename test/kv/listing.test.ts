@@ -3,12 +3,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { AcceptorServer } from '../../kv/bucket/acceptor/acceptor-server.ts';
+import { settleDisputes, type Newest } from '../../kv/bucket/disputes.ts';
 import { Feed, Learned } from '../../kv/bucket/learner/learner.ts';
 import { isDisputed, Lister, PART_MS, readPart } from '../../kv/bucket/listing.ts';
 import { entryText, readHeadText } from '../../kv/bucket/redis/texts.ts';
 import { Prefixes, selectsOf, type Selector } from '../../kv/bucket/selector.ts';
 import { PaxosKV, Register } from '../../kv/index.ts';
 import { encodeKey } from '../../kv/key.ts';
+import { presentScheduler } from '../../kv/operations/run-request.ts';
 import { makeCell, NOTHING_HELD, TOMBSTONE } from '../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../kv/paxos/messages.ts';
 import { simulate } from '../../kv/testing/index.ts';
@@ -20,6 +22,7 @@ import { GenServer } from '../../supervisors/index.ts';
 import { assertLinearFar } from '../supervisors/linear.ts';
 import { configOf } from './paxos/small-cluster.ts';
 import { PATIENT, withInside } from './kit/cluster-inside.ts';
+import { SlowWorld } from './kit/slow-world.ts';
 
 /** All ask before the first part is there, and that takes so long. */
 async function askAll(prefixes: readonly string[], gatherMs = 0): Promise<{ gathered: number; answered: number }> {
@@ -180,6 +183,34 @@ test('a delete that one member has accepted hides no key that is still read afte
     cluster.crash(n1);
     assert.deepEqual(listed, { ok: true, value: (await n2.run(() => Register.get('k'))) === null ? [] : ['k'] });
   }));
+
+test('nor does one that is on no disk', async (t) => {
+  const world = new SlowWorld(1, 1, 3, { clusterSize: 3, storage: 'disk' });
+  t.after(() => world.end());
+  const run = <T>(fn: () => Promise<T>): Promise<T> | undefined => world.sites[0]?.quorate?.node.run(fn);
+  await world.slowDownTo(1);
+  await world.settled(run(() => Register.set('k', 1)));
+  await world.run(world.nowMs + 500);
+  for (const site of world.sites) site.diskBackMs = world.nowMs + 60_000;
+  run(() => Register.delete('k'))?.catch(() => undefined);
+  for (const afterMs of [100, 20_000]) {
+    await world.run(world.nowMs + afterMs);
+    assert.equal((await world.settled(run(() => PaxosKV.keys({ strict: true }))))?.ok, false);
+  }
+});
+
+test('nor one that is tried again and again', () =>
+  simulate({ nodes: 1, seeds: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await Register.set('k', 1);
+      const checked = encodeKey('k');
+      assert.ok(checked.ok);
+      let round = 0;
+      const look = (): Newest => [[checked.value, { ...CELL, live: false }, { ...BALLOT, round: ++round }]];
+      const cells = await settleDisputes(presentScheduler(), 'PaxosKV', look(), () => Promise.resolve(look()));
+      assert.equal(cells?.[0]?.[1].live, true);
+    }),
+  ));
 
 test('a list does not take part in writes that are under way', () =>
   simulate({ nodes: 3, seeds: 1, latencyMs: [1, 15] }, async (cluster) => {

@@ -1,13 +1,12 @@
-/** What a member is told while it merges is there as soon as it votes, without a round of its own. */
+/** What a member is told while it merges is there as soon as it votes, where that is safe. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Missed } from '../../kv/bucket/acceptor/missed.ts';
 import { createAcceptor, stepAcceptor, type Acceptor } from '../../kv/paxos/acceptor.ts';
 import { makeCell } from '../../kv/paxos/change.ts';
-import { createChange, type Operation } from '../../kv/paxos/operation.ts';
 import { adopt } from '../../kv/paxos/transfer.ts';
 import type { Accept, Ballot } from '../../kv/paxos/messages.ts';
-import { configOf, SmallCluster, type InFlight } from './paxos/small-cluster.ts';
+import { append, configOf, SmallCluster, type InFlight } from './paxos/small-cluster.ts';
 
 const config = configOf(3);
 
@@ -60,6 +59,14 @@ test('what was meant for another epoch is known by its ballot', () => {
   );
 });
 
+test('a change is taken late if it is chosen, and has to be fetched if not', () => {
+  const missed = new Missed();
+  for (const key of ['chosen', 'open']) missed.add({ ...acceptOf(key, 1, 'x'), next: acceptOf(key, 2, '').ballot });
+  missed.add({ ...acceptOf('chosen', 1, 'x'), kind: 'chosen', fast: false });
+  const { acceptor, left } = take(missed);
+  assert.deepEqual([acceptor.keys.get('chosen')?.cell?.value, left], ['x', ['open']]);
+});
+
 test('values have so much room; what is above it is known by its ballot', () => {
   const missed = new Missed();
   const value = 'v'.repeat(2 ** 20);
@@ -72,11 +79,6 @@ test('values have so much room; what is above it is known by its ballot', () => 
 });
 
 test('a change that all others have refused is not taken late, and so not applied twice', () => {
-  const append = (letter: string): Operation =>
-    createChange('k', (cell) => ({
-      draft: { live: true, value: ((cell?.value ?? '') as string) + letter, bind: null },
-      result: null,
-    }));
   const cluster = new SmallCluster(3);
   const merging = cluster.acceptors[0] as Acceptor;
   merging.active = false;
@@ -93,13 +95,7 @@ test('a change that all others have refused is not taken late, and so not applie
   const missed = new Missed();
   missed.add(kept.message as Accept);
   for (const { accept } of missed.take(1)) if (accept !== null) stepAcceptor(merging, accept, []);
-  for (const [proposer, operation] of [
-    [2, other],
-    [0, change],
-  ] as const)
-    for (let i = 0; i < 10 && !cluster.outcomes.has(operation); i++) {
-      cluster.pass(proposer, operation.wakeAtMs - cluster.nowMs);
-      cluster.deliverAll();
-    }
+  cluster.retry(2, other);
+  cluster.retry(0, change);
   assert.deepEqual([cluster.cellAt(1, 'k')?.value, cluster.outcomeOf(change).kind], ['acb', 'ok']);
 });

@@ -262,3 +262,32 @@ test('a piece names the log of a bucket, and nothing else', () => {
   const others = [{ folder: '../0' }, { folder: 'a/../../0' }, { file: '../../record.json' }, { position: -1 }];
   for (const other of others) assert.ok(!isPiece({ ...piece, ...other }), JSON.stringify(other));
 });
+
+test('a log whose process was killed leaves the files of its successor alone', async () => {
+  const machine = new Machine(4);
+  await machine.settle();
+  const killed = machine.log;
+  killed.abandon();
+  await machine.settle();
+  const piece = { folder: 'a/0', file: 'log-1', position: 0, bytes: Buffer.from('vote') };
+  assert.equal(await new Promise((resolve) => machine.log.append(piece, resolve)), true);
+  await killed.settle().catch(() => undefined);
+  assert.deepEqual(machine.disk.names(), ['shared-1']);
+});
+
+test('a disk that fails, is written anew and fails again has one attempt ahead, not two that overlap', async (t) => {
+  const member = new Member(1);
+  await member.start();
+  const timers = new Set<unknown>();
+  t.mock.method(env, 'setTimer', (_ms: number, fn: () => void) => {
+    timers.add(fn);
+    return { cancel: () => void timers.delete(fn) };
+  });
+  const counts: number[] = [];
+  for (const freeBytes of [Infinity, 0, Infinity, 0]) {
+    member.disk.freeBytes = freeBytes;
+    await member.renew();
+    counts.push(timers.size);
+  }
+  assert.equal(counts[3], counts[1]);
+});

@@ -93,3 +93,21 @@ test('servers that are full are named with what they say, until they have room a
     assert.equal((await PaxosKV.put('other', 1, PATIENT)).ok, true);
   }),
 );
+
+test('a write that is aborted while an expired value is erased for it is not made afterwards', { skip }, (t) =>
+  withBucket(t, async (_servers, clients) => {
+    const endMs = Date.now() + 200;
+    await Register.set('key', 'old', { bucket, until: endMs });
+    await until(() => Date.now() > endMs);
+    const stop = new AbortController();
+    for (const client of clients) {
+      const send = client.sendCommand.bind(client);
+      t.mock.method(client, 'sendCommand', (...args: Parameters<typeof send>) => {
+        if (args[0].includes('prepare')) setImmediate(() => stop.abort());
+        return send(...args);
+      });
+    }
+    await assert.rejects(Register.set('key', 'new', { bucket, signal: stop.signal }), { outcome: 'not-applied' });
+    for (let i = 0; i < 20; i++) assert.equal(await Register.get('key', PATIENT), null);
+  }),
+);

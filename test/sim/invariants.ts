@@ -8,7 +8,16 @@ import { compareBallots, describeBallot, isLower, isZero, sameBallot } from '../
 import { quorumSize } from '../../kv/paxos/quorum.ts';
 import { describeCell, incarnationKey } from './describe.ts';
 import type { Acceptor } from '../../kv/paxos/acceptor.ts';
-import type { Ballot, Cell, Config, Entry, Incarnation, Key } from '../../kv/paxos/messages.ts';
+import type {
+  Ballot,
+  Cell,
+  Config,
+  Entry,
+  Incarnation,
+  Key,
+  RegisterReply,
+  RegisterRequest,
+} from '../../kv/paxos/messages.ts';
 
 export class Violation extends Error {}
 
@@ -161,6 +170,13 @@ export class Invariants {
         `${key} was accepted at ${describeBallot(entry.acceptedAt)}, forgotten at ${describeBallot(g)}`,
       );
     }
+  }
+
+  /** 3.4: its proposer relies on that. */
+  onReply(acceptor: Acceptor, request: RegisterRequest, reply: RegisterReply): void {
+    if (request.kind !== 'accept' || request.next === null || reply.kind !== 'accepted') return;
+    if (isLower(acceptor.keys.get(request.key)?.promised ?? acceptor.floor, request.next))
+      throw new Violation(`${acceptor.me.name} accepted ${request.key} without promising the next ballot`);
   }
 
   /** The acceptance of a member is in force (stored, when the member is durable). */

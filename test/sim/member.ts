@@ -146,6 +146,8 @@ export class SimulatedMember {
     const effects: AcceptorEffect[] = [];
     cores.stepAcceptor(acceptor, message, effects);
     invariants.after(acceptor, message.key, before);
+    for (const one of effects.flatMap((effect) => (effect.kind === 'persist' ? effect.then : [effect])))
+      if (one.kind === 'reply') invariants.onReply(acceptor, message, one.message);
     const entry = acceptor.keys.get(message.key);
     if (!acceptor.isDurable && entry !== undefined) invariants.onAccepted(message.key, entry, this.me);
     for (const effect of effects) this.#perform(effect, reply);

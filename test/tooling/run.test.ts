@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { freePort } from '../kit/ports.ts';
+import { UNSAFE } from '../kit/safety.ts';
 import { repositoryRoot } from './repository.ts';
 
 /** As if no test runner had started it. */
@@ -44,6 +45,18 @@ test('a clean-up that throws leaves no program behind, and the file ends', (t) =
   const [, pid, left] = /program (\d+) started (\d+)/.exec(stdout) ?? [];
   process.kill(Number(left));
   assert.throws(() => process.kill(Number(pid), 0), { code: 'ESRCH' });
+});
+
+test('a broken promise of safety is told from other failures', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-unsafe-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, 'fails.mjs');
+  const kit = join(repositoryRoot, 'dist', 'test', 'kit', 'safety.js');
+  const isFinal = (body: string): boolean => {
+    writeFileSync(file, `import test from 'node:test'; import { assertSafe } from '${kit}'; test(() => { ${body} });`);
+    return runNode('--test', '--test-reporter=./dist/test/tooling/failed-files.js', file).stdout.includes(UNSAFE);
+  };
+  assert.deepEqual(["assertSafe(['lost'])", "throw new Error('late')"].map(isFinal), [true, false]);
 });
 
 test('while a test has a port, the sign that it is taken keeps it from others', async () => {

@@ -144,7 +144,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
   ): CallResult<null, Uint8Array | null> {
     const { core } = this.#engine;
     const asked = epoch ?? core.epoch;
-    const votes = (): boolean => core.active && core.epoch === asked;
+    const votes = (): boolean => core.active && core.epoch === asked && troubleOf(this.#shared.table) === null;
     if (!votes() && (selector?.kind !== 'key' || epoch !== undefined)) return Next.reply(null, null);
     if (selector?.kind === 'key') {
       const entry = core.keys.get(selector.key);

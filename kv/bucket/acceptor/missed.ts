@@ -1,6 +1,7 @@
 /**
  * What was said to a member that merged, and that it could not take: Accepts, and that they are chosen. It takes them
- * when it votes, as if they had been on their way for so long; whatever came since is newer, and stays.
+ * when it votes, as if they had been on their way for so long; whatever came since is newer, and stays. What must not
+ * be taken late, or had no room here, is fetched.
  */
 import { KeyMap } from '../../key-map.ts';
 import { valueBytes } from '../../key.ts';
@@ -44,8 +45,9 @@ export class Missed {
 }
 
 /**
- * Not what was meant for another epoch. Nor a change, unless it is chosen: this member has said that it does not vote,
- * so if the others have refused it its proposer takes it for not made, and makes it again (PROTOCOL.md, 3.12).
+ * Not what was meant for another epoch. Nor a change, which is what has a `next`, unless it is chosen: this member has
+ * said that it does not vote, so if the others have refused it its proposer takes it for not made, and makes it again
+ * (PROTOCOL.md, 3.12).
  */
 function mayBeTaken({ accept, chosen }: Said, epoch: number): boolean {
   return accept?.epoch === epoch && (accept.next === null || chosen !== null);

@@ -12,7 +12,7 @@
  * Nothing is promised until then. It is tried again, less and less often, and leaves nothing behind when it fails.
  */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import type { Env } from '../../../runtime/env.ts';
+import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { sizeOf, SLICE_BYTES, writeCheckpoint, type Kept } from './checkpoint.ts';
 import { isFull, type Folder } from '../../../runtime/files.ts';
@@ -84,6 +84,7 @@ export class AcceptorDisk {
   #writtenBytes = 0;
   #isClosed = false;
   #failures = 0;
+  #again: TimerHandle | undefined;
   #failure: string | null = null;
   readonly #standstill: Standstill;
 
@@ -228,11 +229,13 @@ export class AcceptorDisk {
     if (!isLast && this.#isCompacting && this.#logBytes > this.#logBytesLeast + PACE * this.#writtenBytes) return;
     if (this.#writing !== null || this.#log === null || this.#isClosed) return;
     if (this.#writer.position === 0 && this.#waiting.length === 0 && !this.#isWasteful()) return;
-    this.#writing = this.#writeBatch(this.#log).then(() => {
-      this.#writing = null;
-      this.#flush();
-    });
+    this.#writing = this.#writeBatch(this.#log).then(this.#onWritten);
   }
+
+  readonly #onWritten = (): void => {
+    this.#writing = null;
+    this.#flush();
+  };
 
   async #writeBatch(log: OwnLog): Promise<void> {
     if (this.#writer.position > 0) this.#writer.bytes(this.#hints.take());
@@ -384,17 +387,13 @@ export class AcceptorDisk {
     this.#failure = whyUnwritable(this.#folder.place, error, this.#wantedBytes + this.#writer.position);
     this.#onTrouble(this.#failure);
     const afterMs = Math.min(AGAIN_MAX_MS, AGAIN_MS * 2 ** this.#failures++);
-    this.#env.setTimer(afterMs, () => this.#tryAgain(), true);
+    this.#again?.cancel();
+    this.#again = this.#env.setTimer(afterMs, () => this.#tryAgain(), true);
   }
 
   #tryAgain(): void {
     if (this.#isClosed || this.#isRenewing || this.#failure === null) return;
     if (!this.#isWhole) return void (this.#renewal = this.#renew());
-    this.#writing = (this.#writing ?? Promise.resolve())
-      .then(() => this.#goOn())
-      .then(() => {
-        this.#writing = null;
-        this.#flush();
-      });
+    this.#writing = (this.#writing ?? Promise.resolve()).then(() => this.#goOn()).then(this.#onWritten);
   }
 }

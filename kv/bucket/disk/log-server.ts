@@ -32,7 +32,7 @@ async function serve(self: Self, log: NodeLog): Promise<void> {
   here.set(scheduler, log);
   self.signal.addEventListener('abort', () => {
     if (here.get(scheduler) === log) here.delete(scheduler);
-    log.close();
+    log.abandon();
   });
   guard(self, 'the log of the store');
   const onStep = (place: string): void => tellStep(scheduler, `the values in ${place}`);

@@ -51,6 +51,7 @@ export class NodeLog {
   #number = 0;
   #restsUntilMs = -Infinity;
   #isClosed = false;
+  #isAbandoned = false;
   /** Of what is done with the open file, and with those before it, one after the other; they never reject. */
   #writing: Promise<unknown> = Promise.resolve();
   #settling: Promise<unknown> = Promise.resolve();
@@ -82,6 +83,12 @@ export class NodeLog {
   close(): void {
     this.#isClosed = true;
     this.#inTurn(() => this.#end()).catch(() => undefined);
+  }
+
+  /** The same, and it leaves the folder to a successor: what it would find there from now on may be in use. */
+  abandon(): void {
+    this.#isAbandoned = true;
+    this.close();
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
@@ -121,6 +128,7 @@ export class NodeLog {
   async #begin(): Promise<Open | null> {
     const former = await this.#end();
     if (former.length > 1 && (await this.#settle(former.slice(0, -1))).length > 0) return null;
+    if (this.#isClosed) return null;
     this.#number += 1;
     this.#open = { file: await this.#folder.create(nameOf(this.#number), true), pieces: [], batches: 0, bytes: 0 };
     this.#pieces.set(this.#number, this.#open.pieces);
@@ -133,6 +141,7 @@ export class NodeLog {
     await this.#open?.file.close().catch(() => undefined);
     this.#open = null;
     const listed = (await this.#folder.list()).flatMap((name) => /^shared-(\d+)$/.exec(name)?.[1] ?? []).map(Number);
+    if (this.#isAbandoned) throw new Error('the log of the store has ended');
     const numbers = [...new Set([...listed, ...this.#pieces.keys()])];
     this.#number = Math.max(this.#number, ...numbers);
     return numbers.sort((a, b) => a - b);

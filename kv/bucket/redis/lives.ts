@@ -34,6 +34,8 @@ export class Lives implements LocalProposer {
   readonly #proposer: LocalProposer;
   readonly #env: Env;
   readonly #onGone: (key: string) => void;
+  /** While one waits for an erase the proposer knows nothing of it. */
+  readonly #cancelled: WeakSet<Operation> = new WeakSet();
 
   /** `onGone` hears of keys at which nothing is left that anybody needs. */
   constructor(proposer: LocalProposer, env: Env, onGone: (key: string) => void) {
@@ -64,7 +66,8 @@ export class Lives implements LocalProposer {
       if (result instanceof Over) {
         const again = (erased: Settled): void => {
           if (erased.kind === 'gave_up') refusals += 1;
-          if (this.#env.now() >= operation.deadlineMs) return (tag as Settle | undefined)?.({ kind: 'no_quorum' });
+          if (this.#cancelled.has(operation) || this.#env.now() >= operation.deadlineMs)
+            return (tag as Settle | undefined)?.({ kind: 'no_quorum' });
           renewOperation(operation);
           this.#proposer.run(operation);
         };
@@ -77,6 +80,7 @@ export class Lives implements LocalProposer {
   }
 
   cancel(operation: Operation): void {
+    this.#cancelled.add(operation);
     this.#proposer.cancel(operation);
   }
 

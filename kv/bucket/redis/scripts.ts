@@ -131,14 +131,14 @@ end
 function step.accept(ballot, offered, next)
   if next == '' then next = ballot end
   hear(next)
+  if held and next < promised then next = promised end
   if not held then
     if ballot < floor then return {'nack', clock, floor, floor} end
     store(next .. ballot .. floor .. EPOCH .. offered)
   elseif not fast and acceptedAt == ballot then
-    store(string.sub(held, 1, 120) .. EPOCH .. string.sub(held, 129))
+    store(next .. string.sub(held, 41, 120) .. EPOCH .. string.sub(held, 129))
   else
     if ballot < promised then return {'nack', clock, promised, floor} end
-    if next < promised then next = promised end
     store(next .. ballot .. string.sub(held, 81, 120) .. EPOCH .. offered)
   end
   return {'accepted', clock}

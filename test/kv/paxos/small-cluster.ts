@@ -7,7 +7,7 @@ import { createProposer, startOperation, stepReply, stepTime } from '../../../kv
 import { adopt } from '../../../kv/paxos/transfer.ts';
 import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
-import type { Operation } from '../../../kv/paxos/operation.ts';
+import { createChange, type Operation } from '../../../kv/paxos/operation.ts';
 import type { Proposer, ProposerEffect, ProposerLimits } from '../../../kv/paxos/proposer-state.ts';
 import type { Cell, Config, Incarnation, RegisterReply, RegisterRequest } from '../../../kv/paxos/messages.ts';
 
@@ -37,7 +37,7 @@ export function configOf(members: number, e = 1): Config {
 
 /** Proposer i lives on member i; it has the id 10 * (i + 1). */
 export class SmallCluster {
-  readonly config: Config;
+  config: Config;
   readonly acceptors: Acceptor[] = [];
   readonly proposers: Proposer[] = [];
   readonly outcomes: Map<Operation, Outcome> = new Map();
@@ -78,6 +78,15 @@ export class SmallCluster {
     this.start(proposer, operation);
     this.deliverAll();
     if (operation.kind === 'read' && operation.phase === 'waiting') {
+      this.pass(proposer, operation.wakeAtMs - this.nowMs);
+      this.deliverAll();
+    }
+    return this.outcomeOf(operation);
+  }
+
+  /** Lets one that has begun make further attempts, until it ends. */
+  retry(proposer: number, operation: Operation): Outcome {
+    for (let i = 0; i < 10 && !this.outcomes.has(operation); i++) {
       this.pass(proposer, operation.wakeAtMs - this.nowMs);
       this.deliverAll();
     }
@@ -153,4 +162,12 @@ export class SmallCluster {
 export function resultOf(outcome: Outcome): unknown {
   if (outcome.kind !== 'ok') throw new Error(`answered ${outcome.kind}`);
   return outcome.result;
+}
+
+/** To the text at the key `k`. */
+export function append(letter: string): Operation {
+  return createChange('k', (cell) => ({
+    draft: { live: true, value: ((cell?.value ?? '') as string) + letter, bind: null },
+    result: null,
+  }));
 }

@@ -67,7 +67,13 @@ export class Faults {
       case 'membersOut':
         return this.#blackout(sites.slice(0, this.#world.parameters.clusterSize), forMs / 4);
       case 'stop':
+        if (!this.#checks.canSpare(site)) return;
         return this.#stop(site, forMs);
+      case 'handOver':
+        return this.#stop(site, forMs);
+      case 'loss':
+        this.counts.crashes += 1;
+        return this.#world.crash(site, fault.isTold);
       case 'freeze':
       case 'sleep':
         return this.#freeze(site, forMs, fault.kind === 'sleep');
@@ -140,8 +146,7 @@ export class Faults {
   }
 
   #stop(site: Site, forMs: number): void {
-    if (!this.#world.isUp(site) || site.isStopping || site.life?.isFrozen === true || !this.#checks.canSpare(site))
-      return;
+    if (!this.#world.isUp(site) || site.isStopping || site.life?.isFrozen === true) return;
     this.counts.stops += 1;
     const restart = (): void => this.#startAgain(site, forMs);
     this.#world.stop(site).then(restart, (error: unknown) => this.#world.fail(error as Error));

@@ -5,14 +5,7 @@
 import type { Random } from '../../../kv/testing/random.ts';
 import type { LockParameters, PlannedAsk } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
-import type { PlannedFault } from './plan.ts';
-
-export interface Plot {
-  readonly asks: readonly PlannedAsk[];
-  readonly faults: readonly PlannedFault[];
-  /** When everything heals. */
-  readonly busyMs: number;
-}
+import type { PlannedFault, Plot } from './plan.ts';
 
 /** At the founding. */
 export const SEATS = 3;

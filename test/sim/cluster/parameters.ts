@@ -1,7 +1,7 @@
 /** What a run is like: chosen by its scenario and drawn from its seed. */
 import type { Random } from '../../../kv/testing/random.ts';
 import { drawLockParameters, describeLocks, type LockParameters, type LockSpec } from './lock-plan.ts';
-import type { Plot } from './lock-plots.ts';
+import type { Plot } from './plan.ts';
 
 export interface Parameters {
   readonly machines: number;
@@ -59,7 +59,7 @@ const FAULT_KINDS = [
 ] as const;
 
 /** Drawn only where they are wanted: so the seeds of the other scenarios stay what they were. */
-const RARE_KINDS = ['fullDisk', 'sleep', 'membersOut', 'hangDisk'] as const;
+const RARE_KINDS = ['fullDisk', 'sleep', 'membersOut', 'hangDisk', 'handOver', 'loss'] as const;
 
 export type FaultKind = (typeof FAULT_KINDS)[number] | (typeof RARE_KINDS)[number];
 
@@ -81,6 +81,7 @@ export interface Spec {
   readonly bound?: readonly number[];
   readonly latencyMs?: readonly (readonly [least: number, most: number])[];
   readonly saveMs?: readonly (readonly [least: number, most: number])[];
+  readonly netTicktimeMs?: readonly number[];
   /** Faults last no longer. */
   readonly faultMsMax?: number;
   readonly isForged?: true;
@@ -132,7 +133,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
     hasOnlookers: spec.hasOnlookers ?? false,
     isReckless: spec.isReckless ?? false,
     storage: spec.isOnDisk === true ? 'disk' : 'memory',
-    netTicktimeMs: random.pick([1000, 2000, 4000]),
+    netTicktimeMs: random.pick(spec.netTicktimeMs ?? [1000, 2000, 4000]),
     skewMs: random.pick([0, 50, 5000]),
     locks: spec.locks === undefined ? null : drawLockParameters(random, spec.locks, size + surplus),
   };

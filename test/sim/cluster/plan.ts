@@ -39,6 +39,13 @@ export interface PlannedFault {
   readonly roll: number;
 }
 
+export interface Plot {
+  readonly asks: readonly PlannedAsk[];
+  readonly faults: readonly PlannedFault[];
+  /** When everything heals. */
+  readonly busyMs: number;
+}
+
 export interface Plan {
   readonly parameters: Parameters;
   readonly startsMs: readonly number[];
@@ -106,7 +113,7 @@ function drawBind(random: Random): readonly BindKind[] {
   return random.chance(0.25) && first !== second ? [first, second] : [first];
 }
 
-function drawFault(random: Random, { busyMs, machines, faultMsMax }: Parameters, kind: FaultKind): PlannedFault {
+export function drawFault(random: Random, { busyMs, machines, faultMsMax }: Parameters, kind: FaultKind): PlannedFault {
   const a = random.below(machines);
   return {
     atMs: random.between(0, busyMs),

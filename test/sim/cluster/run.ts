@@ -76,6 +76,7 @@ class Run {
     if (parameters.isForged) this.forger.forge(world.nowMs + parameters.busyMs);
     this.onlookers?.begin(world.nowMs + parameters.busyMs);
     await world.run(world.nowMs + parameters.busyMs, () => this.#check());
+    if (faults.some(({ kind }) => kind === 'loss')) await this.#serves();
     this.faults.heal();
     await this.#answers();
     await this.#settle('healing');
@@ -91,6 +92,21 @@ class Run {
     this.locks?.finish();
     await this.onlookers?.finish();
     await this.#stop();
+  }
+
+  /** When those who stop have gone, all others are answered. */
+  async #serves(): Promise<void> {
+    const { world, workload } = this;
+    await this.#until(
+      () => !world.sites.some((site) => site.life !== null && site.isStopping),
+      () => 'a node did not stop',
+    );
+    await this.#answers();
+    const failures = (): number => workload.counts.noQuorum + workload.counts.unknown;
+    const before = failures();
+    workload.readEverything();
+    await this.#answers();
+    if (failures() > before) throw new Violation(`one loss has stopped the store:\n${this.checks.describeUnsettled()}`);
   }
 
   #settle(after: string): Promise<void> {

@@ -3,6 +3,7 @@ import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
 import { IN_SMALL } from './in-small.ts';
 import { drawPlot, SEATS } from './lock-plots.ts';
+import { drawLoss } from './loss-plots.ts';
 import type { Spec } from './parameters.ts';
 import { drawPlan, knobsOf } from './plan.ts';
 import { runCluster } from './run.ts';
@@ -36,6 +37,18 @@ export function createClusterScenario(
     knobs: (seed) => knobsOf(drawPlan(seed, spec, {})),
   };
 }
+
+const ONE_LOSS: Spec = {
+  isLong: true,
+  sizes: [3],
+  surplus: [1, 3],
+  latencyMs: [
+    [40, 48],
+    [5, 40],
+  ],
+  netTicktimeMs: [4000, 15_000],
+  plot: drawLoss,
+};
 
 export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   createClusterScenario('founding', 'whole nodes that start in any order over bad connections, and found one cluster', {
@@ -174,6 +187,23 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       crash: [0, 3],
       partition: [0, 1],
     },
+  }),
+  createClusterScenario('one-loss', 'whole nodes, one of which is lost while seats change hands: it goes on', ONE_LOSS),
+  createClusterScenario('disk-loss', 'the same with disks', { ...ONE_LOSS, isOnDisk: true }),
+  createClusterScenario('merging', 'whole nodes that contend for one register, while one after the other merges', {
+    isLong: true,
+    sizes: [3],
+    keys: [1],
+    puts: [0],
+    changes: [0.9],
+    operations: [100, 300],
+    busyMs: [2000, 4000],
+    latencyMs: [
+      [0.1, 3],
+      [1, 15],
+    ],
+    faults: { killBucket: [5, 5], crash: [2, 6], slow: [4, 12] },
+    faultMsMax: 300,
   }),
   createClusterScenario(
     'pieces',

@@ -8,6 +8,11 @@ const PLACE_THEN =
 
 export const EPOCH_CONTROLS: readonly Control[] = [
   {
+    name: 'inherited-unpromised',
+    rule: 'an Accept promises its next ballot also where a merge has brought its cell',
+    replacements: one('acceptor', 'entry.promised = maxBallot(entry.promised, promised);', ''),
+  },
+  {
     name: 'no-epoch-check',
     rule: 'requests of another epoch are refused',
     seeds: { scenario: 'everything', most: 300 },

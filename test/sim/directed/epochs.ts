@@ -22,6 +22,28 @@ function look(stage: Stage, name: string, members: string, clock = 200): void {
 
 export const EPOCH_SCRIPTS: readonly Script[] = [
   {
+    control: 'inherited-unpromised',
+    story: 'D merges X from A before the Accept comes; Z is chosen at B and D; the next change of X overwrites it',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'C' });
+      for (const member of 'ABD') stage.adopt(member);
+      for (const name of 'XZ') stage.proposer(name, 19);
+      stage.change('X');
+      for (let i = 0; i < 2; i++) stage.read('X'); // its next ballot is some rounds ahead
+      stage.deliver('X', 'AB', 'prepare');
+      stage.deliver('X', 'A', 'accept');
+      stage.merge('D', 'AB');
+      stage.deliver('X', 'D', 'accept');
+      stage.cut('Z', 'A');
+      stage.change('Z');
+      stage.round('Z', 'BD');
+      stage.change('X');
+      stage.round('X', 'ABD');
+      look(stage, 'Y', 'BD');
+    },
+  },
+  {
     control: 'inherited-counts',
     story:
       'X at B, Y (higher) at C, none chosen; D inherits X from A and B; B and D report X; the next round sees Y at C',
