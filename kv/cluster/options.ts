@@ -16,6 +16,7 @@ export interface ClusterOptions {
   /**
    * The nodes that may found the cluster, the same list on all of them: `clusterSize` names or more, or exactly one.
    * Default, for a name that ends in a number: the numbers from 1 to `clusterSize` with the same rest of the name.
+   * With `clusterSize: 1` and no `join` it is this node: each instance is a cluster then, with its own locks and jobs.
    */
   readonly founders?: readonly NodeName[];
   /**

@@ -129,9 +129,8 @@ export function newsOfLeft(entry: Entry, leftMs: number, times: LockTimes): Hold
 /** Is it about this one when a member has given up the lives that are `named`? */
 export function isMeant(entry: Entry, named: ReadonlySet<string>): boolean {
   const { ticket, phase, doubters } = entry;
-  if (ticket !== null && named.has(describeBallot(ticket.life))) return true;
-  // one of them may be the life that its ticket is being given
+  // one of them may be the life that its ticket is being given, also beside the one that it has
   const isUnsure = phase === 'asking' || (phase === 'held' && doubters !== null);
   if (isUnsure) entry.isStale = true;
-  return isUnsure;
+  return isUnsure || (ticket !== null && named.has(describeBallot(ticket.life)));
 }

@@ -87,6 +87,11 @@ export class Heartbeat {
     this.#offsetMs = shared.env.systemTime() - shared.env.now();
   }
 
+  /** Of the members whose answers count. */
+  get epoch(): number {
+    return this.#pulse.config?.epoch ?? 0;
+  }
+
   now(): number {
     return this.#shared.env.now() + this.#sleptMs;
   }

@@ -252,8 +252,8 @@ export class Holds implements LockDesk, Beaters, Parts {
     entry.ticket = ticket;
     this.heartbeat.noticeSleep();
     const leftMs = this.heartbeat.leftMs(entry);
-    // it comes too late: the others are about to give it to the next one
-    if (leftMs <= 0) return this.#askAnew(entry);
+    // too late: the others are about to give it to the next one, or those who answer now may not know that they have
+    if (leftMs <= 0 || ticket.life.epoch < this.heartbeat.epoch) return this.#askAnew(entry);
     entry.phase = 'held';
     this.#tell(entry.wish, heldEvent(entry, ticket.token, this.#times, this.#shared.env.systemTime()));
     this.heartbeat.fence(entry.wish.client, leftMs);

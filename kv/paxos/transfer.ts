@@ -166,9 +166,10 @@ function mergeKey(
   if (chosen.cell.bind !== null || before !== null) effects.push({ kind: 'watch', key, cell: chosen.cell, before });
 }
 
-/** Who had missed a key took it for gone. Those were a minority, and must not become a majority of fewer seats. */
+/** Who took a key for gone, or a ticket for lost, were a minority: they must not become a majority of fewer seats. */
 function judgeAnew(key: Key, own: Entry, effects: AcceptorEffect[]): void {
-  if (own.seen.length === 0 || own.cell?.bind?.key == null) return;
+  if (own.seen.length === 0 || own.cell === null || (own.cell.bind?.key ?? own.cell.bind?.tickets) === undefined)
+    return;
   own.seen = [];
   effects.push({ kind: 'watch', key, cell: own.cell, before: own.cell.bind });
 }

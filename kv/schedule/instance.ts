@@ -228,6 +228,14 @@ export class Instance {
     this.#watched.delete(keyOf(run));
   }
 
+  /** A record that has fallen back may have runs that ended here long ago, and the others see this instance live. */
+  #buryOwn({ running }: ScheduleRecord): void {
+    const begun = new Set([...this.#begun.values()].map(({ run }) => run.claim));
+    for (const run of running)
+      if (samePid(run.runner, this.#self.pid) && !begun.has(run.claim))
+        this.#self.spawn(shielded((own) => this.#bury(own, run, null)));
+  }
+
   #arm(record: ScheduleRecord): void {
     const nextMs = isOpen(record) ? -Infinity : nextLookMs(record);
     if (nextMs === null) this.#timer?.cancel();
@@ -272,6 +280,7 @@ export class Instance {
       );
       const run = record === null ? undefined : runOf(record, claim);
       if (run !== undefined) this.#begin(run);
+      if (record !== null) this.#buryOwn(record);
       // the watch may have been faster
       if (record !== null) this.#onRecord(newerOf(record, this.#record) ?? record);
       // all members had lost it: what is agreed on now comes by the watch

@@ -12,7 +12,7 @@ import { runWithLocks, type LockedFunction } from '../locks/with-locks.ts';
 import { pause, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { begin, decide, bury, end, giveBack, runOf, type Outcome, type Run, type ScheduleRecord } from './record.ts';
-import { changeRecord, COPY_MS, keepCopy, lockKeyOf, unlessOfStore } from './register.ts';
+import { changeRecord, COPY_MS, keepCopy, lockKeyOf, newerOf, unlessOfStore } from './register.ts';
 
 /** What a job gets. */
 export interface ScheduledRun {
@@ -65,19 +65,23 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
   let hasBegun = false;
   try {
     await underLock(lockKeyOf(name, run.lock), async (holds) => {
+      const [lock] = holds as readonly [Hold];
       // whoever had the lock before may have taken this run for dead; and ticks that came while it waited for a
       // quorum are decided on first, as it was not in their way
-      const begun = (taken: ScheduleRecord, nowMs: number): ScheduleRecord => begin(decide(taken, nowMs), run);
+      const begun = (taken: ScheduleRecord, nowMs: number): ScheduleRecord => begin(decide(taken, nowMs), run, nowMs);
       let record = await change((taken, nowMs) => (taken.plan.keptIn === undefined ? begun(taken, nowMs) : taken));
       // a copy that cannot be written is waited for while another may still have the tick, should this node be lost
       if (record !== null && runOf(record, run)?.isPending === true) {
-        if (!(await isCopied(self, record, run))) return void (await back());
-        record = await change(begun);
+        const copy = await copied(self, record, run);
+        if (copy === null) return void (await back());
+        // a record that has fallen back is replaced by it; one that does so from now on costs the lock
+        record = await change((taken, nowMs) =>
+          lock.state === 'lost' ? taken : begun(newerOf(taken, copy) ?? taken, nowMs),
+        );
       }
       if (record === null || runOf(record, run) === undefined) return;
       // under the lock, for which a node that stops waits
-      if (!(await isCopied(self, record, run))) return void (await back());
-      const [lock] = holds as readonly [Hold];
+      if ((await copied(self, record, run)) === null) return void (await back());
       // during these waits: the tick has been given back then
       if (lock.state === 'lost') return;
       // a job that listens for its signal would never hear it
@@ -113,16 +117,16 @@ function underLock<T>(key: unknown, fn: LockedFunction<T, readonly Hold[] | null
   return runWithLocks('Schedule', [key], {}, fn, 'schedule');
 }
 
-/** A run that the copy does not know of would be begun again when all nodes were lost. */
-async function isCopied(self: Self, record: ScheduleRecord, { id }: Run): Promise<boolean> {
+/** A run that the copy does not know of would be begun again when all nodes were lost. Null: it does not know. */
+async function copied(self: Self, record: ScheduleRecord, { id }: Run): Promise<ScheduleRecord | null> {
   const { env } = presentScheduler();
   const againMs = env.now() + COPY_MS;
-  const failure = await keepCopy(self, record);
-  if (failure === null) return true;
-  const text = `${id} waits, since this node cannot write where it is kept: ${failure.message}`;
+  const kept = await keepCopy(self, record);
+  if (!(kept instanceof StoreError)) return kept ?? record;
+  const text = `${id} waits, since this node cannot write where it is kept: ${kept.message}`;
   castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
   await pause(env, Math.max(0, againMs - env.now()), self.signal);
-  return false;
+  return null;
 }
 
 /** What has become of a job that was told to end, and did. */

@@ -52,6 +52,7 @@ const isRecord = object({
   decidedMs: isInstant,
   isPaused: isFlag,
   version: isSpan,
+  begunMs: optional(isSpan),
   due: listOf(object(TICK)),
   running: (runs) => isRuns(runs) && (runs as unknown[]).length <= RUNNING_MAX,
   past: listOf(object({ ...TICK, ...PAST, startedMs: orNull(isInstant) })),

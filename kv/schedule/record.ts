@@ -83,6 +83,8 @@ export interface ScheduleRecord extends Timing {
   readonly isPaused: boolean;
   /** Grows with every change, also over a loss of the record: the time of the last one, about. */
   readonly version: number;
+  /** When its last job was begun, or else it was made. Unlike `version` it stays behind when it has fallen back. */
+  readonly begunMs?: number;
   /** Whose turn is next comes first. */
   readonly due: readonly Tick[];
   readonly running: readonly Run[];
@@ -114,7 +116,7 @@ export function agreeOn(
   // by a clock that is behind, ticks that both plans have would be given out again
   const decidedMs = Math.max(record?.decidedMs ?? nowMs, nowMs);
   const fresh = { name, plan, sinceMs: nowMs, delayMs: Math.floor(draw * plan.jitterMs), decidedMs };
-  if (record === null) return { ...fresh, isPaused: false, version: 0, due: [], running: [], past: [] };
+  if (record === null) return { ...fresh, isPaused: false, version: 0, begunMs: nowMs, due: [], running: [], past: [] };
   const hasSameTimes = plan.when === record.plan.when && plan.timeZone === record.plan.timeZone;
   return hasSameTimes ? { ...record, plan, delayMs: fresh.delayMs } : { ...record, ...fresh };
 }
@@ -180,10 +182,11 @@ export function take(record: ScheduleRecord, who: Claim, nowMs: number): Schedul
 }
 
 /** Its job is about to be called. */
-export function begin(record: ScheduleRecord, who: Claim): ScheduleRecord {
+export function begin(record: ScheduleRecord, who: Claim, nowMs: number): ScheduleRecord {
   const taken = runOf(record, who);
   if (taken?.isPending !== true) return record;
-  return { ...record, running: record.running.map((run) => (run === taken ? { ...run, isPending: false } : run)) };
+  const running = record.running.map((run) => (run === taken ? { ...run, isPending: false } : run));
+  return { ...record, running, begunMs: Math.max((record.begunMs ?? 0) + 1, nowMs) };
 }
 
 /** Its runner is lost; or, with an `error`, only the process of the job has failed. */

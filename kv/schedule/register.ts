@@ -1,6 +1,6 @@
 /**
  * Where the record of a schedule lies, and how it is changed. The cluster's register decides; a copy in a bucket that
- * outlives the cluster (`keptIn`) only follows it, and is looked at by instances that begin.
+ * outlives the cluster (`keptIn`) only follows it, and is looked at by instances that begin, and before each job.
  */
 import { hasCode } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -63,24 +63,25 @@ export async function changeRecord(self: Self, name: string, step: Step): Promis
   return record;
 }
 
+/** What was left when most members lost their memory may have been changed since, and yet know of fewer runs. */
 export function newerOf(one: ScheduleRecord | null, other: ScheduleRecord | null): ScheduleRecord | null {
-  return (other?.version ?? -1) > (one?.version ?? -1) ? other : one;
+  if (one === null || other === null) return one ?? other;
+  return ((other.begunMs ?? 0) - (one.begunMs ?? 0) || other.version - one.version) > 0 ? other : one;
 }
 
-/** Makes the copy as new as that, if there is to be one. Resolves to why it could not, or null. */
+/** Makes the copy as new as that, if there is to be one. Resolves to it, or to why it could not. */
 export async function keepCopy(
   { signal }: Self,
   record: ScheduleRecord | null,
   timeoutMs: number = COPY_MS,
-): Promise<StoreError | null> {
+): Promise<ScheduleRecord | StoreError | null> {
   const bucket = record?.plan.keptIn;
   if (record === null || bucket === undefined) return null;
   const options = { bucket, noQuorum: 'retry', signal, timeoutMs } as const;
-  const write = (): Promise<unknown> =>
+  const write = (): Promise<ScheduleRecord | null> =>
     Register.change<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(readRecord(copy), record), options);
   try {
-    await (timeoutMs === Infinity ? untilKnown(write) : write());
-    return null;
+    return await (timeoutMs === Infinity ? untilKnown(write) : write());
   } catch (error) {
     if (error instanceof StoreError) return error;
     throw error;

@@ -183,3 +183,14 @@ test('the same founders with another size are told that it is the size', () =>
     await cluster.start(2, { founders, clusterSize: 5 });
     await eventually(() => cluster.log.join().includes('was started with another clusterSize'));
   }));
+
+test('a node that has founded its own cluster by clusterSize 1 is named with that', () =>
+  withInside(async (cluster) => {
+    await (await cluster.start(3, { clusterSize: 1 })).ready();
+    const founders = [cluster.name(1)];
+    const first = await cluster.start(1, { clusterSize: 2, founders });
+    await cluster.start(2, { clusterSize: 2, founders });
+    await first.ready();
+    await first.node.connect(cluster.name(3));
+    await eventually(() => cluster.log.join().includes(`as long as ${cluster.name(3)} is started with clusterSize 1`));
+  }));

@@ -12,10 +12,11 @@ import {
   type Scheduled,
   type ScheduledRun,
 } from '../../kv/index.ts';
-import { simulate } from '../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../kv/testing/index.ts';
 import { Supervisor } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
+import { times } from '../kit/thorough.ts';
 import { until } from '../kit/wait.ts';
 
 const bucket = 'jobs';
@@ -77,6 +78,44 @@ for (const [where, node, options] of places) {
     });
   });
 }
+
+/** n1 misses some ticks, and then it alone has its memory. */
+async function fallBack(cluster: TestCluster): Promise<void> {
+  cluster.cut('n1');
+  await cluster.advance(15_000);
+  for (const name of ['n2', 'n3']) cluster.crash(name);
+  cluster.heal();
+  await Promise.all(['n2', 'n3'].map((name) => cluster.restart(name)));
+}
+
+test('no tick runs again when the cluster goes on with an older record than the copy', async () => {
+  for (let seed = 1; seed <= times(12); seed++) {
+    const ticks: string[] = [];
+    const program = () => Schedule.start('report', 5000, ({ tick }) => ticks.push(tick), { keptIn: bucket });
+    await simulate({ seed, buckets: [onDisk], program }, async (cluster) => {
+      await cluster.advance(7000);
+      await fallBack(cluster);
+      await cluster.until(() => ticks.length >= 8);
+      assert.deepEqual(ticks, [...new Set(ticks)]);
+    });
+  }
+});
+
+test('nor does a run that has ended hold up the next ones then', () =>
+  simulate({ nodes: 4, clusterSize: 3, seeds: 1 }, async (cluster) => {
+    let [runs, finish] = [0, (): void => undefined];
+    const job = (): unknown => ++runs === 1 && new Promise<void>((resolve) => (finish = resolve));
+    await cluster.node('n4').run(() => void Schedule.start('report', 5000, job));
+    await cluster.until(() => runs === 1);
+    await cluster.advance(100);
+    cluster.cut('n1');
+    await cluster.node('n4').run(finish);
+    await cluster.advance(20_000);
+    await fallBack(cluster);
+    const before = runs;
+    await cluster.advance(30_000);
+    assert.ok(runs > before);
+  }));
 
 test('an instance that cannot write the copy runs nothing, and holds up neither the others nor its own end', () =>
   simulate({}, async (cluster) => {

@@ -62,7 +62,7 @@ test('a tick is taken by one, and the next one waits for its plan', () => {
 
 test('a tick that comes while the one before goes on is skipped, waits, runs beside it, or takes its place', () => {
   const busy = (overlap: Plan['overlap']): ScheduleRecord =>
-    decide(begin(take(decide(createRecord({ overlap }), 1010), claimOf(1), 1010), claimOf(1)), 3010);
+    decide(begin(take(decide(createRecord({ overlap }), 1010), claimOf(1), 1010), claimOf(1), 1010), 3010);
   assert.deepEqual([due(busy('skip')), outcomes(busy('skip'))], [[], ['skipped', 'skipped']]);
   assert.deepEqual([due(busy('queue')), isOpen(busy('queue'))], [[2000, 3000], false]);
   assert.deepEqual([due(busy('allow')), isOpen(busy('allow'))], [[2000, 3000], true]);
@@ -96,7 +96,7 @@ test('the ticks of an outage are not skipped for the first of them, which could 
   assert.deepEqual(due(decide(first, 4500)), [1000, 2000, 3000, 4000]);
   assert.deepEqual(due(decide(taken, 4500)), [2000, 3000, 4000]);
   // they are for a job that runs, and so is one that is decided on in time
-  assert.deepEqual(due(decide(begin(taken, claimOf(1)), 4500)), []);
+  assert.deepEqual(due(decide(begin(taken, claimOf(1), 1010), 4500)), []);
   assert.deepEqual(due(decide(first, 2010)), [1000]);
 });
 
@@ -196,7 +196,7 @@ test('whatever instances do, no tick runs twice, and none beside another where t
 
 test('a run that the next tick has replaced is not begun again, whether it had begun or not', () => {
   const taken = take(decide(createRecord({ overlap: 'replace', onDeath: 'again' }), 1010), claimOf(1), 1010);
-  assert.deepEqual(due(end(decide(begin(taken, claimOf(1)), 2010), claimOf(1), 'died', null, 2500)), [2000]);
+  assert.deepEqual(due(end(decide(begin(taken, claimOf(1), 1010), 2010), claimOf(1), 'died', null, 2500)), [2000]);
   assert.deepEqual(due(giveBack(decide(decide(taken, 2010), 3010), claimOf(1), 3500)), [3000]);
 });
 
@@ -230,7 +230,7 @@ test('a pause costs no tick that was missed before it, or that begins after it',
 });
 
 test('a tick that was skipped for one run does not come back when a later one dies', () => {
-  const first = begin(take(decide(createRecord(), 1000), claimOf(1), 1000), claimOf(1));
+  const first = begin(take(decide(createRecord(), 1000), claimOf(1), 1000), claimOf(1), 1000);
   const second = take(decide(end(decide(first, 2000), claimOf(1), 'done', null, 2500), 3000), claimOf(2), 3000);
   assert.deepEqual(due(end(second, claimOf(2), 'died', null, 3500)), []);
 });

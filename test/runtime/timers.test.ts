@@ -82,3 +82,9 @@ test(
     assert.ok(grown < 5_000_000, `${grown} bytes more`);
   }),
 );
+
+test('a program that fixes Math.random does not give all its nodes the same numbers, and so the same ballots', (t) => {
+  t.mock.method(Math, 'random', () => 0.5);
+  const drawn = Array.from({ length: 1000 }, () => realEnv.random());
+  assert.equal(new Set(drawn.filter((one) => one >= 0 && one < 1)).size, 1000);
+});

@@ -265,7 +265,7 @@ export class AcceptorEngine implements LocalAcceptor {
     if (config.fresh === true) {
       this.#lifetimes.clear();
       this.#tickets.clear();
-    }
+    } else if (config.seats < (config.prev?.seats ?? 0)) this.#tickets.onShrunk();
     this.#endJoining();
     // what happens from now on until it votes (again), it does not hear of
     if (!core.active || config.fresh === true) this.#shared.learner?.gap('merged');

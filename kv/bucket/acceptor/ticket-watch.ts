@@ -34,7 +34,7 @@ interface Watched {
   readonly ticket: Ticket;
   readonly life: Ballot;
   readonly owner: Owner;
-  readonly sinceMs: number;
+  sinceMs: number;
   isOver: boolean;
   /** Too few others had observed that. Whoever completes the majority tries by himself (5.2). */
   isDisputed?: boolean;
@@ -162,6 +162,14 @@ export class TicketWatch {
   onConfigs(configs: readonly Config[]): void {
     const epoch = configs.findLast(({ forced }) => forced === true)?.epoch ?? 0;
     if (epoch > this.#forced.epoch) this.#forced = { epoch, sinceMs: this.#shared.env.now() };
+  }
+
+  /** Those who were too few to give a holder up may be a quorum of fewer seats, which it knows nothing of (10.13). */
+  onShrunk(): void {
+    this.#tick();
+    for (const { tickets, hasEnded } of this.#owners.values())
+      if (!hasEnded)
+        for (const one of tickets) Object.assign(one, { isOver: false, isDisputed: false, sinceMs: this.#clockMs });
   }
 
   /** Repeats erases that did not go through. */

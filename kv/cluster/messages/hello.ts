@@ -199,9 +199,13 @@ export function helloRefusal(record: BootRecord, settings: Settings, peer: Hello
     const advice = isInBoth
       ? 'if nodes were started with a wrong or empty state folder, give them the former one; else reset those of one cluster'
       : 'give one of them another cookie, or reset it';
+    const alone = [{ ...settings, name: record.name }, peer].find(
+      ({ clusterSize, founders, name }) => clusterSize === 1 && founders.includes(name),
+    )?.name;
+    const why = alone === undefined ? '' : `; as long as ${alone} is started with clusterSize 1 it founds its own`;
     return (
       `${peer.name} belongs to another cluster: this node to ${own.cluster} (${describeConfig(own)}), ` +
-      `${peer.name} to ${peer.cluster} (${theirs}); ${advice}, which deletes the values there`
+      `${peer.name} to ${peer.cluster} (${theirs}); ${advice}, which deletes the values there${why}`
     );
   }
   if (own !== null || peer.cluster !== null) return null;

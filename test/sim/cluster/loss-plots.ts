@@ -3,6 +3,7 @@
  * to that: there a machine fails only while the others can do without it, and here the library has to see to that.
  */
 import type { Random } from '../../../kv/testing/random.ts';
+import { silenceMsOf } from '../../../runtime/node/network-options.ts';
 import type { FaultKind, Parameters } from './parameters.ts';
 import { drawFault, type PlannedFault, type Plot } from './plan.ts';
 
@@ -28,5 +29,9 @@ export function drawLoss(random: Random, parameters: Parameters): Plot {
     a: (first + i) % clusterSize,
   }));
   const lostMs = beginMs + random.between(0, steps.length * stepMs);
-  return { asks: [], faults: [...steps, fault('loss', lostMs)], busyMs: lostMs + 2 * netTicktimeMs + 10 * stepMs };
+  return {
+    asks: [],
+    faults: [...steps, { ...fault('loss', lostMs), isTold: random.chance(0.3) }],
+    busyMs: lostMs + 2 * silenceMsOf({ threads: 0, netTicktimeMs }) + 10 * stepMs,
+  };
 }

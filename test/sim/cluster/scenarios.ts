@@ -46,7 +46,7 @@ const ONE_LOSS: Spec = {
     [40, 48],
     [5, 40],
   ],
-  netTicktimeMs: [4000, 15_000],
+  netTicktimeMs: [4000, 60_000],
   plot: drawLoss,
 };
 
