@@ -16,6 +16,7 @@ import {
   memberNamed,
   nextConfig,
   resetsOf,
+  saltOf,
   stepBetween,
   vacantSeats,
   type ConfigStep,
@@ -28,6 +29,7 @@ import {
   everyStateIsGone,
   hasHeir,
   helloOf,
+  idleSurvivors,
   isHalfForgotten,
   isKept,
   isLeaving,
@@ -80,8 +82,12 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
       : null;
   }
   if (resetsOf(newest) < resetsOf(own)) {
-    return members.length > 0
-      ? { chain: bucket, step: { kind: 'force', members }, delayMs: delayMs + holdersGoneMs(state, bucket) }
+    return members.length > 0 && idleSurvivors(state, own, bucket).length === 0
+      ? {
+          chain: bucket,
+          step: { kind: 'force', members, salt: saltOf(own) },
+          delayMs: delayMs + holdersGoneMs(state, bucket),
+        }
       : null;
   }
   if (everyStateIsGone(state, own, bucket)) {

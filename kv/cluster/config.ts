@@ -158,6 +158,11 @@ export function resetsOf(config: Config): number {
   return Math.floor(config.epoch / FORCED_EPOCHS);
 }
 
+/** A bucket is forced with that of its cluster: so of two resets the same one wins in both. */
+export function saltOf(config: Config): number {
+  return config.epoch % FORCED_EPOCHS;
+}
+
 /** It goes on with what its members hold, without an operator's reset. */
 export function isSalvaged(prev: Config, next: Config): boolean {
   return next.forced === true && resetsOf(next) === resetsOf(prev);
@@ -230,7 +235,7 @@ export function stepRefusal(prev: Config | null, next: Config): string | null {
  */
 export function stepBetween(prev: Config, next: Config): ConfigStep | null {
   if (isSalvaged(prev, next)) return { kind: 'salvage', members: next.members };
-  if (next.forced) return { kind: 'force', members: next.members, salt: next.epoch % FORCED_EPOCHS };
+  if (next.forced) return { kind: 'force', members: next.members, salt: saltOf(next) };
   if (next.fresh) return { kind: 'fresh', members: next.members };
   const added = next.members.filter((m) => !hasMember(prev, m));
   const removed = prev.members.filter((m) => !hasMember(next, m));

@@ -223,8 +223,13 @@ export function hangsOnJoiner(state: ClusterState, bucket: string, config: Confi
   // one that is away, or cannot write, must not hold up the step that replaces it
   const getsOn = (m: Incarnation): boolean => isJoiner(m) && saidBy(state, bucket, m)?.unwritable !== true;
   const isFormer = (m: Incarnation): boolean => !hasMember(config, m) && stays(m);
+  const [former, joiner] = [config.prev.members.find(isFormer), config.members.find(getsOn)];
+  if (former === undefined || joiner === undefined || former.name === joiner.name) return false;
+  // whether they reach each other only those two know
+  if (![former.name, joiner.name].includes(state.record.name)) return true;
   return (
-    presentMembers(state, bucket, config.prev).some(isFormer) && presentMembers(state, bucket, config).some(getsOn)
+    presentMembers(state, bucket, config.prev).includes(former) &&
+    presentMembers(state, bucket, config).includes(joiner)
   );
 }
 
@@ -292,12 +297,23 @@ export function stateHolders(state: ClusterState, own: Config, bucket: string): 
   return [...new Set(holders.map(({ name }) => name))].sort();
 }
 
+/** Those of them that were named in a reset by force, and do not run the bucket yet. */
+export function idleSurvivors(state: ClusterState, own: Config, bucket: string): readonly NodeName[] {
+  const running = bucketRunners(state, own, bucket).map(({ name }) => name);
+  return stateHolders(state, own, bucket).filter((name) => memberNamed(own, name) && !running.includes(name));
+}
+
 /** Connected nodes that are known to have a bucket's values: they vote, or did when all last had merged. */
 export function knownHolders(state: ClusterState, bucket: string): readonly NodeName[] {
   const chain = chainOf(state.record, bucket);
   const [complete, newest] = [chain.configs.find(({ epoch }) => epoch >= completeSince(chain)), chain.configs.at(-1)];
   if (complete === undefined || newest === undefined) return [];
-  const holders = [...presentMembers(state, bucket, complete), ...votingMembers(state, bucket, newest)];
+  // also on a disk, where the bucket does not run
+  const isThere = (member: Incarnation): boolean => {
+    const now = presentBoot(state, bucket, member.name);
+    return now?.id === member.id && now.boot === member.boot;
+  };
+  const holders = [...complete.members.filter(isThere), ...votingMembers(state, bucket, newest)];
   return [...new Set(holders.map(({ name }) => name))].sort();
 }
 

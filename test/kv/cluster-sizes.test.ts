@@ -186,11 +186,8 @@ test('the same founders with another size are told that it is the size', () =>
 
 test('a node that has founded its own cluster by clusterSize 1 is named with that', () =>
   withInside(async (cluster) => {
-    await (await cluster.start(3, { clusterSize: 1 })).ready();
-    const founders = [cluster.name(1)];
-    const first = await cluster.start(1, { clusterSize: 2, founders });
-    await cluster.start(2, { clusterSize: 2, founders });
-    await first.ready();
-    await first.node.connect(cluster.name(3));
+    const founders = [1, 2, 3].map((n) => cluster.name(n));
+    await Promise.all([1, 2].map(async (n) => (await cluster.start(n, { founders, clusterSize: 3 })).ready()));
+    await cluster.start(3, { clusterSize: 1, founders: founders.slice(2) });
     await eventually(() => cluster.log.join().includes(`as long as ${cluster.name(3)} is started with clusterSize 1`));
   }));

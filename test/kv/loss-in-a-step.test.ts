@@ -1,6 +1,7 @@
 /** One member may be lost at any moment of a change of the members: the others go on, with all values. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Joining } from '../../kv/bucket/acceptor/joining.ts';
 import { Cluster, PaxosKV } from '../../kv/index.ts';
 import { simulate, type TestCluster } from '../../kv/testing/index.ts';
 import { times } from '../kit/thorough.ts';
@@ -61,4 +62,21 @@ for (const [stopping, silent, afterMs] of [
       await cluster.advance(5000);
       const found = await cluster.node('n5').run(() => PaxosKV.get('key'));
       assert.equal(found.ok ? found.value : found.error, 'value');
+    }));
+
+for (const unseen of ['n3', 'n4'])
+  test(`a member that does not see ${unseen} does not have n3 drop its values before n4 has them`, (t) =>
+    simulate({ nodes: 4, clusterSize: 3, seeds: 1 }, async (cluster) => {
+      cluster.cut('n2', unseen);
+      await cluster.advance(25_000);
+      await cluster.node(unseen).run(() => PaxosKV.put('key', 'value'));
+      const merge = t.mock.method(Joining.prototype, 'take', () => undefined);
+      STEPS['is replaced'](cluster).catch(() => undefined);
+      await cluster.until(() => merge.mock.callCount() > 0);
+      await cluster.advance(1000);
+      cluster.crash('n1');
+      merge.mock.restore();
+      cluster.heal();
+      await cluster.advance(20_000);
+      assert.deepEqual(await cluster.node('n2').run(() => PaxosKV.get('key')), { ok: true, value: 'value' });
     }));

@@ -8,6 +8,7 @@ import {
   awaitedSources,
   bucketRunners,
   bucketThere,
+  idleSurvivors,
   connectedHellos,
   everyStateIsGone,
   helloOf,
@@ -173,8 +174,7 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
       const needed = `${counted(q, 'node', 'nodes')} with a seat (${members}) ${q === 1 ? 'has' : 'have'}`;
       return `bucket ${bucket} is not founded: ${needed} to run it (a new one: see docs/deploy.md)`;
     }
-    if (resetsOf(newest) < resetsOf(own))
-      return `bucket ${bucket} ${aboutTo(state)} go on with what the survivors hold`;
+    if (resetsOf(newest) < resetsOf(own)) return explainReset(state, own, bucket);
     return (
       explainQuorum(state, own, bucket, newest) ??
       explainSeatless(state, own, bucket, newest) ??
@@ -182,6 +182,13 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
     );
   },
 );
+
+function explainReset(state: ClusterState, own: Config, bucket: string): string {
+  const idle = idleSurvivors(state, own, bucket);
+  if (idle.length === 0) return `bucket ${bucket} ${aboutTo(state)} go on with what the survivors hold`;
+  const ways = 'start the bucket there, or reset by force without that';
+  return `bucket ${bucket} waits after the reset for ${list(idle)}, which may have its values: ${ways}`;
+}
 
 /** Why a bucket cannot work with as many partitions as it has here; null: that is not what it waits for. */
 function explainPartitions(state: ClusterState, bucket: string): string | null {

@@ -1,0 +1,59 @@
+/** A reset by force loses what it has to and no more, and leaves one store. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Bucket, Cluster, PaxosKV } from '../../kv/index.ts';
+import { simulate, type TestCluster, type TestNode } from '../../kv/testing/index.ts';
+
+const JOBS = { bucket: 'jobs' };
+
+function force(at: TestNode, ...names: readonly string[]): Promise<unknown> {
+  const cluster = at.quorate.status?.cluster ?? '';
+  return at.run(() => Cluster.forceReset({ cluster, members: names.map((name) => `${name}@127.0.0.1`) }));
+}
+
+const startJobs = (node: TestNode): Promise<unknown> => node.run(() => Bucket.startLink({ ...JOBS, storage: 'disk' }));
+
+/** Only n1 has the bucket on its disk, and does not run it yet. */
+async function leaveOnDisk(cluster: TestCluster): Promise<void> {
+  const [n1, , n3] = cluster.nodes;
+  for (const node of [n1, n3]) await startJobs(node);
+  await cluster.advance(3000);
+  assert.ok((await n1.run(() => PaxosKV.put('key', 'first', JOBS))).ok);
+  for (const node of [n1, n3]) cluster.crash(node);
+  await cluster.restart(n1);
+}
+
+test('of two resets that knew nothing of each other one wins, in the buckets too', () =>
+  simulate({ nodes: 3, seeds: 3 }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    cluster.crash(n3);
+    cluster.cut(n1, n2);
+    await cluster.advance(25_000);
+    for (const node of [n1, n2]) await force(node, node.name);
+    await cluster.advance(5000);
+    cluster.heal();
+    await cluster.advance(60_000);
+    for (const node of [n1, n2])
+      assert.deepEqual(await node.run(() => PaxosKV.put('key', node.name)), { ok: true, value: 'n1' });
+  }));
+
+test('after a reset a bucket waits for a survivor that has it on its disk, and says so', () =>
+  simulate({ nodes: 3, seeds: 2, storage: 'disk' }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    await leaveOnDisk(cluster);
+    await force(n1, 'n1', 'n2');
+    await cluster.advance(5000);
+    await startJobs(n2);
+    await cluster.advance(5000);
+    const { waits } = n2.quorate.health();
+    await startJobs(n1);
+    await cluster.advance(5000);
+    assert.deepEqual(await n1.run(() => PaxosKV.put('key', 'second', JOBS)), { ok: true, value: 'first' });
+    assert.match(waits.join(), /bucket jobs waits after the reset for n1@/);
+  }));
+
+test('a reset without that survivor is refused', () =>
+  simulate({ nodes: 3, seeds: 1, storage: 'disk' }, async (cluster) => {
+    await leaveOnDisk(cluster);
+    await assert.rejects(force(cluster.node('n2'), 'n2'), /the values of bucket jobs are on n1@/);
+  }));
