@@ -110,7 +110,7 @@ test('nor does a run that has ended hold up the next ones then', () =>
     await cluster.advance(100);
     cluster.cut('n1');
     await cluster.node('n4').run(finish);
-    await cluster.advance(20_000);
+    await cluster.advance(7000); // until what is under way is lost
     await fallBack(cluster);
     const before = runs;
     await cluster.advance(30_000);

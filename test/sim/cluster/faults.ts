@@ -8,6 +8,8 @@ import type { Site, World } from './world.ts';
 const RESTART_MS = 5;
 /** Most hang for longer than a node waits for its disk, and some still when all else has healed. */
 const HANG_MS_MAX = 25_000;
+/** Two that do not reach each other, while others reach both, stop nothing: so it may last. */
+const LINK_MS_MAX = 10_000;
 
 export class Faults {
   readonly counts = { breaks: 0, partitions: 0, crashes: 0, stops: 0, freezes: 0, kills: 0, fullDisks: 0 };
@@ -56,6 +58,10 @@ export class Faults {
         return this.#partition(fault.side, fault.isOneWay, fault.isTold, forMs);
       case 'nodeSplit':
         return this.#partition(1 << fault.a, false, fault.isTold, forMs);
+      case 'link':
+        this.#world.note(fault.a, 'is cut off', `from n${fault.b + 1}`);
+        this.#cut(fault.a, fault.b, fault.isTold, fault.roll * LINK_MS_MAX);
+        return this.#cut(fault.b, fault.a, false, fault.roll * LINK_MS_MAX);
       case 'slow':
         this.#world.note(fault.a, 'slow', `to n${fault.b + 1}`);
         network.slow(fault.a, fault.b, 5 + fault.roll * 100);
@@ -94,6 +100,8 @@ export class Faults {
         return;
       case 'grow':
         return this.#operators.grow(site);
+      case 'resize':
+        return this.#operators.resize(site, fault);
       case 'replace':
         return this.#operators.replace(site, fault);
       case 'shrink': {
@@ -105,18 +113,23 @@ export class Faults {
   }
 
   #partition(side: number, isOneWay: boolean, isNoticed: boolean, forMs: number): void {
-    const { sites, network, random } = this.#world;
+    const { sites } = this.#world;
     this.counts.partitions += 1;
     this.#world.note(-1, 'partition', `${side.toString(2).padStart(sites.length, '0')}${isOneWay ? ' one way' : ''}`);
     for (const from of sites) {
       for (const to of sites) {
         const isAcross = ((side >> from.place) & 1) !== ((side >> to.place) & 1);
         if (!isAcross || (isOneWay && ((side >> from.place) & 1) === 1)) continue;
-        this.#block(from.place, to.place, 1);
-        this.#later(forMs, () => this.#block(from.place, to.place, -1));
-        if (isNoticed) network.break(from.place, to.place, () => random.between(0, 20));
+        this.#cut(from.place, to.place, isNoticed, forMs);
       }
     }
+  }
+
+  #cut(from: number, to: number, isNoticed: boolean, forMs: number): void {
+    const { network, random } = this.#world;
+    this.#block(from, to, 1);
+    this.#later(forMs, () => this.#block(from, to, -1));
+    if (isNoticed) network.break(from, to, () => random.between(0, 20));
   }
 
   #block(from: number, to: number, by: number): void {

@@ -33,6 +33,12 @@ export class Operators {
     if (size !== undefined && size < length) this.#ask(at, `grow to ${size + 1}`, size + 1);
   }
 
+  /** To any size, while all run. */
+  resize(at: Site, { roll }: PlannedFault): void {
+    const size = 1 + Math.floor(roll * this.#world.sites.length);
+    this.#ask(at, `resize to ${size}`, size);
+  }
+
   /** Somebody stops, before the request or with it, and gets no seat when it comes back. */
   async shrink(at: Site, leaving: Site, { roll }: PlannedFault, onDone: () => void): Promise<void> {
     const status = at.quorate?.status;

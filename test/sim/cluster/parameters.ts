@@ -59,7 +59,7 @@ const FAULT_KINDS = [
 ] as const;
 
 /** Drawn only where they are wanted: so the seeds of the other scenarios stay what they were. */
-const RARE_KINDS = ['fullDisk', 'sleep', 'membersOut', 'hangDisk', 'handOver', 'loss'] as const;
+const RARE_KINDS = ['fullDisk', 'sleep', 'membersOut', 'hangDisk', 'handOver', 'loss', 'link', 'resize'] as const;
 
 export type FaultKind = (typeof FAULT_KINDS)[number] | (typeof RARE_KINDS)[number];
 
@@ -116,7 +116,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
   return {
     machines: size + surplus,
     clusterSize: size,
-    sizeVaries: ['grow', 'shrink'].some((kind) => kind in (spec.faults ?? {})),
+    sizeVaries: ['grow', 'shrink', 'resize'].some((kind) => kind in (spec.faults ?? {})),
     startsMs: spec.startsMs ?? 100,
     faultsFromStart: spec.faultsFromStart ?? false,
     busyMs: random.between(...(spec.busyMs ?? [300, 2500])),

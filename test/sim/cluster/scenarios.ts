@@ -50,6 +50,13 @@ const ONE_LOSS: Spec = {
   plot: drawLoss,
 };
 
+const LINKS: Spec = {
+  isLong: true,
+  surplus: [0, 1],
+  busyMs: [2000, 6000],
+  faults: { link: [2, 8], resize: [1, 3], replace: [0, 2], kill: [0, 2], slow: [0, 2] },
+};
+
 export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   createClusterScenario('founding', 'whole nodes that start in any order over bad connections, and found one cluster', {
     startsMs: 3000,
@@ -190,6 +197,16 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   createClusterScenario('one-loss', 'whole nodes, one of which is lost while seats change hands: it goes on', ONE_LOSS),
   createClusterScenario('disk-loss', 'the same with disks', { ...ONE_LOSS, isOnDisk: true }),
+  createClusterScenario(
+    'links',
+    'whole nodes, some pairs of which are cut off, get and lose many seats at once',
+    LINKS,
+  ),
+  createClusterScenario('lock-links', 'the same with locks', {
+    ...LINKS,
+    operations: [0, 0],
+    locks: { asks: [10, 50] },
+  }),
   createClusterScenario('merging', 'whole nodes that contend for one register, while one after the other merges', {
     isLong: true,
     sizes: [3],
