@@ -115,18 +115,28 @@ class LockedWork {
  * Ends the program when the lock is lost, and at once when this process stood still for so long that others may have
  * it.
  */
-function endWhenLost(program: ProgramGroup, hold: Hold, { beatMs, stopMs }: LockTimes, env: Env): () => void {
-  const untilOf = (): number => env.now() + hold.remainingMs() + stopMs - KILL_MS;
-  let untilMs = untilOf();
+export function endWhenLost(
+  program: Pick<ProgramGroup, 'end'>,
+  hold: Pick<Hold, 'remainingMs' | 'signal'>,
+  { beatMs, stopMs }: LockTimes,
+  env: Env,
+): () => void {
+  // only the clock of the system shows a sleep
+  const countDown = (): (() => number) => {
+    const [leftMs, nowMs, systemMs] = [hold.remainingMs() + stopMs - KILL_MS, env.now(), env.systemTime()];
+    return () => leftMs - Math.max(env.now() - nowMs, env.systemTime() - systemMs);
+  };
+  let left = countDown();
   const end = (): void => {
-    const leftMs = Math.max(0, untilMs - env.now());
+    const leftMs = Math.max(0, left());
     // lost before its time was over
     const isTaken = leftMs > stopMs;
     void program.end(isTaken ? Math.min(leftMs, TAKEN_MS) : leftMs);
   };
   const look = (): void => {
-    if (env.now() > untilMs) return end();
-    if (hold.state !== 'lost') untilMs = untilOf();
+    if (left() < 0) return end();
+    // 0 does not say since when
+    if (hold.remainingMs() > 0) left = countDown();
     timer = env.setTimer(beatMs, look);
   };
   let timer = env.setTimer(beatMs, look);

@@ -207,7 +207,7 @@ class VersionsOf {
   async written(ver: number, head: Head): Promise<void> {
     if (runningScheduler() === null) return;
     const last = this.known;
-    if (last === undefined || last.life !== head.life || ver > last.ver)
+    if (last === undefined || last.life !== head.life || ver > last.ver || last.ver > topOf(head))
       known.set(presentScheduler(), this.#bucket, this.#encoded, { ver, life: head.life });
     if (head.open.length <= OPEN_MAX) return;
     await this.#changeHead((present) => withDone(present ?? NOTHING, this.known), {
@@ -287,8 +287,9 @@ function topOf({ done, open }: Head): number {
   return open.at(-1) ?? done;
 }
 
+/** One that is not announced is done already, or was lost with most of the members. */
 function withDone(head: Head, written: Written | undefined): Head {
-  if (written === undefined || written.life !== head.life || written.ver <= head.done) return head;
+  if (written === undefined || written.life !== head.life || !head.open.includes(written.ver)) return head;
   return { ...head, done: written.ver, open: head.open.filter((ver) => ver > written.ver) };
 }
 

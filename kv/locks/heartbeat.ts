@@ -70,6 +70,8 @@ export class Heartbeat {
   #fence: TimerHandle | null = null;
   #fenceMs = Infinity;
   readonly #doubted: Set<Beating> = new Set();
+  /** Until the next beat no thread is told of a later end. */
+  #promisedUntilMs = Infinity;
   /** The clients of threads that have had a lock. */
   readonly #clients: Map<string, Client> = new Map();
   /** The members may know nothing of tickets from before it (10.11). */
@@ -213,6 +215,11 @@ export class Heartbeat {
     if (isNew || isLittleLeft(this.#times, leftMs)) this.#tellSilence();
   }
 
+  /** Of a holder for whom not all answers count, and who goes by what his thread is told of all its locks. */
+  promiseAtMost(leftMs: number): void {
+    this.#promisedUntilMs = Math.min(this.#promisedUntilMs, this.now() + leftMs);
+  }
+
   /** That process has ended. */
   forgetClient({ key }: Pid): void {
     this.#clients.delete(key);
@@ -305,6 +312,7 @@ export class Heartbeat {
   }
 
   #look(): void {
+    this.#promisedUntilMs = Infinity;
     for (const one of this.#doubted) this.#beaters.onDoubtful(one);
     this.#tellSilence();
   }
@@ -312,7 +320,7 @@ export class Heartbeat {
   #tellSilence(): void {
     const nowMs = this.now();
     const { fenceMs } = this.#times;
-    const baseMs = this.#pulse.base(nowMs);
+    const baseMs = Math.min(this.#pulse.base(nowMs), this.#promisedUntilMs - fenceMs);
     const soonMs = nowMs + fenceMs - doubtAfterMs(this.#times);
     const silence = { nowMs, untilMs: Math.max(nowMs, baseMs + fenceMs), soonMs };
     for (const client of this.#clients.values()) {

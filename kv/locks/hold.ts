@@ -172,11 +172,18 @@ export class TicketHold implements Hold {
     if (this.#state === 'lost' || this.#state === 'released') return;
     this.#state = 'lost';
     this.#end(() => error);
-    this.giveBackLost();
+    this.#giveBackLost();
+  }
+
+  /** By the clock of this thread, while that of the server stands still. */
+  loseBySilence(): void {
+    if (this.#state === 'lost' || this.#state === 'released') return;
+    this.onEvent({ kind: 'lost', reason: 'silence' });
+    this.#giveBackLost();
   }
 
   /** Of a loss that the server does not know of: what works under it has its time to stop. */
-  giveBackLost(): void {
+  #giveBackLost(): void {
     this.#tidings.env.setTimer(this.#stopMs, () => void this.#giveBack(), true);
   }
 

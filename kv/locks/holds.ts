@@ -175,13 +175,16 @@ export class Holds implements LockDesk, Beaters, Parts {
     for (const entry of this.#entries) {
       if (!isMeant(entry, named)) continue;
       doubt(entry);
+      this.onDoubtful(entry);
       if (entry.phase === 'held') this.#retries.add(entry);
     }
   }
 
   onDoubtful(entry: Entry): void {
-    const news = newsOfLeft(entry, this.heartbeat.leftMs(entry), this.#times);
+    const leftMs = this.heartbeat.leftMs(entry);
+    const news = newsOfLeft(entry, leftMs, this.#times);
     if (news !== null) this.#tell(entry.wish, news);
+    if (entry.phase === 'held' && entry.doubters !== null && !entry.isDoubtful) this.heartbeat.promiseAtMost(leftMs);
   }
 
   onOverdue(): number {
@@ -252,8 +255,10 @@ export class Holds implements LockDesk, Beaters, Parts {
     entry.ticket = ticket;
     this.heartbeat.noticeSleep();
     const leftMs = this.heartbeat.leftMs(entry);
-    // too late: the others are about to give it to the next one, or those who answer now may not know that they have
-    if (leftMs <= 0 || ticket.life.epoch < this.heartbeat.epoch) return this.#askAnew(entry);
+    // it comes too late: the others are about to give it to the next one
+    if (leftMs <= 0) return this.#askAnew(entry);
+    // or they have, and those who answer now do not know it
+    if (ticket.life.epoch < this.heartbeat.epoch) return this.#askAnew(entry, entry.phase === 'waiting');
     entry.phase = 'held';
     this.#tell(entry.wish, heldEvent(entry, ticket.token, this.#times, this.#shared.env.systemTime()));
     this.heartbeat.fence(entry.wish.client, leftMs);
@@ -263,9 +268,9 @@ export class Holds implements LockDesk, Beaters, Parts {
   }
 
   /** Its ticket gets another life when it is still there, and else another place. */
-  #askAnew(entry: Entry): void {
+  #askAnew(entry: Entry, isUrgent = false): void {
     entry.phase = 'asking';
-    this.#tryAgain(entry);
+    this.#tryAgain(entry, isUrgent);
   }
 
   takeOut(key: Key, gone: readonly Entry[], late: readonly Entry[]): Part {
@@ -333,8 +338,10 @@ export class Holds implements LockDesk, Beaters, Parts {
     this.#end(entry); // it may be in the queue all the same
   }
 
-  #tryAgain(entry: Entry): void {
-    this.#retries.add(Object.assign(entry, { isStale: true }));
+  #tryAgain(entry: Entry, isUrgent = false): void {
+    entry.isStale = true;
+    if (isUrgent) this.#retries.soon(entry);
+    else this.#retries.add(entry);
   }
 
   readonly #onLook = (): void => {

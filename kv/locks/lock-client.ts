@@ -62,6 +62,8 @@ interface Known {
   readonly settle: (hold: TicketHold | null) => void;
   readonly fail: (error: StoreError) => void;
   hold: TicketHold | null;
+  /** The last word on its time. */
+  told?: HoldEvent | undefined;
   /** Of its worker. */
   readonly monitor: Ref | null;
   /** Gets to know when it is given back; null while nobody has given it up. */
@@ -262,13 +264,16 @@ class LockClient implements Tidings {
     if (silence !== null) this.#armFence(silence.untilMs - silence.nowMs);
   }
 
-  /** The server tells when a lock is lost, unless its thread stands still while this one goes on. */
   #armFence(leftMs: number): void {
-    const { silence, env } = this;
-    if (silence === null || pidThread(this.server) === pidThread(this.#pid)) return;
+    const { silence } = this;
+    if (silence !== null) this.#fence = this.#keepTime(leftMs, () => this.silence === silence && this.#onFence());
+  }
+
+  /** The server tells when a lock is lost, unless its thread stands still while this one goes on. */
+  #keepTime(leftMs: number, look: () => void): TimerHandle | null {
+    if (pidThread(this.server) === pidThread(this.#pid)) return null;
     // if it was this one that stood still, what was told meanwhile comes first
-    const look = (): void => env.yieldTurn(() => this.silence === silence && this.#onFence());
-    this.#fence = env.setTimer(leftMs, look, true);
+    return this.env.setTimer(leftMs, () => this.env.yieldTurn(look), true);
   }
 
   #onFence(): void {
@@ -278,10 +283,7 @@ class LockClient implements Tidings {
       if (hold === null || hold.state === 'lost' || hold.state === 'released') continue;
       const leftMs = hold.endBySilence() - this.env.now();
       if (leftMs > 0) nextMs = Math.min(nextMs, leftMs, hold.remainingMs());
-      else {
-        hold.onEvent({ kind: 'lost', reason: 'silence' });
-        hold.giveBackLost();
-      }
+      else hold.loseBySilence();
     }
     if (nextMs < Infinity) this.#armFence(nextMs);
   }
@@ -294,6 +296,7 @@ class LockClient implements Tidings {
     if (event.kind === 'silence') this.#onSilence(event.silence);
     const known = this.#known.get(id);
     if (known === undefined) return;
+    known.told = event.kind === 'ending' ? known.told : event;
     const { wanted, settle } = known;
     switch (event.kind) {
       case 'held':
@@ -314,6 +317,9 @@ class LockClient implements Tidings {
         // without its asking for that: the node stops
         if (known.hold === null && !this.#isLeftWaiting(wanted)) this.env.yieldTurn(() => known.fail(nodeStops()));
         return known.onReleased?.();
+      case 'doubtful':
+        this.#keepTime(event.leftMs, () => known.told === event && known.hold?.loseBySilence());
+        return known.hold?.onEvent(event);
       default:
         // it has crossed the release, which is not answered before there is a quorum
         if (event.kind === 'lost') known.onReleased?.();

@@ -25,6 +25,7 @@ import {
   decide,
   isOpen,
   LATE_MS,
+  newerOf,
   nextLookMs,
   runOf,
   take,
@@ -32,7 +33,7 @@ import {
   type Run,
   type ScheduleRecord,
 } from './record.ts';
-import { changeRecord, dropCopy, findCopy, keepCopy, newerOf, recordKeyOf, unlessOfStore } from './register.ts';
+import { changeRecord, dropCopy, findCopy, keepCopy, recordKeyOf, unlessOfStore } from './register.ts';
 import { readRecord } from './read-record.ts';
 
 /**
@@ -135,6 +136,7 @@ export class Instance {
           if (record !== null) this.#onRecord(record);
           // all members had lost it, or somebody removed or overwrote it
           else if (event.kind === 'erased' || event.kind === 'value') await this.#agree(own);
+          else this.#beside(this.#restore(own).catch(unlessOfStore));
         }
       } catch (error) {
         unlessOfStore(error);
@@ -158,6 +160,14 @@ export class Instance {
       const record = newerOf(present, copy);
       return record !== null && equalTerms(record.plan, plan) ? record : agreeOn(record, name, plan, nowMs, draw);
     });
+  }
+
+  /** In a gap the record may have fallen back behind its copy. */
+  async #restore(own: Self): Promise<void> {
+    const { name } = this.#wanted;
+    const { plan } = this.#record ?? this.#wanted;
+    const copy = await findCopy(own, name, plan);
+    if (copy !== null) await changeRecord(own, name, (present) => present && newerOf(present, copy));
   }
 
   /** What goes wrong in work that nobody awaits is a crash of a process of this instance, not of the program. */

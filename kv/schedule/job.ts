@@ -11,8 +11,19 @@ import type { Hold } from '../locks/hold.ts';
 import { runWithLocks, type LockedFunction } from '../locks/with-locks.ts';
 import { pause, presentScheduler } from '../operations/run-request.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import { begin, decide, bury, end, giveBack, runOf, type Outcome, type Run, type ScheduleRecord } from './record.ts';
-import { changeRecord, COPY_MS, keepCopy, lockKeyOf, newerOf, unlessOfStore } from './register.ts';
+import {
+  begin,
+  decide,
+  bury,
+  end,
+  giveBack,
+  newerOf,
+  runOf,
+  type Outcome,
+  type Run,
+  type ScheduleRecord,
+} from './record.ts';
+import { changeRecord, COPY_MS, keepCopy, lockKeyOf, unlessOfStore } from './register.ts';
 
 /** What a job gets. */
 export interface ScheduledRun {

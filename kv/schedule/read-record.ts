@@ -51,6 +51,7 @@ const isRecord = object({
   delayMs: isOffset,
   decidedMs: isInstant,
   isPaused: isFlag,
+  pausedMs: optional(isInstant),
   version: isSpan,
   begunMs: optional(isSpan),
   due: listOf(object(TICK)),

@@ -81,6 +81,8 @@ export interface ScheduleRecord extends Timing {
   /** What was planned up to there is given out, or never will be. */
   readonly decidedMs: number;
   readonly isPaused: boolean;
+  /** When `isPaused` was set. */
+  readonly pausedMs?: number;
   /** Grows with every change, also over a loss of the record: the time of the last one, about. */
   readonly version: number;
   /** When its last job was begun, or else it was made. Unlike `version` it stays behind when it has fallen back. */
@@ -116,7 +118,8 @@ export function agreeOn(
   // by a clock that is behind, ticks that both plans have would be given out again
   const decidedMs = Math.max(record?.decidedMs ?? nowMs, nowMs);
   const fresh = { name, plan, sinceMs: nowMs, delayMs: Math.floor(draw * plan.jitterMs), decidedMs };
-  if (record === null) return { ...fresh, isPaused: false, version: 0, begunMs: nowMs, due: [], running: [], past: [] };
+  if (record === null)
+    return { ...fresh, isPaused: false, pausedMs: nowMs, version: 0, begunMs: nowMs, due: [], running: [], past: [] };
   const hasSameTimes = plan.when === record.plan.when && plan.timeZone === record.plan.timeZone;
   return hasSameTimes ? { ...record, plan, delayMs: fresh.delayMs } : { ...record, ...fresh };
 }
@@ -255,8 +258,20 @@ export function hasTick({ due, running, past }: ScheduleRecord, id: string): boo
 /** What would have begun while it is paused never was. What was missed before is still made up for. */
 export function pauseOrResume(record: ScheduleRecord, isPaused: boolean, nowMs: number): ScheduleRecord {
   if (record.isPaused === isPaused) return record;
-  if (isPaused) return { ...(record.plan.missed === 'skip' ? record : decide(record, nowMs)), isPaused };
-  return { ...record, isPaused, decidedMs: Math.max(record.decidedMs, nowMs - record.delayMs) };
+  const set = { isPaused, pausedMs: Math.max((record.pausedMs ?? 0) + 1, nowMs) };
+  if (isPaused) return { ...(record.plan.missed === 'skip' ? record : decide(record, nowMs)), ...set };
+  return { ...record, ...set, decidedMs: Math.max(record.decidedMs, nowMs - record.delayMs) };
+}
+
+/**
+ * What was left when most members lost their memory may have been changed since, and yet know of fewer runs, or not of
+ * a pause: so the one with the later run counts, with the later word on the pause.
+ */
+export function newerOf(one: ScheduleRecord | null, other: ScheduleRecord | null): ScheduleRecord | null {
+  if (one === null || other === null) return one ?? other;
+  const isOther = ((other.begunMs ?? 0) - (one.begunMs ?? 0) || other.version - one.version) > 0;
+  const [newer, { isPaused, pausedMs = 0 }] = isOther ? [other, one] : [one, other];
+  return pausedMs > (newer.pausedMs ?? 0) ? pauseOrResume(newer, isPaused, pausedMs) : newer;
 }
 
 /** The first tick that a change has found missed, if they were too many for the record to tell of it. */

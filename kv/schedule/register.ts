@@ -12,7 +12,7 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';
 import { Register } from '../keys/register.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import { DUE_MAX, firstDropped, type Past, type Plan, type ScheduleRecord, type Tick } from './record.ts';
+import { DUE_MAX, firstDropped, newerOf, type Past, type Plan, type ScheduleRecord, type Tick } from './record.ts';
 import { readRecord } from './read-record.ts';
 
 export const SCHEDULE: Atom = nameAtom('$schedule');
@@ -61,12 +61,6 @@ export async function changeRecord(self: Self, name: string, step: Step): Promis
   const lines = [...(wasDamaged ? [damagedLine(name)] : []), ...news];
   for (const { level, text } of lines) castTo(self, CLUSTER, { kind: 'said', level, text });
   return record;
-}
-
-/** What was left when most members lost their memory may have been changed since, and yet know of fewer runs. */
-export function newerOf(one: ScheduleRecord | null, other: ScheduleRecord | null): ScheduleRecord | null {
-  if (one === null || other === null) return one ?? other;
-  return ((other.begunMs ?? 0) - (one.begunMs ?? 0) || other.version - one.version) > 0 ? other : one;
 }
 
 /** Makes the copy as new as that, if there is to be one. Resolves to it, or to why it could not. */

@@ -24,6 +24,8 @@ interface Track {
   isOpen: boolean;
   /** A read has found it forgotten since, while changes of it may have been on their way. */
   isReadAhead?: boolean;
+  /** The change that was fed last. */
+  fed?: Ballot;
 }
 
 const UNTRACKED: Track = { last: ZERO, isLive: false, isOpen: false };
@@ -120,7 +122,7 @@ export class Tracks {
     for (const [key, { isLive }] of this.#tracks) {
       if (cells.has(key)) continue;
       if (isLive) keys.push(key);
-      else if (isPruned) this.drop(key);
+      else if (isPruned) this.#tracks.delete(key);
     }
     return keys;
   }
@@ -131,9 +133,11 @@ export class Tracks {
     return cell === null ? track.isLive : isLower(track.last, newestChange(cell)) && isMissing(track, cell);
   }
 
-  /** What is not there needs no track where any key may come and go. */
-  drop(key: Key): void {
-    if (this.#tracks.get(key)?.isLive === false) this.#tracks.delete(key);
+  /** Where any key may come and go, what is forgotten needs no track: unless what a read has told is still to be fed. */
+  tidyAfterFed(key: Key, cell: Cell | null): void {
+    const track = this.#trackOf(key);
+    if (cell !== null) track.fed = newestChange(cell);
+    else if (!track.isLive && !isLower(track.fed ?? ZERO, track.last)) this.#tracks.delete(key);
   }
 
   #trackOf(key: Key): Track {

@@ -158,7 +158,7 @@ export class Watcher {
     if (cell === null && this.#tracks.skips(key, null)) return this.#lookAt([key], 'gap');
     this.#overtaken.delete(key);
     const told = this.#tracks.take(key, cell);
-    if (cell === null && this.#plan.selector.kind === 'prefix') this.#tracks.drop(key);
+    if (this.#plan.selector.kind === 'prefix') this.#tracks.tidyAfterFed(key, cell);
     return this.#tell(key, told);
   }
 

@@ -69,6 +69,23 @@ test('a grant that was under way for long is not believed for a member that has 
     assert.deepEqual([...new Set(lock.seen)], ['n2', 'n1']);
   }));
 
+test('that costs each who waits one round more, and no pause', () =>
+  simulate({ nodes: 3, seeds: 1, latencyMs }, async (cluster) => {
+    const lock = new Lock(cluster);
+    await lock.ask('n1');
+    const all = cluster
+      .node('n2')
+      .run(() => Promise.all(Array.from({ length: 50 }, () => Paxtor.withLock('lock', () => 0))));
+    await cluster.advance(1000);
+    cluster.crash('n3');
+    await cluster.restart('n3');
+    await cluster.advance(1000);
+    const sinceMs = cluster.now.getTime();
+    await lock.release('n1');
+    await all;
+    assert.ok(cluster.now.getTime() - sinceMs < 50 * 10);
+  }));
+
 test('a member that gives up the former life of a ticket and the next in one answer counts for neither', (t) => {
   let deaf: readonly string[] = [];
   let delayed: (() => void)[] | null = null;

@@ -106,3 +106,30 @@ test('a gap and a value that overfill a queue have both to be made up for', asyn
     assert.equal(hasSpace, expected);
   }
 });
+
+test('what a first look has told is not told again by a feed that lags by several lives of the key', () =>
+  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    await n1.run(() => Promise.all(Array.from({ length: 120 }, (_, i) => Register.set(`p${i}`, 0))));
+    const key = (await n1.run(() => PaxosKV.keys({ prefix: 'p' })))[50];
+    const told: unknown[] = [];
+    const watch = await n1.run(() => PaxosKV.watch({ prefix: 'p' }, { eventsMax: 20 })[Symbol.asyncIterator]());
+    const read = async (count: number): Promise<void> => {
+      for (let i = 0; i < count; i++) {
+        const next = await watch.next();
+        if (next.done !== true && next.value.kind === 'value' && next.value.key === key) told.push(next.value.value);
+      }
+    };
+    const write = async (value: number | null): Promise<void> => {
+      await n2.run(() => Register.change(key, () => value));
+      await cluster.advance(value === null ? 15_000 : 0); // until it is forgotten
+    };
+    await n1.run(() => read(1));
+    await cluster.advance(500);
+    for (const value of [null, 1, null, 2, 3]) await write(value);
+    await n1.run(() => read(55));
+    await write(null);
+    await n1.run(() => void read(1000).catch(() => undefined));
+    await cluster.advance(20_000);
+    assert.deepEqual(told, [3]);
+  }));

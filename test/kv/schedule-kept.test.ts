@@ -101,6 +101,33 @@ test('no tick runs again when the cluster goes on with an older record than the 
   }
 });
 
+test('nor is a pause forgotten then, but for the tick that had waited', () => {
+  let runs = 0;
+  const program = () => Schedule.start('report', 5000, () => ++runs, { keptIn: bucket });
+  return simulate({ seeds: times(6), buckets: [onDisk], program }, async (cluster) => {
+    await cluster.advance(7000);
+    cluster.cut('n1');
+    await cluster.node('n2').run(() => Schedule.pause('report'));
+    runs = 0;
+    await fallBack(cluster);
+    await cluster.advance(40_000);
+    assert.ok(runs <= 1, `${runs} runs`);
+  });
+});
+
+test('nor a run that is asked for afterwards', () =>
+  simulate({ seeds: 1, buckets: [onDisk] }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    for (const node of [n1, n2])
+      await node.run(() => void Schedule.start('report', 3_600_000, () => 0, { keptIn: bucket }));
+    await cluster.advance(1000);
+    cluster.cut(n1);
+    await n2.run(() => Schedule.run('report'));
+    await fallBack(cluster);
+    await cluster.advance(20_000);
+    assert.equal((await n1.run(() => Schedule.run('report'))).outcome, 'done');
+  }));
+
 test('nor does a run that has ended hold up the next ones then', () =>
   simulate({ nodes: 4, clusterSize: 3, seeds: 1 }, async (cluster) => {
     let [runs, finish] = [0, (): void => undefined];

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CASPaxos, PaxosKV, Register, Versions } from '../../kv/index.ts';
+import { simulate } from '../../kv/testing/index.ts';
 import { atom } from '../../runtime/term/atom.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { ThreeNodes } from './kit/three-nodes.ts';
@@ -92,3 +93,18 @@ test('the keys under which versions are kept are not among the keys of the bucke
   assert.ok(keys.includes(key));
   assert.ok(keys.every((one) => typeof one === 'string'));
 });
+
+test('a version that was lost with most members hides none that is set afterwards', () =>
+  simulate({ nodes: 4, clusterSize: 3, seeds: 1 }, async (cluster) => {
+    const client = cluster.node('n4');
+    await client.run(() => Versions.append('log', 'kept'));
+    cluster.cut('n1');
+    await cluster.advance(20_000);
+    for (let i = 0; i < 4; i++) await client.run(() => Versions.append('log', 'lost'));
+    for (const name of ['n2', 'n3']) cluster.crash(name);
+    cluster.heal();
+    await Promise.all(['n2', 'n3'].map((name) => cluster.restart(name)));
+    await cluster.advance(20_000);
+    await client.run(() => Versions.set('log', 2, 'new'));
+    assert.deepEqual(await client.run(() => Versions.latest('log')), { ver: 2, value: 'new' });
+  }));

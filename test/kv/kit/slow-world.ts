@@ -2,6 +2,7 @@
 import { startQuorate, type QuorateOptions } from '../../../kv/index.ts';
 import { SimulatedWorld } from '../../../kv/testing/world.ts';
 import { Exit } from '../../../runtime/index.ts';
+import type { System } from '../../sim/cluster/system.ts';
 
 const around = (ms: number): [number, number] => [ms * 0.9, ms * 1.1];
 
@@ -9,8 +10,13 @@ export class SlowWorld extends SimulatedWorld {
   readonly #options: QuorateOptions;
   readonly #saveMs: [number, number];
 
-  constructor(seed: number, saveMs: number, nodes: number, options: QuorateOptions) {
-    const system = { startQuorate, Exit };
+  constructor(
+    seed: number,
+    saveMs: number,
+    nodes: number,
+    options: QuorateOptions,
+    system: Pick<System, 'startQuorate' | 'Exit'> = { startQuorate, Exit },
+  ) {
     const range = around(saveMs);
     super({ system, seed, latencyMs: [0.1, 2], saveMs: range, print: null });
     this.#options = options;

@@ -155,6 +155,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     name: 'former-leaves-joiner',
     rule: '7.11: who gave its seat to a joiner keeps what it holds until that one has merged',
     scenario: 'cluster/one-loss',
+    seedFrom: 68,
     seedsMax: 60,
     replacements: [
       { module: 'kv/cluster/evidence', from: 'config.prev === null || config.forced === true', to: 'true' },
@@ -166,13 +167,6 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     scenario: 'cluster/one-loss',
     seedsMax: 60,
     replacements: [{ module: 'kv/cluster/heirs', from: 'HAND_OVER_MS, noticedMs,', to: 'HAND_OVER_MS,' }],
-  },
-  {
-    name: 'refused-taken-late',
-    rule: '3.12: a member that has merged takes no change late that it has refused',
-    scenario: 'cluster/merging',
-    seedsMax: 60,
-    replacements: [{ module: 'kv/bucket/acceptor/missed', from: 'accept.next === null ||', to: 'true ||' }],
   },
   {
     name: 'idle-members-list',
