@@ -89,6 +89,8 @@ export interface ForeignMembers {
 export interface LockDesk {
   /** How many have a lock here, or wait for one. */
   readonly size: number;
+  /** From when a holder's time is over until a member may give him up, at least. */
+  readonly marginMs: number;
   /** This node's acceptor knows that the cell is chosen. */
   onLearned(key: Key, cell: Cell): void;
   /** This node's proposer took tickets out that had ended. */

@@ -117,7 +117,7 @@ async function findAnswering(
   if (strangers.length === 0) throw nobody(names, trouble ?? hint());
   throw new CommandError(
     'wrongCookie',
-    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie: set QUORATE_COOKIE to that, or give its --cookie-file, or its --state-dir`,
+    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie: give its QUORATE_COOKIE, --cookie-file or --state-dir`,
   );
 }
 

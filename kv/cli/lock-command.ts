@@ -134,9 +134,9 @@ export function endWhenLost(
     void program.end(isTaken ? Math.min(leftMs, TAKEN_MS) : leftMs);
   };
   const look = (): void => {
-    if (left() < 0) return end();
     // 0 does not say since when
     if (hold.remainingMs() > 0) left = countDown();
+    else if (left() < 0) return end();
     timer = env.setTimer(beatMs, look);
   };
   let timer = env.setTimer(beatMs, look);

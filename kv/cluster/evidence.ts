@@ -297,7 +297,7 @@ export function stateHolders(state: ClusterState, own: Config, bucket: string): 
   return [...new Set(holders.map(({ name }) => name))].sort();
 }
 
-/** Those of them that were named in a reset by force, and do not run the bucket yet. */
+/** Those of them that have a seat in the cluster, as after a reset by force, and do not run the bucket yet. */
 export function idleSurvivors(state: ClusterState, own: Config, bucket: string): readonly NodeName[] {
   const running = bucketRunners(state, own, bucket).map(({ name }) => name);
   return stateHolders(state, own, bucket).filter((name) => memberNamed(own, name) && !running.includes(name));

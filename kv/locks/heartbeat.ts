@@ -166,6 +166,7 @@ export class Heartbeat {
     this.#pulse.setConfig(config, this.#doubted, this.now());
     this.#members = config.members.map((one) => (one.name === this.#self.node ? null : this.#memberOf(config, one)));
     if (this.#beat === null) return;
+    this.#arm(this.#shortestLeftMs()); // its own member counts as now no more
     for (const { to, seal } of staying.map((one) => this.#memberOf(config, one)))
       this.#self.send(to, movedTerm({ proof: seal, config }));
     this.#beat.cancel();
@@ -212,7 +213,7 @@ export class Heartbeat {
         untilMs: null,
       });
     this.#arm(leftMs);
-    if (isNew || isLittleLeft(this.#times, leftMs)) this.#tellSilence();
+    if (isNew || isLittleLeft(this.#times, leftMs) || this.#promisedUntilMs < Infinity) this.#tellSilence();
   }
 
   /** Of a holder for whom not all answers count, and who goes by what his thread is told of all its locks. */

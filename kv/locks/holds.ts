@@ -43,7 +43,7 @@ import {
 import type { Beating } from './pulse.ts';
 import { Queues } from './queues.ts';
 import { Retries } from './retries.ts';
-import type { LockTimes } from './times.ts';
+import { marginMs, type LockTimes } from './times.ts';
 import { WaitingRoom } from './waiting-room.ts';
 
 /** Who waits is told when it is his turn; this is for what was lost with a node that told it. */
@@ -54,6 +54,7 @@ type Shared = Needs<'bucket' | 'partition' | 'env' | 'acceptor' | 'proposer'>;
 
 export class Holds implements LockDesk, Beaters, Parts {
   readonly heartbeat: Heartbeat;
+  readonly marginMs: number;
   readonly #shared: Shared;
   readonly #self: Self;
   readonly #times: LockTimes;
@@ -72,6 +73,7 @@ export class Holds implements LockDesk, Beaters, Parts {
     this.#shared = shared;
     this.#self = self;
     this.#times = times;
+    this.marginMs = marginMs(times);
     this.heartbeat = new Heartbeat(shared, self, times, this);
     this.#queues = new Queues(shared, self);
     this.#retries = new Retries(shared.env, this.#queues, (entry) => this.#changes.want(entry));
@@ -175,7 +177,7 @@ export class Holds implements LockDesk, Beaters, Parts {
     for (const entry of this.#entries) {
       if (!isMeant(entry, named)) continue;
       doubt(entry);
-      this.onDoubtful(entry);
+      if (!entry.isDoubtful) this.onDoubtful(entry);
       if (entry.phase === 'held') this.#retries.add(entry);
     }
   }
@@ -261,8 +263,8 @@ export class Holds implements LockDesk, Beaters, Parts {
     if (ticket.life.epoch < this.heartbeat.epoch) return this.#askAnew(entry, entry.phase === 'waiting');
     entry.phase = 'held';
     this.#tell(entry.wish, heldEvent(entry, ticket.token, this.#times, this.#shared.env.systemTime()));
-    this.heartbeat.fence(entry.wish.client, leftMs);
     this.onDoubtful(entry);
+    this.heartbeat.fence(entry.wish.client, leftMs);
     if (entry.doubters !== null) this.#retries.add(entry);
     this.#room.open(entry.wish.key, this.#enter);
   }

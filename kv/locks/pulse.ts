@@ -43,10 +43,11 @@ export class Pulse {
   /** In another configuration all members have to answer anew; what was known holds on. */
   setConfig(config: Config, beating: Iterable<Beating>, nowMs: number): void {
     if (config.epoch === this.#config?.epoch) return;
+    // it may have been sealed long ago, while this node stood still
+    this.setOwnPlace(-1, nowMs);
     for (const one of beating) if (one.doubters !== null) one.sinceMs = this.baseOf(one, nowMs);
     this.#leastMs = this.base(nowMs);
     this.#config = config;
-    this.#ownPlace = -1;
     this.#heardMs = config.members.map(() => -Infinity);
     this.#sentMs.clear();
   }

@@ -55,6 +55,11 @@ export function leastTakeoverMs({ fenceMs, stopMs }: Pick<LockTimes, 'fenceMs' |
   return Math.floor((fenceMs * (1 + CLOCK_ERROR) + stopMs * (1 - CLOCK_ERROR ** 2)) / (1 - CLOCK_ERROR)) + 1;
 }
 
+/** From when a holder's time is over until a member may give him up, by any clock. */
+export function marginMs({ fenceMs, takeoverMs }: LockTimes): number {
+  return (takeoverMs * (1 - CLOCK_ERROR)) / (1 + CLOCK_ERROR) - fenceMs;
+}
+
 const NO_TIMES = { beatMs: undefined, fenceMs: undefined, stopMs: undefined, takeoverMs: undefined };
 
 /** @throws `badarg`, with the number that would be right */

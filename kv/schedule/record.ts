@@ -85,7 +85,7 @@ export interface ScheduleRecord extends Timing {
   readonly pausedMs?: number;
   /** Grows with every change, also over a loss of the record: the time of the last one, about. */
   readonly version: number;
-  /** When its last job was begun, or else it was made. Unlike `version` it stays behind when it has fallen back. */
+  /** When its last job was begun, or else it was made: a record that has fallen back to an older state shows here. */
   readonly begunMs?: number;
   /** Whose turn is next comes first. */
   readonly due: readonly Tick[];
@@ -269,7 +269,8 @@ export function pauseOrResume(record: ScheduleRecord, isPaused: boolean, nowMs: 
  */
 export function newerOf(one: ScheduleRecord | null, other: ScheduleRecord | null): ScheduleRecord | null {
   if (one === null || other === null) return one ?? other;
-  const isOther = ((other.begunMs ?? 0) - (one.begunMs ?? 0) || other.version - one.version) > 0;
+  const lead = (field: 'begunMs' | 'pausedMs' | 'version'): number => (other[field] ?? 0) - (one[field] ?? 0);
+  const isOther = (lead('begunMs') || lead('pausedMs') || lead('version')) > 0;
   const [newer, { isPaused, pausedMs = 0 }] = isOther ? [other, one] : [one, other];
   return pausedMs > (newer.pausedMs ?? 0) ? pauseOrResume(newer, isPaused, pausedMs) : newer;
 }

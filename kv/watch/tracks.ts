@@ -133,7 +133,7 @@ export class Tracks {
     return cell === null ? track.isLive : isLower(track.last, newestChange(cell)) && isMissing(track, cell);
   }
 
-  /** Where any key may come and go, what is forgotten needs no track: unless what a read has told is still to be fed. */
+  /** Where any key may come and go, what is forgotten needs no track: unless what a read has told is yet to be fed. */
   tidyAfterFed(key: Key, cell: Cell | null): void {
     const track = this.#trackOf(key);
     if (cell !== null) track.fed = newestChange(cell);

@@ -110,7 +110,7 @@ test('a Hello has the configurations that its receiver lacks, however many there
 test('while a new member merges, one that stops does not make the configuration complete (7.11)', () => {
   const memberOf = (name: string): Incarnation => ({ name, id: name, boot: 1 });
   const first = foundConfig({ cluster: 'c', clusterSize: 3, members: NAMES.map(memberOf), bucket: 'b' });
-  const second = nextConfig(first, { kind: 'replace', member: memberOf('n4'), leaving: 'n3' });
+  const second = nextConfig(first, { kind: 'replace', member: { ...memberOf('n3'), boot: 2 } });
   const voting = (name: string, isStopping: boolean): ClusterState => {
     const record = { ...createRecord(name, name), buckets: { b: { configs: [first, second], vote: NO_VOTE } } };
     const here = { boot: 1, partitions: 1, isKept: false, activeIn: 2, votesIn: [2], merged: [100], troubles: [] };

@@ -7,7 +7,7 @@ import { PaxosKV } from '../../kv/index.ts';
 import type { Operation } from '../../kv/paxos/operation.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { run } from '../../runtime/index.ts';
-import { assertLinearFar } from '../supervisors/linear.ts';
+import { timeOf } from '../supervisors/linear.ts';
 
 const ROUND_TRIP_MS = 100;
 const PATIENCE_MS = 350;
@@ -64,8 +64,14 @@ test('writes of one key keep their order', () =>
     [0, 1, 3, 5, 7, 2, 4, 6],
   ));
 
-test('a backlog is served from both ends in linear time, each once', () =>
-  assertLinearFar(4000, async (count) => assert.equal(new Set(served(count, () => true)).size, count)));
+test('a backlog is served from both ends in linear time, each once', async () => {
+  // not against a shorter one, which fits the caches: a search for each would take hundreds of times as long
+  const count = 50_000;
+  const serve = (isInVain: boolean): Promise<number> =>
+    timeOf(async () => assert.equal(new Set(served(count, () => isInVain)).size, count));
+  const [inOrderMs, bothMs] = [await serve(false), await serve(true)];
+  assert.ok(bothMs < 15 * inOrderMs, `${bothMs} ms, and ${inOrderMs} ms from one end`);
+});
 
 test('a large one that was given up has its room until its reply comes, or counts as lost', () => {
   const large = (round: number): Operation =>

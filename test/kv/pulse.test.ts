@@ -39,6 +39,14 @@ test('what was heard holds on when the own member stops voting for a moment, as 
   assert.equal(pulse.base(5350), 5300);
 });
 
+test('the only member does not vouch for the time in which it stood still and was replaced', () => {
+  const pulse = new Pulse();
+  pulse.setConfig({ ...configOf(1), seats: 1, members: configOf(1).members.slice(0, 1) }, [], 0);
+  beat(pulse, 0, 100, []);
+  pulse.setConfig(configOf(2), [], 3100);
+  assert.equal(pulse.base(3100), 100);
+});
+
 test('an own member that votes no more is one that does not answer, and none in another configuration', () => {
   const pulse = new Pulse();
   pulse.setConfig(configOf(1), [], 0);

@@ -101,7 +101,7 @@ test('no tick runs again when the cluster goes on with an older record than the 
   }
 });
 
-test('nor is a pause forgotten then, but for the tick that had waited', () => {
+test('nor is a pause forgotten then', () => {
   let runs = 0;
   const program = () => Schedule.start('report', 5000, () => ++runs, { keptIn: bucket });
   return simulate({ seeds: times(6), buckets: [onDisk], program }, async (cluster) => {
@@ -111,7 +111,7 @@ test('nor is a pause forgotten then, but for the tick that had waited', () => {
     runs = 0;
     await fallBack(cluster);
     await cluster.advance(40_000);
-    assert.ok(runs <= 1, `${runs} runs`);
+    assert.equal(runs, 0);
   });
 });
 

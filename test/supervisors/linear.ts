@@ -27,7 +27,7 @@ export async function assertLinearFar(count: number, work: (count: number) => Pr
   assert.fail(`${count} take ${few} ms, eight times as many ${many} ms`);
 }
 
-async function timeOf(work: () => Promise<void>): Promise<number> {
+export async function timeOf(work: () => Promise<void>): Promise<number> {
   const start = process.cpuUsage();
   await work();
   const { user, system } = process.cpuUsage(start);

@@ -1,4 +1,4 @@
-/** A reporter for Node's test runner: the files in which something failed, one per line, and `UNSAFE` if it was that. */
+/** A reporter for Node's test runner: the files in which something failed, one per line, and `UNSAFE` for that. */
 import type { TestEvent } from 'node:test/reporters';
 import { UNSAFE } from '../kit/safety.ts';
 

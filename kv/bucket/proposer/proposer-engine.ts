@@ -32,6 +32,7 @@ import { Batches } from './batches.ts';
 import { ChangeQueue } from './change-queue.ts';
 import { Contenders, isContending, isOutdated, resume } from './contenders.ts';
 import { Forgetting } from './forgetting.ts';
+import { stepTimely } from './late-promises.ts';
 import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
 import { hurryRefused, Patience, quietMs } from './patience.ts';
@@ -53,7 +54,7 @@ const EFFECTS_KEPT = 64;
 /** Nothing was done: the successor of this proposer may be asked. */
 const NOT_DONE: Settled = { kind: 'no_quorum' };
 
-type Shared = Needs<'bucket' | 'partition' | 'partitions' | 'env' | 'table' | 'acceptor' | 'foreign'>;
+type Shared = Needs<'bucket' | 'partition' | 'partitions' | 'env' | 'table' | 'acceptor' | 'foreign' | 'locks'>;
 
 export class ProposerEngine implements LocalProposer {
   readonly core: Proposer;
@@ -125,7 +126,7 @@ export class ProposerEngine implements LocalProposer {
     stepClock(this.core, batch.clock);
     const take = (reply: RegisterReply): void => {
       this.#patience.onReply(this.core, reply, now);
-      stepReply(this.core, reply, now, this.#effects);
+      stepTimely(this.core, reply, now, this.#shared.locks?.marginMs ?? 0, this.#effects);
       this.#pump();
     };
     readReplies(batch, this.core.running, take, this.#onLate);

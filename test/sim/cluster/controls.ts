@@ -165,6 +165,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     name: 'leaves-before-noticed',
     rule: 'a hand-over outlasts the time that it takes to notice a silent node',
     scenario: 'cluster/one-loss',
+    seedFrom: 270,
     seedsMax: 60,
     replacements: [{ module: 'kv/cluster/heirs', from: 'HAND_OVER_MS, noticedMs,', to: 'HAND_OVER_MS,' }],
   },
