@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ProposerEngine } from '../../kv/bucket/proposer/proposer-engine.ts';
 import { Cluster, Paxtor, type Hold } from '../../kv/index.ts';
+import { Holds } from '../../kv/locks/holds.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { SimulatedNetwork } from '../../kv/testing/simulated-network.ts';
 
@@ -48,15 +49,16 @@ test('three of five give a holder up, the last of them after a newcomer has begu
   });
 });
 
-test('where every promise is late, the lock of a node that is lost is still taken over', () =>
-  simulate({ nodes: 5, seeds: 1, latencyMs: [100, 130] }, async (cluster) => {
-    const holds: Hold[] = [];
-    for (const name of ['n1', 'n2']) {
-      await cluster.node(name).run(() => take(holds));
-      await cluster.advance(3000);
-    }
-    cluster.crash('n1');
-    const sinceMs = +cluster.now;
-    await cluster.until(() => holds.length === 2);
-    assert.ok(+cluster.now - sinceMs < 6000);
-  }));
+test('where every promise takes over a second, the lock of a node that is lost is still taken out', (t) => {
+  const blocks = t.mock.method(SimulatedNetwork.prototype, 'block').mock;
+  const erased = t.mock.method(Holds.prototype, 'onErased').mock;
+  return simulate({ nodes: 7, seed: 1, latencyMs: [1, 1.1] }, async (cluster) => {
+    await cluster.node('n7').run(() => take([]));
+    await cluster.advance(2000);
+    cluster.cut('n7');
+    const network = blocks.calls.at(-1)?.this as SimulatedNetwork;
+    for (let a = 0; a < 6; a++) for (let b = 0; b < a; b++) network.slow(a, b, 600);
+    await cluster.advance(15_000);
+    assert.ok(erased.callCount() > 0);
+  });
+});

@@ -9,12 +9,19 @@ import type { Observation, RegisterReply } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import type { Proposer, ProposerEffects } from '../../paxos/proposer-state.ts';
 import { stepReply } from '../../paxos/proposer.ts';
+import { quorumSize } from '../../paxos/quorum.ts';
 import { ticketsOf } from '../../paxos/tickets.ts';
 
-/** What came late in an earlier attempt, by epoch and member. */
-const reported: WeakMap<Operation, Map<string, readonly Observation[]>> = new WeakMap();
+interface Reports {
+  readonly epoch: number;
+  /** What each other member has told last, by its place. */
+  readonly seen: Map<number, readonly Observation[]>;
+  isAskedAgain: boolean;
+}
 
-/** As `stepReply`. What a promise tells of tickets after `marginMs` counts in the next attempt, which it begins. */
+const reported: WeakMap<Operation, Reports> = new WeakMap();
+
+/** As `stepReply`. What a promise tells of tickets after `marginMs` counts only in the next attempt. */
 export function stepTimely(
   core: Proposer,
   reply: RegisterReply,
@@ -26,17 +33,24 @@ export function stepTimely(
     return stepReply(core, reply, nowMs, out);
   const erase = core.running.get(reply.ballot.round);
   const isAwaited = erase?.kind === 'erase' && erase.phase === 'preparing' && sameBallot(erase.ballot, reply.ballot);
-  if (!isAwaited || nowMs - erase.sentAtMs <= marginMs) return stepReply(core, reply, nowMs, out);
-  const all = reported.get(erase) ?? new Map<string, readonly Observation[]>();
-  const member = `${reply.epoch} ${reply.from}`;
-  const before = all.get(member);
-  if (before !== undefined)
-    return stepReply(
-      core,
-      { ...reply, seen: reply.seen.filter(({ life }) => indexOfLife(before, life) >= 0) },
-      nowMs,
-      out,
-    );
-  reported.set(erase, all.set(member, reply.seen));
+  if (!isAwaited) return stepReply(core, reply, nowMs, out);
+  const reports = reportsOf(erase);
+  const before = reports.seen.get(reply.from);
+  reports.seen.set(reply.from, reply.seen);
+  if (nowMs - erase.sentAtMs <= marginMs) return stepReply(core, reply, nowMs, out);
+  if (before !== undefined) {
+    const seen = reply.seen.filter(({ life }) => indexOfLife(before, life) >= 0);
+    return stepReply(core, { ...reply, seen }, nowMs, out);
+  }
+  // as if it were lost; but once they are a quorum with this node's member, nobody need wait for the attempt to end
+  if (reports.isAskedAgain || reports.seen.size + 1 < quorumSize(erase.config?.seats ?? 1)) return;
+  reports.isAskedAgain = true;
   attempt(core, erase, nowMs, out);
+}
+
+function reportsOf(erase: Operation): Reports {
+  const { epoch } = erase.ballot;
+  let reports = reported.get(erase);
+  if (reports?.epoch !== epoch) reported.set(erase, (reports = { epoch, seen: new Map(), isAskedAgain: false }));
+  return reports;
 }
