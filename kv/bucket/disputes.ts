@@ -9,6 +9,7 @@ import type { Settled } from './requests.ts';
 
 const READ_MS = 10_000;
 const READS_AT_ONCE = 64;
+/** How often the members are asked again about keys that keep changing, before those are read one by one. */
 const LOOKS_MAX = 3;
 
 export type Cells = (readonly [Key, Cell])[];

@@ -82,10 +82,11 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
       : null;
   }
   if (resetsOf(newest) < resetsOf(own)) {
+    const survivors = holdersFirst(state, own, bucket, [...formerSurvivors(state, own, bucket), ...runners]);
     return members.length > 0 && idleSurvivors(state, own, bucket).length === 0
       ? {
           chain: bucket,
-          step: { kind: 'force', members, salt: saltOf(own) },
+          step: { kind: 'force', members: survivors.slice(0, own.members.length), salt: saltOf(own) },
           delayMs: delayMs + holdersGoneMs(state, bucket),
         }
       : null;
@@ -97,9 +98,7 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
       : null;
   }
   if (isHalfForgotten(state, own, bucket, newest)) {
-    const holders = stateHolders(state, own, bucket);
-    const rank = ({ name }: Incarnation): number => (holders.includes(name) ? 0 : 1);
-    const members = [...salvagers(state, own, bucket)].sort((a, b) => rank(a) - rank(b));
+    const members = holdersFirst(state, own, bucket, salvagers(state, own, bucket));
     return members.length >= quorumSize(newest.seats)
       ? {
           chain: bucket,
@@ -119,6 +118,20 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
     wish === undefined ? null : planOf(wish),
     begun !== null && isOfferable(state, bucket, newest, begun.step) ? begun : null,
   );
+}
+
+function holdersFirst(state: ClusterState, own: Config, bucket: string, all: readonly Incarnation[]): Incarnation[] {
+  const holders = stateHolders(state, own, bucket);
+  const rank = ({ name }: Incarnation): number => (holders.includes(name) ? 0 : 1);
+  return all.toSorted((a, b) => rank(a) - rank(b));
+}
+
+/** Who was named in the last reset, has handed its seat on since, and is still here with the bucket's values. */
+function formerSurvivors(state: ClusterState, own: Config, bucket: string): readonly Incarnation[] {
+  const reset = state.record.system.configs.findLast(({ forced }) => forced);
+  const newest = newestOf(chainOf(state.record, bucket));
+  if (reset === undefined || newest === null) return [];
+  return presentMembers(state, bucket, newest).filter((m) => hasRecord(reset, m) && !memberNamed(own, m.name));
 }
 
 /** A node without a seat may outlive all members, and its holders have to stop first (PROTOCOL.md, 10.11). */

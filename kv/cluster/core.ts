@@ -339,9 +339,9 @@ function noteComplete(state: ClusterState): void {
   );
 }
 
-/** Before that node is told of any bucket, and so before it can have a lock (PROTOCOL.md, 10.11). */
+/** Before that node is told of the bucket of locks, and so before it can have one (PROTOCOL.md, 10.11). */
 function noteCompany(state: ClusterState): void {
-  if (wasAlwaysAlone(state.record) && connectedHellos(state).length > 0)
+  if (state.unsaved === null && wasAlwaysAlone(state.record) && connectedHellos(state).length > 0)
     state.record = { ...state.record, hadCompany: true };
 }
 

@@ -34,6 +34,7 @@ import { aborted, StoreError } from '../errors.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { guard, runShielded } from '../server/gate.ts';
+import { lendProcess } from './lend-process.ts';
 import { DOWN, GEN_CAST } from '../../runtime/process/message.ts';
 
 /** How long a request of an operator is worked on, and how long its answer may be on the way. */
@@ -59,12 +60,13 @@ export interface ClusterEvents {
 /** Follows the cluster's process of this node for as long as `self` lives, and emits what it says. */
 export async function followCluster(self: Self, events: EventEmitter<ClusterEvents>): Promise<never> {
   guard(self, 'who follows the cluster');
+  const asListener = lendProcess(self, 'who listens to the cluster');
   let last: ClusterStatus | null = null;
   const onStatus = (status: ClusterStatus): void => {
     const isNew = last === null || last.hasQuorum !== status.hasQuorum || last.connected !== status.connected;
     last = status;
-    tellListeners(events, 'status', status);
-    if (isNew) tellListeners(events, 'quorum', status);
+    asListener(() => tellListeners(events, 'status', status));
+    if (isNew) asListener(() => tellListeners(events, 'quorum', status));
   };
   for (;;) {
     const server = self.whereis(CLUSTER);
@@ -77,7 +79,7 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
     if (status !== null) onStatus(status);
     while (status !== null) {
       const message = await self.receive();
-      if (isTagged(message, GEN_CAST, 2)) emitNews(events, message[1] as ClusterNews, onStatus);
+      if (isTagged(message, GEN_CAST, 2)) asListener(() => emitNews(events, message[1] as ClusterNews, onStatus));
       else if (isTagged(message, DOWN, 5)) {
         // as with its thread: this node is in no quorum until the next one says so
         if (!isCleanExit(message[4])) onStatus({ ...(last ?? status), hasQuorum: false, connected: 1 });

@@ -311,7 +311,7 @@ class RunningQuorate implements Quorate {
 
   ready(options: WaitOptions = {}): Promise<Ready> {
     const buckets = [...this.#tree.buckets, ...this.#foreign].map(({ bucket }) => bucket);
-    const ask = (): Promise<Ready> => runShielded(this.node.scheduler, () => whenReady(buckets, options));
+    const ask = (): Promise<Ready> => runShielded(this.node.scheduler, (self) => whenReady(self, buckets, options));
     return this.#stopping.unless('ready', ask).finally(() => this.#noteReady());
   }
 

@@ -1,5 +1,9 @@
 /** Waiting until a node does all that it is there for: what a rolling restart waits for before the next node. */
 import { hasCode } from '../../runtime/errors.ts';
+import { findScheduler } from '../../runtime/node/default.ts';
+import { runAs } from '../../runtime/process/context.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+import type { Self } from '../../runtime/process/self.ts';
 import { Cluster } from './cluster.ts';
 import { isSettled, mergingNodes } from './health.ts';
 import { StoreError } from '../errors.ts';
@@ -17,7 +21,9 @@ export interface Ready {
 }
 
 /** Called in a process of the node; `buckets` are those that it runs. Rejects as `waitForBucket`. */
-export async function whenReady(buckets: readonly string[], options: WaitOptions): Promise<Ready> {
+export async function whenReady(self: Self, buckets: readonly string[], options: WaitOptions): Promise<Ready> {
+  // without `implicitSelf` the first node of the program would be asked
+  if (findScheduler() !== innerOf(self).scheduler) return runAs(self, () => whenReady(self, buckets, options));
   const read = readWaitOptions(DEFAULT_BUCKET, options);
   if (!read.ok) throw new StoreError('invalid_value', 'not-applied', `ready: ${read.path}: ${read.message}`);
   const { env } = presentScheduler();

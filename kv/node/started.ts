@@ -3,10 +3,14 @@
  * program without ending it, evaluates its modules again, and those start their node again: they get the one that runs.
  */
 import { inspect } from 'node:util';
+import { hasStopped } from '../../runtime/node/default.ts';
+import type { LocalNode } from '../../runtime/node/local-node.ts';
 import type { NamedOptions } from './quorate-options.ts';
 
 interface Stoppable {
   readonly isStopping: boolean;
+  readonly node: LocalNode;
+  stop(): Promise<void>;
 }
 
 interface Started {
@@ -25,11 +29,14 @@ export async function startOnce<T extends Stoppable>(options: NamedOptions, star
   if (options.env !== undefined || options.transport !== undefined) return start();
   const { name } = options;
   // at once: a node that starts again would else come behind those that were started after it
-  for (const [its, { running }] of started) if (running?.isStopping === true) started.delete(its);
+  for (const [its, { running }] of started)
+    if (running !== null && hasStopped(running.node.scheduler)) started.delete(its);
   const as = inspect({ ...options, logger: undefined }, { depth: 5, sorted: true });
   const former = started.get(name);
   const running = (await former?.quorate.catch(() => undefined)) as T | undefined;
   if (running?.isStopping === false) return former?.as === as ? running : start();
+  // until its end it is the node of the program's calls, and the new one would never be
+  if (running !== undefined) await running.stop().catch(() => undefined);
   // Another call may have been faster.
   if (started.get(name) !== former) return startOnce(options, start);
   const quorate = start();

@@ -51,7 +51,8 @@ export class StoreKeeper {
   #wasAlone = true;
   #isStopping = false;
   #isStopped = false;
-  readonly #stuck: Map<number, { readonly sinceMs: number; readonly by: Pid | undefined }> = new Map();
+  /** By thread: who holds it up, where that was reported. */
+  readonly #stuck: Map<number, Pid | undefined> = new Map();
 
   constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, say: Say) {
     this.#node = node;
@@ -81,10 +82,7 @@ export class StoreKeeper {
       if (what === 'lost') this.#threadsLost += 1;
       else this.#starts = this.#starts.then(() => this.#startAgain());
     });
-    node.on('longSchedule', ({ thread, ended, durationMs, pid }) => {
-      if (ended) this.#stuck.delete(thread);
-      else this.#stuck.set(thread, { sinceMs: realEnv.now() - durationMs, by: pid });
-    });
+    node.on('longSchedule', ({ thread, pid }) => this.#stuck.set(thread, pid));
   }
 
   /** It is in the log already. */
@@ -108,9 +106,9 @@ export class StoreKeeper {
   }
 
   #stuckFor(ms: number, thread = this.#node.systemThread, has = 'the store and the connections'): string | null {
-    const stuck = this.#stuck.get(thread);
-    if (stuck === undefined || realEnv.now() - stuck.sinceMs < ms) return null;
-    const who = stuck.by === undefined ? '' : `; ${stuck.by.toString()} holds it up`;
+    if (this.#node.silentMs(thread) < ms) return null;
+    const by = this.#stuck.get(thread);
+    const who = by === undefined ? '' : `; ${by.toString()} holds it up`;
     return `thread ${thread}, which has ${has}, stands still${who}`;
   }
 
@@ -149,6 +147,9 @@ export class StoreKeeper {
       await runShielded(this.#node.scheduler, (self) =>
         stopClusterRoot(self, root, (text) => this.#say('error', text)),
       );
+    } catch (error) {
+      // these processes end with a node that is stopped under them
+      if (!this.#node.isStopping) throw error;
     } finally {
       look.cancel();
     }
@@ -159,7 +160,6 @@ export class StoreKeeper {
     const stuck = this.#stuckFor(STOP_STUCK_MS);
     if (stuck === null) return;
     this.#say('error', `${stuck}: it is ended, and this node stops without a hand-over`);
-    this.#stuck.delete(this.#node.systemThread);
     this.#node.killThread(this.#node.systemThread);
   }
 

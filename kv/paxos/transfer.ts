@@ -166,10 +166,10 @@ function mergeKey(
   if (chosen.cell.bind !== null || before !== null) effects.push({ kind: 'watch', key, cell: chosen.cell, before });
 }
 
-/** Who took a key for gone, or a ticket for lost, were a minority: they must not become a majority of fewer seats. */
+/** Who took a lifetime for ended, or a ticket for lost, were a minority: they must not be a majority of fewer seats. */
 function judgeAnew(key: Key, own: Entry, effects: AcceptorEffect[]): void {
-  if (own.seen.length === 0 || own.cell === null || (own.cell.bind?.key ?? own.cell.bind?.tickets) === undefined)
-    return;
+  const { key: other, tickets, pid, node, anchor } = own.cell?.bind ?? {};
+  if (own.seen.length === 0 || own.cell === null || (other ?? tickets ?? (node ? anchor : pid)) === undefined) return;
   own.seen = [];
   effects.push({ kind: 'watch', key, cell: own.cell, before: own.cell.bind });
 }

@@ -98,7 +98,7 @@ export interface Distribution {
   drained(node: Atom): Promise<void>;
   /** True when connected, now or after dialling; false when that failed (`onUnreachable` said why). Never rejects. */
   connect(node: Atom): Promise<boolean>;
-  /** Ends the connection to a node after sending what waits; false when there is none. */
+  /** Ends the connection to a node after sending what waits, which it has a second to read; false if there is none. */
   disconnect(node: Atom): boolean;
   /** Ends a connection because of what came over it, as `bad_frame` in the distribution itself would. */
   refuse(connectionId: number, error: QuorateError): void;

@@ -208,7 +208,7 @@ class DistributionShell implements Distribution, SocketOwner {
     this.#registration.close();
     const closed = this.#listener.close();
     for (const node of this.#nodeSet.nodes.keys()) this.#step({ kind: 'disconnect', node, reason: 'stopped' });
-    for (const socket of this.#sockets.values()) socket.drop(false);
+    for (const socket of this.#sockets.values()) socket.drop();
     this.#sockets.clear();
     await this.#allGone();
     await closed;
@@ -369,7 +369,7 @@ class DistributionShell implements Distribution, SocketOwner {
     if (socket === undefined) return;
     this.#sockets.delete(id);
     this.#handshakes.delete(socket);
-    socket.drop(false);
+    socket.drop();
   }
 
   /** Of those that are silent, when they are the most: a node that is far away takes a while, but speaks at once. */

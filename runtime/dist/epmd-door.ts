@@ -10,7 +10,7 @@ import { QuorateError } from '../errors.ts';
 import { askOnce, type EpmdAsk } from './epmd-client.ts';
 import { listenForRequests } from './epmd-listener.ts';
 import { encodeRegisterAnswer } from './epmd-messages.ts';
-import { addressOf } from '../transport/loopback.ts';
+import { addressOf, EVERYWHERE } from '../transport/loopback.ts';
 import type { Listener } from '../transport/transport.ts';
 import type { TimerHandle } from '../env.ts';
 
@@ -44,9 +44,15 @@ export class EpmdDoor {
     await Promise.all([...this.#listeners.values()].map((listener) => listener.close()));
   }
 
+  /** An EPMD that listens everywhere, and is being taken over, needs all addresses free. */
+  async #isInTheWay(): Promise<boolean> {
+    if (!EVERYWHERE.includes(this.#ask.address.host)) return false;
+    return (await askOnce(this.#ask, { kind: 'names' }).catch(() => null)) === null;
+  }
+
   async #open(): Promise<void> {
     const { transport, env, address } = this.#ask;
-    for (const host of this.#hosts()) {
+    for (const host of (await this.#isInTheWay()) ? [] : this.#hosts()) {
       if (this.#listeners.has(host)) continue;
       try {
         const listener = await listenForRequests(transport, env, { host, port: address.port }, async (request) => ({

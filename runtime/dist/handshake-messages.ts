@@ -35,7 +35,7 @@ const SILENCE_MS_MAX = 24 * 60 * 60 * 1000;
 
 /** With it, for how long the node may be silent, in milliseconds. Each socket adds its nonce. */
 export function helloOf(silenceMs: number): Uint8Array {
-  return joinBytes(QUORATE_HELLO, [Math.ceil(silenceMs), 4]);
+  return joinBytes(QUORATE_HELLO, [Math.ceil(Math.min(silenceMs, SILENCE_MS_MAX)), 4]);
 }
 
 /** Null for a node that has not said it. */

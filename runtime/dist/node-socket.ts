@@ -22,6 +22,8 @@ export const SETUP_TIMEOUT_MS = 7_000;
 export const HANDSHAKE_FRAME_BYTES_MAX = 512;
 /** A socket that should close when everything is written gets that long. */
 const CLOSE_PATIENCE_MS = 2_000;
+/** ... and a peer that long to read the last of it. */
+const LINGER_MS = 1_000;
 /** How a client of TLS begins (RFC 8446, 5.1). */
 const TLS_HANDSHAKE = 22;
 const TLS_VERSION = 3;
@@ -74,6 +76,7 @@ export class NodeSocket implements ConnectionEvents {
   #connection: Connection | null = null;
   #state: SocketState;
   #timer: TimerHandle | null = null;
+  #isOpen = false;
   #ended = false;
   #hasWaited = false;
 
@@ -125,6 +128,7 @@ export class NodeSocket implements ConnectionEvents {
 
   onOpen(): void {
     if (this.#ended) return;
+    this.#isOpen = true;
     const started = startDialler(this.#local);
     this.#state = { side: 'dialler', handshake: started.state };
     this.#perform(started.effects);
@@ -187,12 +191,13 @@ export class NodeSocket implements ConnectionEvents {
     this.fail('internal_error', this.#error('internal_error', explainFault(error)));
   }
 
-  /** Ends the socket without calling the owner. `now`: what is not sent is lost. */
-  drop(now: boolean): void {
+  /** Ends the socket without calling the owner. What is to be sent is still sent. */
+  drop(): void {
     this.#ended = true;
     this.#timer?.cancel();
-    if (now) this.#connection?.destroy();
-    else this.#close();
+    // one that is still being made would wait for that, for minutes
+    if (this.dialled && !this.#isOpen) this.#connection?.destroy();
+    else this.#close(this.proved ? LINGER_MS : 0);
   }
 
   get #awaitsAck(): boolean {
@@ -289,10 +294,10 @@ export class NodeSocket implements ConnectionEvents {
     return new QuorateError(code, message, { ...(cause === undefined ? {} : { cause }), details });
   }
 
-  #close(): void {
+  #close(lingerMs = 0): void {
     const connection = this.#connection;
     if (connection === null) return;
-    connection.close();
+    connection.close(lingerMs);
     if (connection.bufferedBytes > 0) this.#owner.env.setTimer(CLOSE_PATIENCE_MS, () => connection.destroy(), true);
   }
 }

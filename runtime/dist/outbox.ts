@@ -61,6 +61,9 @@ interface Waiter {
   readonly resolve: () => void;
 }
 
+/** A socket tells that it has drained only after it has held about so much. */
+const DRAIN_BYTES = 64 * 1024;
+
 export class Outbox {
   /** Bytes given to the socket so far, ticks not counted: an idle connection gets one at every look. */
   sentBytes = 0;
@@ -267,7 +270,8 @@ export class Outbox {
     const writer = this.#writer;
     if (writer.position > 0) {
       this.sentBytes += writer.position;
-      this.#options.connection.write(writer.take());
+      const { connection, highWaterBytes } = this.#options;
+      connection.write(writer.take(), highWaterBytes < DRAIN_BYTES ? () => this.#settle() : undefined);
     }
     if (!this.#parts.idle && this.#hasWindow()) this.#schedule();
     this.#settle();

@@ -227,7 +227,7 @@ export class LocalNode {
     return this.scheduler.processInfo(pid);
   }
 
-  /** All processes of the node, on all its threads, without their messages. */
+  /** The processes of all threads, without their messages. Not of one that has been held up for two seconds. */
   processes(): Promise<readonly ProcessInfo[]> {
     return this.#threads?.processes() ?? Promise.resolve(processList(this.scheduler));
   }
@@ -303,6 +303,11 @@ export class LocalNode {
   /** What `stop` does last, when no process and no thread is left. @internal */
   afterStop(work: () => unknown): void {
     this.#lastWorks.push(work);
+  }
+
+  /** For how long that worker thread has not got to its event loop. @internal */
+  silentMs(thread: number): number {
+    return this.#threads?.silentMs(thread) ?? 0;
   }
 
   async #stop(): Promise<void> {

@@ -11,6 +11,8 @@ import { createNoThreadsError, type OffloadWork } from '../process/outside.ts';
 import type { ThreadHost } from '../thread/host.ts';
 import type { OffloadAnswer } from '../thread/offload-answer.ts';
 import type { Workers } from '../thread/pool.ts';
+import { realEnv, sleep } from '../env.ts';
+import { END_MS } from './threads.ts';
 import { isRequired } from './own-copy.ts';
 import type { OffloadTask } from './run-offloaded.ts';
 import type { Threads } from './threads.ts';
@@ -81,7 +83,9 @@ export class Offloading {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await (await this.#pool?.catch(() => null))?.destroy();
+    const pool = await this.#pool?.catch(() => null);
+    if (pool == null) return;
+    await Promise.race([pool.destroy(), sleep(realEnv, END_MS, true)]);
   }
 
   async #open(): Promise<Workers> {
@@ -111,7 +115,7 @@ export function createHost(threads: Threads | null, offloading: Offloading): Thr
       if (threads === null) throw createNoThreadsError('spawn with isolated: true');
       return threads.isolate(memoryLimitMb);
     },
-    enforceKill: (pid, withinMs) => threads?.enforceKill(pid, withinMs),
+    enforceKill: (...asked) => threads?.enforceKill(...asked),
     offload: (work, signal) => offloading.run(work, signal),
   };
 }

@@ -50,7 +50,8 @@ export interface NodeOptions {
   /**
    * How long other nodes of quorate hear nothing from this one before it is gone; it tells them. Default 5,000 ms, and
    * 15,000 ms with `threads: 0`, where a program that computes cannot answer: what holds its event loop up for longer
-   * costs it its connections, and with them keys and names that live as long as it does.
+   * costs it its connections, and with them keys and names that live as long as it does. So may half of that time, as it
+   * counts from the last that was sent.
    */
   readonly silenceMs?: number;
   /** Connect over TLS, with certificates on both sides; the same on all nodes. Default: plain TCP. */
@@ -87,7 +88,8 @@ export interface NodeOptions {
   readonly resolveFrom?: string | URL;
   /**
    * URLs of modules that each worker thread loads before any process runs on it, threads of isolated processes too: for
-   * what has to be set up once per thread. The calling thread is the program's own affair.
+   * what has to be set up once per thread. The calling thread is the program's own affair. Until all are loaded
+   * the thread is alone: to what they spawn, processes of other threads look dead.
    */
   readonly preload?: readonly (string | URL)[];
   /** URL of the module that runs in each worker thread, for programs that are bundled; see `createThreadEntry`. */

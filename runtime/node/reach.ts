@@ -5,13 +5,12 @@ import { distChannel } from '../channels.ts';
 import { parseNodeName } from '../dist/node-name.ts';
 import type { NodeDirectory } from '../dist/node-directory.ts';
 import { nameAtom } from '../term/atom.ts';
-import { isLoopback } from '../transport/loopback.ts';
+import { EVERYWHERE, isLoopback } from '../transport/loopback.ts';
 import type { NodeOptions } from './options.ts';
 
 export const LOOPBACK = '127.0.0.1';
 /** All addresses, of IPv6 too where the machine has it. */
 const ANY = '';
-const EVERYWHERE: readonly string[] = ['0.0.0.0', '::', ANY];
 
 /**
  * Where a node listens that was not told: at the address in its name, since there the others look for it. A host's name

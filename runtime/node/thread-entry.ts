@@ -121,15 +121,20 @@ async function preload(urls: readonly string[]): Promise<PlainError | null> {
 
 /** How long an isolated thread waits for its process. */
 const UNUSED_MS = 30_000;
+/** For what is left of its last process, as a `finally`; as long as a supervisor gives a worker. */
+const AFTER_END_MS = 5000;
 
 function endWithProcesses(scheduler: Scheduler, stopped: AbortController): void {
-  const isLeft = (): boolean => {
+  const isEmpty = (): boolean => {
     for (const { duty } of scheduler.processes()) if (duty !== 'servant') return false;
-    return scheduler.spawner.waitingCount === 0;
+    return true;
   };
+  const isLeft = (): boolean => scheduler.spawner.isIdle && isEmpty();
   const unused = realEnv.setTimer(UNUSED_MS, () => isLeft() && stopped.abort(), true);
-  scheduler.onEnded = () => {
-    if (!isLeft()) return;
+  scheduler.onEnded = (last) => {
+    if (!scheduler.spawner.wasAsked || !isEmpty()) return;
+    // A message that came with its end may have set its code going, and no kill reaches that any more.
+    if (last?.isCutShort === true) scheduler.outside.enforceKill(last.pid, Infinity, AFTER_END_MS);
     unused.cancel();
     // What the last process sent as it ended leaves first.
     realEnv.yieldTurn(() => isLeft() && stopped.abort());

@@ -9,7 +9,6 @@ import { createSharedTable, clearSharedTable, findRunning } from '../process/tab
 import { decodeOwn, encodeOwn } from '../codec/terms.ts';
 import { realEnv, sleep } from '../env.ts';
 import { fromPlainError, messageOf, QuorateError } from '../errors.ts';
-import { warnOrLose } from '../log.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import type { Atom } from '../term/atom.ts';
 import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
@@ -29,6 +28,7 @@ import { processList } from '../thread/process-list.ts';
 import { ThreadPool, type OpenWorkers } from '../thread/pool.ts';
 import { createSharedNames } from '../thread/shared-names.ts';
 import { isRequired } from './own-copy.ts';
+import { readyInTime } from './thread-start.ts';
 import { statsOf } from './thread-stats.ts';
 import { createVitals, ThreadWatcher, type LongSchedule } from '../thread/vitals.ts';
 
@@ -61,13 +61,11 @@ export interface ThreadsOptions {
  * all the same.
  */
 const PATIENCE_MS = 2000;
+/** A thread may have a million processes to list. */
+const LIST_MS = 15_000;
 /** Nothing ends a thread for which the system has not finished a call, as on a disk that hangs. */
-const END_MS = 10_000;
+export const END_MS = 10_000;
 const WAITS_FOR_SYSTEM = 'it waits for the system, as on a disk that hangs, and the program cannot end before it';
-/** How long a thread has to get ready. It has its modules to load, on a busy machine. */
-const START_MS = 30_000;
-/** When a thread that is not ready yet is warned of. */
-const SLOW_START_MS = 10_000;
 /** How long a process that was sent `kill` has to end by itself, before its thread is terminated. */
 const KILL_GRACE_MS = 50;
 /**
@@ -79,6 +77,8 @@ const KILLED_STUCK_MS = 500;
 const AGAIN_MS = 1000;
 /** Threads beat this often within the time after which they count as stuck. */
 const BEATS_PER_THRESHOLD = 2;
+/** Whatever is to be reported: probes and stops go by the beats too. */
+const BEAT_MS_MAX = 250;
 
 export class Threads {
   readonly #options: ThreadsOptions;
@@ -101,7 +101,7 @@ export class Threads {
 
   constructor(options: ThreadsOptions) {
     this.#options = options;
-    this.#beatMs = Math.max(1, Math.ceil(options.longScheduleMs / BEATS_PER_THRESHOLD));
+    this.#beatMs = Math.max(1, Math.min(BEAT_MS_MAX, Math.ceil(options.longScheduleMs / BEATS_PER_THRESHOLD)));
     this.#tables = Array.from({ length: options.count + 1 }, createSharedTable);
     this.#pool = new ThreadPool({
       open: options.open,
@@ -128,7 +128,7 @@ export class Threads {
       onLongSchedule: (found) => this.#options.onLongSchedule(found, this.#runningOn(found)),
     });
     const threads = Array.from({ length: this.#options.count }, (_, index) => index + 1);
-    await Promise.all(threads.map((thread) => this.#inTime(thread, this.#launch(thread, this.#pool))));
+    await Promise.all(threads.map((thread) => this.#launchWorker(thread)));
   }
 
   /** A call to a worker thread. Rejects with `thread_ended` when the thread ends first. */
@@ -143,23 +143,32 @@ export class Threads {
   }
 
   async stats(): Promise<readonly ThreadStats[]> {
-    // One that ends meanwhile, or is stuck, has nothing to say.
-    const going = [...this.#controls.keys()].filter((thread) => (this.#watcher?.silentMs(thread) ?? 0) < PATIENCE_MS);
-    const asked = going.map((thread) => this.call(thread, (control) => control.stats()));
-    const told: ThreadStats[] = this.#own === null ? [] : [statsOf(this.#own)];
-    for (const stats of asked) void stats.then((its) => told.push(its)).catch(() => undefined);
-    await this.#withPatience(Promise.allSettled(asked));
-    return told.toSorted((a, b) => a.thread - b.thread);
+    const own = this.#own === null ? [] : [statsOf(this.#own)];
+    const others = await this.#askAll((control) => control.stats(), PATIENCE_MS);
+    return [...own, ...others].sort((a, b) => a.thread - b.thread);
   }
 
-  /** The processes of all threads; those of a thread that is lost meanwhile are missing. */
   async processes(): Promise<ProcessInfo[]> {
     const own = this.#own === null ? [] : processList(this.#own.scheduler);
-    const others = [...this.#controls.keys()].map(async (thread) => {
-      const bytes = await this.call(thread, (control) => control.processes()).catch(() => null);
-      return bytes === null ? [] : (decodeOwn(bytes) as ProcessInfo[]);
-    });
-    return [...own, ...(await Promise.all(others)).flat()];
+    const others = await this.#askAll((control) => control.processes(), LIST_MS);
+    return [...own, ...others.flatMap((bytes) => decodeOwn(bytes) as ProcessInfo[])];
+  }
+
+  /** One that ends meanwhile, or is stuck, has nothing to say. */
+  async #askAll<T>(ask: (control: Remote<ThreadControl>) => Promise<T>, patienceMs: number): Promise<T[]> {
+    const going = [...this.#controls.keys()].filter((thread) => !this.#isStuck(thread));
+    const told = going.map((): T[] => []);
+    const asked = going.map(async (thread, i) => told[i]?.push(await this.call(thread, ask)));
+    await this.#withPatience(Promise.allSettled(asked), patienceMs);
+    return told.flat();
+  }
+
+  silentMs(thread: number): number {
+    return this.#watcher?.silentMs(thread) ?? 0;
+  }
+
+  #isStuck(thread: number): boolean {
+    return this.silentMs(thread) >= PATIENCE_MS;
   }
 
   async stop(): Promise<void> {
@@ -201,7 +210,7 @@ export class Threads {
     return thread;
   }
 
-  enforceKill(pid: Pid, withinMs: number = Infinity): void {
+  enforceKill(pid: Pid, withinMs: number = Infinity, stuckMs: number = KILLED_STUCK_MS): void {
     const own = this.#own;
     const thread = pidThread(pid);
     const pool = this.#pools.get(thread);
@@ -214,7 +223,7 @@ export class Threads {
       if (own.isAlive(pid)) return kill();
       // A message that came with the kill may have set its code going: then the thread says nothing any more, not even
       // that it ended.
-      const stuck = env.setTimer(KILLED_STUCK_MS, kill);
+      const stuck = env.setTimer(stuckMs, kill, true);
       void own.processInfo(pid).then(() => stuck.cancel());
     });
   }
@@ -222,11 +231,12 @@ export class Threads {
   async #onIsolatedEnd(thread: number, pool: ThreadPool, reason: unknown, error: unknown): Promise<void> {
     if (this.#stopping) return;
     const orderly = error === undefined;
-    const allTold = await this.#tellLoss(thread, orderly ? Exit.noproc : reason);
+    const told = this.#tellLoss(thread, orderly ? Exit.noproc : reason);
+    await this.#withPatience(told);
     this.#pools.delete(thread);
     await pool.destroy();
-    // A thread that did not hear of the loss may still take the number for the former thread's.
-    if (allTold) this.#freeNumbers.push(thread);
+    // A thread that has not heard of the loss may still take the number for the former thread's.
+    void told.then(() => this.#freeNumbers.push(thread));
     if (!orderly) this.#report(thread, reason, error);
   }
 
@@ -261,6 +271,10 @@ export class Threads {
   }
 
   // Starting and losing threads
+
+  #launchWorker(thread: number): Promise<void> {
+    return readyInTime(thread, this.#launch(thread, this.#pool), this.#options, () => this.kill(thread));
+  }
 
   /** Resolves when the thread takes part and all others know it. */
   async #launch(thread: number, pool: ThreadPool, isolated = false): Promise<void> {
@@ -305,45 +319,19 @@ export class Threads {
       unheard: this.#unheard,
       ports,
     });
-    const joined = joins.map(([other, port]) =>
-      this.call(other, (remote) => remote.attach(thread, moved(port), table)),
-    );
+    const joined = joins.flatMap(([other, port]) => {
+      const attached = this.call(other, (remote) => remote.attach(thread, moved(port), table)).catch(() => undefined);
+      return this.#isStuck(other) ? [] : attached;
+    });
     const ready = this.call(thread, (remote) => remote.ready());
-    const [unloaded, allTold] = await Promise.all([ready, this.#withPatience(Promise.allSettled(joined))]);
+    const [unloaded, allTold] = await Promise.all([ready, this.#withPatience(Promise.all(joined))]);
     if (unloaded !== null) throw fromPlainError(unloaded);
-    if (!allTold) Atomics.add(this.#unheard, 0, 1);
+    if (!allTold || joined.length < joins.length) Atomics.add(this.#unheard, 0, 1);
     this.#watcher?.add(thread);
   }
 
-  /** Ends a thread that does not get ready: whoever waits for it hears why. */
-  async #inTime(thread: number, launched: Promise<void>): Promise<void> {
-    const modules = [this.#options.entry, ...this.#options.preload].join(', ');
-    const slow = realEnv.setTimer(SLOW_START_MS, () => {
-      const text = `thread ${thread} of ${this.#options.nodeName.name} has not started within ${SLOW_START_MS} ms`;
-      warnOrLose('QUORATE_SLOW_START', `${text}: it still loads its modules: ${modules}`);
-    });
-    let isLate = false;
-    const timer = realEnv.setTimer(START_MS, () => {
-      isLate = true;
-      this.kill(thread);
-    });
-    try {
-      await launched;
-    } catch (error) {
-      if (!isLate) throw error;
-      const text = `thread ${thread} was not ready within ${START_MS} ms and was ended`;
-      throw new QuorateError('thread_ended', `${text}: see whether loading its modules ever ends: ${modules}`);
-    } finally {
-      slow.cancel();
-      timer.cancel();
-    }
-  }
-
-  /**
-   * Resolves when every link and monitor to the thread's processes has fired: true. False when some thread did not say
-   * so in time.
-   */
-  async #tellLoss(thread: number, reason: unknown): Promise<boolean> {
+  /** Resolves when every link and monitor to the thread's processes has fired. */
+  #tellLoss(thread: number, reason: unknown): Promise<unknown> {
     this.#watcher?.remove(thread);
     this.#controls.delete(thread);
     this.#controlPorts.get(thread)?.close();
@@ -352,7 +340,7 @@ export class Threads {
     const told = [...this.#controls.keys()].map((other) =>
       this.call(other, (control) => control.threadLost(thread, bytes)),
     );
-    return this.#withPatience(Promise.allSettled([...told, this.#own?.threadLost(thread, reason)]));
+    return Promise.allSettled([...told, this.#own?.threadLost(thread, reason)]);
   }
 
   /** True when it settled in time. */
@@ -370,13 +358,13 @@ export class Threads {
 
   async #onLost(thread: number, reason: unknown, error: unknown): Promise<void> {
     if (this.#stopping) return;
-    await this.#tellLoss(thread, reason);
+    await this.#withPatience(this.#tellLoss(thread, reason));
     if (this.#unready.has(thread)) await sleep(realEnv, AGAIN_MS);
     else this.#report(thread, reason, error);
     if (this.#stopping) return;
     this.#unready.add(thread);
     try {
-      await this.#inTime(thread, this.#launch(thread, this.#pool));
+      await this.#launchWorker(thread);
     } catch (failed) {
       const node = this.#options.nodeName.name;
       const message = `thread ${thread} is not replaced yet, and tried again: ${String(failed)}`;

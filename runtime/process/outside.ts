@@ -31,7 +31,7 @@ export interface Outside {
   /** Whether a process of this node is on the thread of an isolated one. */
   isIsolated(pid: Pid): boolean;
   /** Of such a one that was sent `kill`: unless it has ended within that time, its thread is terminated. */
-  enforceKill(pid: Pid, withinMs: number): void;
+  enforceKill(pid: Pid, withinMs?: number, stuckMs?: number): void;
   /**
    * About a process of another thread, after everything that this thread has sent to it; undefined when it is not
    * alive.

@@ -23,6 +23,7 @@ import { createSolitude, type Outside } from './outside.ts';
 import { ELSEWHERE, GONE } from './place.ts';
 import type { ProcessState, Resident } from './process-state.ts';
 import type { Receiver } from './receiver.ts';
+import { toldReason } from './relations/own-reason.ts';
 import { Relations } from './relations/relations.ts';
 import type { SchedulerOptions } from './scheduler-options.ts';
 import { assertPid, giveName, toName } from './targets.ts';
@@ -54,7 +55,7 @@ export class Scheduler {
   /** What lies beyond this thread; set once, by whoever builds the node. */
   outside: Outside;
   /** Told whenever a process has ended; for a thread that lasts as long as its processes. */
-  onEnded: (() => void) | null = null;
+  onEnded: ((process?: ProcessState) => void) | null = null;
   readonly exits: Record<ExitKind, number> = { clean: 0, crashed: 0, killed: 0 };
   readonly #table: ProcessTable<Resident>;
   readonly #createProcess: CreateProcess;
@@ -342,10 +343,10 @@ export class Scheduler {
     if (process.named) this.names.release(process.pid);
     process.close();
     this.#delayed.onEnd(process);
-    this.relations.onEnd(process, reason);
+    this.relations.onEnd(process, toldReason(process, reason));
     process.onEnd?.(reason);
     process.abort?.abort();
-    this.onEnded?.();
+    this.onEnded?.(process);
   }
 
   // Turns

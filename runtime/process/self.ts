@@ -94,7 +94,7 @@ export interface PlacedSpawnOptions {
    * A thread of its own: `exit(pid, kill)` then stops it even in an endless loop, and running out of memory ends only
    * it. The thread also runs what the process spawns by function, ends with the last of them, and takes them all along
    * when the kill finds it in such a loop. Other exit signals, those of links too, wait for the end of that. What it
-   * sends leaves at once.
+   * sends leaves at once. Code that still computes five seconds after the last of them was ended goes with the thread.
    */
   readonly isolated?: boolean;
   /**
@@ -225,7 +225,7 @@ export interface Self {
 
   /**
    * Sends `message` to `to` after `delayMs`, unless that is the pid of a process of this thread which ends before.
-   * Returns the timer's reference.
+   * Returns the timer's reference. The timer ends with its thread, and so with an `isolated` process.
    */
   sendAfter(delayMs: number, to: Destination, message: unknown): Ref;
   /** Milliseconds that were left; false when it had run or never was. That of another thread ends soon: false. */

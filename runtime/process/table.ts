@@ -32,7 +32,9 @@ export function createSharedTable(): SharedArrayBuffer {
 /** Whether a process of another thread is alive, as far as can be seen from here. */
 export function isAliveIn(view: Float64Array, count: number): boolean {
   const size = view[0] ?? SIZE_FIRST;
-  return view[HEADER + (count & (size - 1))] === count + 1;
+  if (view[HEADER + (count & (size - 1))] === count + 1) return true;
+  // the table may have grown between the two reads
+  return (view[0] ?? SIZE_FIRST) !== size && isAliveIn(view, count);
 }
 
 /** Which process holds a thread up, when that can be told: the one whose first instructions run, or the only one. */

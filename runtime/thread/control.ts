@@ -125,7 +125,10 @@ export interface WireLimits {
   readonly highWaterBytes?: number;
   /** When more than this waits for a node, its connection is ended (`overload`). Default 512 MiB. */
   readonly backlogBytesMax?: number;
-  /** Largest message that is accepted, and all unfinished ones of a connection together. Default 128 MiB. */
+  /**
+   * Largest message that is accepted, and all unfinished ones of a connection together. Default 128 MiB. The same on
+   * all nodes: a sender leaves as much unfinished as it would accept.
+   */
   readonly frameBytesMax?: number;
   /** Connections that have not proved the cookie yet; the oldest goes for the next one. Default 64. */
   readonly handshakesMax?: number;

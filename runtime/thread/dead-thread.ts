@@ -46,6 +46,13 @@ export class ThreadLosses {
     for (const done of loss.done) done();
   }
 
+  /** Not while its loss is still to be told: until then its processes have their links and names. */
+  whenLost(thread: number, then: () => void): void {
+    const loss = this.#losses.get(thread);
+    if (loss === undefined) then();
+    else loss.done.push(then);
+  }
+
   #lossOf(thread: number): Loss {
     const loss = this.#losses.get(thread) ?? { isClosed: false, why: null, done: [] };
     this.#losses.set(thread, loss);

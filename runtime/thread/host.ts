@@ -11,9 +11,9 @@ export interface ThreadHost {
   isolate(memoryLimitMb: number | undefined): Promise<number>;
   /**
    * Somebody has sent `kill` to a process of an isolated thread: if it does not end by itself in no time, its thread is
-   * terminated.
+   * terminated. So it is when the process has ended, and the thread does not get to its event loop for `stuckMs`.
    */
-  enforceKill(pid: Pid, withinMs?: number): void;
+  enforceKill(pid: Pid, withinMs?: number, stuckMs?: number): void;
   /** @throws (rejects) `aborted`, `thread_ended` */
   offload(work: OffloadWork, signal: AbortSignal): Promise<OffloadAnswer>;
 }

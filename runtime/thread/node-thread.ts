@@ -17,7 +17,7 @@ import type { Placement, ProcessInfo } from '../process/self.ts';
 import { isAliveIn } from '../process/table.ts';
 import { NONODE, type Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
-import { pidCount, pidThread, type Pid } from '../term/pid.ts';
+import { isPid, pidCount, pidThread, type Pid } from '../term/pid.ts';
 import { refThread, type Ref } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import { ForwardAccounts, ForwardWindow } from './flow.ts';
@@ -139,7 +139,7 @@ export class NodeThread implements Outside {
 
   toThread(thread: number, signal: Signal): void {
     const doomed = this.#doomedBy(thread, signal);
-    if (!this.mesh.sendSignal(thread, signal)) answerForDead(this.scheduler, signal);
+    if (!this.mesh.sendSignal(thread, signal)) this.#answerForDead(thread, signal);
     else if (doomed !== null && 'reason' in signal && signal.reason === Exit.kill) this.enforceKill(doomed);
   }
 
@@ -252,10 +252,10 @@ export class NodeThread implements Outside {
     return placement === 'roundRobin' ? this.#placer.roundRobin() : this.#placer.leastLoaded();
   }
 
-  enforceKill(pid: Pid, withinMs?: number): void {
+  enforceKill(pid: Pid, withinMs?: number, stuckMs?: number): void {
     const { host } = this.#options;
-    if (host !== undefined) host.enforceKill(pid, withinMs);
-    else void this.#ask(0, ask('enforceKill', pid, withinMs));
+    if (host !== undefined) host.enforceKill(pid, withinMs, stuckMs);
+    else void this.#ask(0, ask('enforceKill', pid, withinMs, stuckMs));
   }
 
   async isolate(memoryLimitMb: number | undefined): Promise<number> {
@@ -297,10 +297,8 @@ export class NodeThread implements Outside {
     decode: DecodeOptions,
   ): void {
     const doomed = this.#doomedBy(thread, pending.signal);
-    if (!this.mesh.passOn(thread, origin, pending, payload, decode.keepFloats === true)) {
-      answerForDead(this.scheduler, pending.signal);
-      return;
-    }
+    if (!this.mesh.passOn(thread, origin, pending, payload, decode.keepFloats === true))
+      return this.#answerForDead(thread, pending.signal);
     // The thread that started the node ends with it.
     if (thread !== 0) this.farRelations.onIncoming(thread, origin.node, pending.signal);
     if (doomed !== null && 'reason' in pending.signal) {
@@ -349,7 +347,7 @@ export class NodeThread implements Outside {
       connecting: () => this.network?.connecting() ?? [],
       reserveNames: (names) => this.network?.reserveNames(names) ?? [],
       isolate: (memoryLimitMb) => this.isolate(memoryLimitMb).catch(toPlainError),
-      enforceKill: (pid, withinMs) => this.#options.host?.enforceKill(pid, withinMs),
+      enforceKill: (...asked) => this.#options.host?.enforceKill(...asked),
       explain: (ref, error) => this.scheduler.spawner.explainRefusal(ref, error as PlainError),
       offload: (id, work) => this.#offloaded.run(this.#options.host, id, work as OffloadWork),
       abort: (id) => this.#offloaded.abort(id),
@@ -376,6 +374,14 @@ export class NodeThread implements Outside {
   threadLost(thread: number, reason: unknown): Promise<void> {
     const detach = this.mesh.threads.includes(thread) ? () => this.mesh.detach(thread) : null;
     return this.#losses.onEnded(thread, reason, detach);
+  }
+
+  #answerForDead(thread: number, signal: Signal): void {
+    const answer = (): void => answerForDead(this.scheduler, signal);
+    const watched = signal.kind === 'link' || signal.kind === 'monitor' ? signal.to : null;
+    // not for one that had ended before: the main thread, which tells of the loss, may be busy
+    if (isPid(watched) && (this.isAlive(watched) || this.#placer.isLost(thread))) this.#losses.whenLost(thread, answer);
+    else answer();
   }
 
   #onThreadLost(thread: number, reason: unknown): void {

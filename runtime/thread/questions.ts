@@ -20,7 +20,7 @@ export interface Answers {
   reserveNames(names: readonly Atom[]): Unreachable;
   /** The number of a new thread, or a plain error. */
   isolate(memoryLimitMb: number | undefined): Promise<unknown>;
-  enforceKill(pid: Pid, withinMs?: number): void;
+  enforceKill(pid: Pid, withinMs?: number, stuckMs?: number): void;
   explain(ref: Ref, error: unknown): void;
   /** `id` is the asking thread's name for this piece of work. */
   offload(id: Ref, work: unknown): Promise<unknown>;

@@ -165,8 +165,11 @@ export class Placer {
   }
 
   /** Lost, and another is about to take its place. */
-  readonly isAway = (thread: number): boolean =>
-    thread <= (this.#threads.at(-1) as number) && this.#vitals[thread * FIELDS + AWAY] === 1;
+  readonly isAway = (thread: number): boolean => thread <= (this.#threads.at(-1) as number) && this.isLost(thread);
+
+  isLost(thread: number): boolean {
+    return this.#vitals[thread * FIELDS + AWAY] === 1;
+  }
 
   /** Not a stuck thread; among those about as busy as the least busy one, the one with the fewest processes. */
   leastLoaded(): number {

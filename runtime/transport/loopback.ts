@@ -7,3 +7,5 @@ export function isLoopback(host: string): boolean {
 export function addressOf(host: string): string {
   return host.toLowerCase() === 'localhost' ? '127.0.0.1' : host;
 }
+
+export const EVERYWHERE: readonly string[] = ['0.0.0.0', '::', ''];

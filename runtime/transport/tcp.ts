@@ -3,6 +3,7 @@
  */
 import { createConnection, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
+import { realEnv } from '../env.ts';
 import { QuorateError } from '../errors.ts';
 import { addressOf, isLoopback } from './loopback.ts';
 import { userOfSocket } from './socket-user.ts';
@@ -55,8 +56,9 @@ export class SocketConnection implements Connection {
     return this.#socket.write(bytes, onWritten);
   }
 
-  close(): void {
-    this.#socket.destroySoon();
+  close(lingerMs = 0): void {
+    if (lingerMs === 0) this.#socket.destroySoon();
+    else this.#socket.end(() => realEnv.setTimer(lingerMs, () => this.destroy(), true));
   }
 
   destroy(): void {

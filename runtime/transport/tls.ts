@@ -121,9 +121,9 @@ class AcceptedConnection implements Connection {
     return this.#secure?.write(bytes, onWritten) ?? true;
   }
 
-  close(): void {
+  close(lingerMs?: number): void {
     if (this.#secure === null) this.#raw.destroy();
-    else this.#secure.close();
+    else this.#secure.close(lingerMs);
   }
 
   destroy(): void {

@@ -61,8 +61,11 @@ export interface Connection {
    * will follow. After the connection has ended it does nothing and `onWritten` may never be called.
    */
   write(bytes: Uint8Array, onWritten?: () => void): boolean;
-  /** Ends the connection when what was written has gone out. */
-  close(): void;
+  /**
+   * Ends the connection when what was written has gone out. With `lingerMs` it reads on for so long, or until the other
+   * side has ended too: what comes to a closed socket has the system drop all that it has not delivered yet.
+   */
+  close(lingerMs?: number): void;
   /** Ends the connection now; what was not sent is lost. */
   destroy(): void;
 }

@@ -14,6 +14,7 @@ import type { ChildSpec } from '../start/child-spec.ts';
 import type { ServerName } from '../start/names.ts';
 import { startClass } from '../start/start-class.ts';
 import { pidOf } from '../start/start.ts';
+import { inherit } from '../supervisor/orphans.ts';
 import type { SupervisorFlags } from '../supervisor/supervisor-flags.ts';
 import { Supervisor } from '../supervisor/supervisor.ts';
 
@@ -35,6 +36,8 @@ export interface ApplicationSpec extends SupervisorFlags {
 interface Tree {
   readonly spec: ApplicationSpec;
   readonly pid: Pid;
+  /** What killed supervisors in it have left behind on this node. */
+  orphans: readonly Pid[];
 }
 
 export interface StopReport {
@@ -75,7 +78,7 @@ export class ApplicationTrees {
         } = spec;
         const options = registeredName === undefined ? {} : { name: registeredName };
         const result = await startClass(self, Supervisor, init, options);
-        this.#trees.push({ spec, pid: pidOf(`the tree ${spec.name}`, result) });
+        this.#trees.push(createTree(self, spec, pidOf(`the tree ${spec.name}`, result)));
       } catch (error) {
         await this.stop(self);
         throw error;
@@ -111,7 +114,8 @@ export class ApplicationTrees {
     return report;
   }
 
-  async #stopTree(self: Self, { spec, pid }: Tree, report: StopReport): Promise<void> {
+  async #stopTree(self: Self, tree: Tree, report: StopReport): Promise<void> {
+    const { spec, pid } = tree;
     const { env } = innerOf(self).scheduler;
     const endsAt = env.now() + (spec.stopTimeoutMs ?? STOP_TIMEOUT_MS);
     const left = (): number => Math.max(0, endsAt - env.now());
@@ -120,9 +124,10 @@ export class ApplicationTrees {
     self.exit(pid, Exit.shutdown);
     if ((await self.receive(isGone, { timeoutMs: left(), otherwise: null })) === null) {
       report.killed.push(spec.name);
-      await killTree(self, pid);
+      await killTrees(self, [pid]);
       await self.receive(isGone);
     }
+    if (tree.orphans.length > 0) await killTrees(self, tree.orphans);
     await this.#runHook(self, spec.stopped, left(), report);
   }
 
@@ -145,8 +150,17 @@ export class ApplicationTrees {
   }
 }
 
-/** Kills a supervisor and its children, down through those of this node: a child might trap its exit. */
-async function killTree(self: Self, top: Pid): Promise<void> {
+function createTree(self: Self, spec: ApplicationSpec, pid: Pid): Tree {
+  const { scheduler } = innerOf(self);
+  const tree: Tree = { spec, pid, orphans: [] };
+  const lives = (one: Pid): boolean => one.nodeAtom === pid.nodeAtom && scheduler.isAlive(one);
+  const top = scheduler.find(pid);
+  if (top !== undefined) inherit(top, (more) => (tree.orphans = [...tree.orphans, ...more].filter(lives)));
+  return tree;
+}
+
+/** Kills these and their children, down through those of this node: a child might trap its exit. */
+async function killTrees(self: Self, tops: readonly Pid[]): Promise<void> {
   const { scheduler } = innerOf(self);
   const found = new Map<string, Pid>();
   let answers = 0;
@@ -159,7 +173,7 @@ async function killTree(self: Self, top: Pid): Promise<void> {
     const ofItsInit = info.links.filter((one) => scheduler.find(one)?.server?.parent.equals(pid));
     await Promise.all([...info.children, ...ofItsInit].map(look));
   };
-  const whole = look(top);
+  const whole = Promise.all(tops.map(look));
   // for as long as answers come: another thread may be what does not answer
   for (let before = -1; answers > before;) {
     before = answers;

@@ -13,6 +13,7 @@
  * order of their start, each within its `shutdown` time, the tree within `stopTimeoutMs`; what is left then is killed.
  * Another signal, more than a second later, ends the program at once. Signals are listened to from the end of the start
  * on. Of several applications the slowest is waited for. A node of `startQuorate` that still runs then hands over.
+ * A tree that gives up ends the program in the same way, with all applications of its node that listen to signals.
  *
  * Exit codes: 0 drained after a signal; 1 a tree ended by itself, or had to be killed, or a hook failed (how a child
  * ends is its supervisor's to log); 128 + the signal's number after a second signal. `application.stop()` leaves the
@@ -67,7 +68,9 @@ const SIGNAL_BASE = 128;
 /** For whoever has stopped the node under the trees, to get to the end of that. */
 const NODE_STOP_MS = 5000;
 
-/** Those that a signal has told to stop. */
+/** Those that a signal would stop. */
+const listening: Set<Application> = new Set();
+/** Those that stop since the program ends. */
 const draining: Set<Application> = new Set();
 
 /**
@@ -169,6 +172,7 @@ export class Application {
   }
 
   #listen(): void {
+    if (this.#options.signals?.length !== 0) listening.add(this);
     for (const signal of this.#options.signals ?? SIGNALS) process.on(signal, this.#onSignal);
   }
 
@@ -228,8 +232,10 @@ export class Application {
     this.#treesDown = Promise.race([cutShort, this.#drainWhenTold(self)]);
     const { killed, failures } = await this.#treesDown;
     this.#isCutShort = self.signal.aborted;
+    listening.delete(this);
+    if (this.#cause?.cause === 'tree') this.#stopOthers(this.#cause);
     // `afterStop` may stop the node, which the others need
-    if (this.#signalled) for (const other of draining) await other.#treesDown;
+    if (draining.has(this)) for (const other of draining) await other.#treesDown;
     try {
       if (!this.#isCutShort) await Promise.race([this.#uncaught, this.#options.afterStop?.()]);
     } catch (error) {
@@ -240,6 +246,14 @@ export class Application {
     return this.#finish(killed, failures);
   }
 
+  #stopOthers(cause: Cause): void {
+    for (const one of [this, ...listening]) {
+      if (one.#scheduler !== this.#scheduler) continue;
+      draining.add(one);
+      one.#tellToStop(cause);
+    }
+  }
+
   #finish(killed: readonly string[], failures: readonly unknown[]): ApplicationEnd {
     const cause = this.#cause ?? { cause: 'stop', reason: undefined };
     const clean = cause.cause !== 'tree' && killed.length === 0 && failures.length === 0;
@@ -247,6 +261,7 @@ export class Application {
     // Once the program was told to end by a signal, or has lost a tree that it needs, it ends.
     if (cause.cause !== 'stop' || this.#signalled) void this.#exitWithOthers();
     else {
+      draining.delete(this);
       this.#releaseErrors?.();
       this.#unlisten();
     }

@@ -190,7 +190,8 @@ export class Pg {
 const PG: Readonly<Record<keyof PgOptions, true>> = { self: true, scope: true };
 
 function ask(options: PgOptions | undefined, request: unknown): Promise<unknown> {
-  return inProcess(options, 'Pg', PG, (self) => callRegistry(self, options?.scope ?? DEFAULT_SCOPE, request));
+  const scope = options?.scope ?? DEFAULT_SCOPE;
+  return inProcess(options, 'Pg', PG, (self, _outside, sent) => callRegistry(self, scope, sent), request);
 }
 
 async function askToMonitor<T>(self: Self, options: PgOptions | undefined, request: unknown): Promise<[Ref, T]> {

@@ -68,6 +68,10 @@ export const registryNames: NameRegistry = {
       return isPid(found) ? found : undefined;
     });
   },
+  identity(name) {
+    const [registry, key] = name as ViaKey;
+    return [isAtom(registry) ? registry.name : registry, key];
+  },
   async register(name, self) {
     const [, key, value] = name as ViaKey;
     const answer = await callRegistry(self, registryOf(name), ['register', key, value]);
@@ -132,7 +136,7 @@ export class Registry {
    * ```
    */
   static via(registry: RegistryRef, key: unknown, value?: unknown): ViaName {
-    return { via: registryNames, name: [registry, key, value] };
+    return { via: registryNames, name: [registry, copyTerm(key), value] };
   }
 
   /**
@@ -176,7 +180,7 @@ export class Registry {
    * ```
    */
   static lookup(registry: RegistryRef, key: unknown, options?: CallerOptions): Promise<RegistryEntry[]> {
-    return read(registry, options, ['lookup', key], (server) => server.lookup(key));
+    return read(registry, options, ['lookup', key], (server, [, asked]) => server.lookup(asked));
   }
 
   /**
@@ -288,17 +292,18 @@ function read<T>(
   registry: RegistryRef,
   options: CallerOptions | undefined,
   request: readonly unknown[],
-  direct?: (server: RegistryServer) => T,
+  direct?: (server: RegistryServer, request: readonly unknown[]) => T,
 ): Promise<T> {
-  return inProcess(options, 'Registry', CALLER_OPTIONS, async (self: Self) => {
+  const ask = async (self: Self, _outside: boolean, sent: unknown): Promise<T> => {
     const server = RegistryServer.onThisThread(self.whereis(registry));
     if (server !== undefined && direct !== undefined) {
-      const found = copyTerm(direct(server)) as T;
+      const found = copyTerm(direct(server, sent as typeof request)) as T;
       return givingWay(self, () => found);
     }
     if (typeof registry !== 'string' && !isAtom(registry)) {
       throw new BadArgumentError('a registry is known by its name on this node');
     }
-    return (await callRegistry(self, registry, request)) as T;
-  });
+    return (await callRegistry(self, registry, sent)) as T;
+  };
+  return inProcess(options, 'Registry', CALLER_OPTIONS, ask, request);
 }

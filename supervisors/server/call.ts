@@ -134,7 +134,8 @@ async function askPatiently(
   fail: Fail,
   ask: (target: DirectRef | undefined, leftMs: number, fail: Fail) => Promise<unknown>,
 ): Promise<unknown> {
-  const { env } = innerOf(self).scheduler;
+  const { scheduler, alive } = innerOf(self);
+  const { env } = scheduler;
   const deadline = env.now() + timeoutMs;
   const leftMs = (): number => Math.max(0, deadline - env.now());
   let next: DirectRef | undefined | Promise<Pid | undefined> = found;
@@ -146,6 +147,8 @@ async function askPatiently(
       target = next instanceof Promise ? await inTime(env, next, leftMs(), fail) : next;
     } finally {
       release?.();
+      // as from any call that it was waiting in, a process that has ended does not come back
+      if (alive && !innerOf(self).alive) await new Promise(() => undefined);
     }
     let isGone = false;
     try {
@@ -203,14 +206,21 @@ function giveUp(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: F
 
 /**
  * Sends the request under a fresh monitor with alias, and returns that reference. `isAwaited`: the caller waits for the
- * answer at once.
+ * answer at once. `caller`: whom the server is to take it to be from.
  */
-export function sendRequestTo(self: Self, target: DirectRef, label: Atom, request: unknown, isAwaited = false): Ref {
+export function sendRequestTo(
+  self: Self,
+  target: DirectRef,
+  label: Atom,
+  request: unknown,
+  isAwaited = false,
+  caller: Pid = self.pid,
+): Ref {
   const isDirect = isAwaited && isPid(target);
   const mark = isAwaited ? null : innerOf(self).expectReply();
   const ref = isDirect ? innerOf(self).monitorForCall(target) : self.monitor(target, OF_REQUEST);
   noteAsked(self, ref, mark);
-  const from = tuple2(self.pid, new ImproperList(ALIAS_HEAD, ref));
+  const from = tuple2(caller, new ImproperList(ALIAS_HEAD, ref));
   try {
     const message = tuple3(label, from, request);
     const context = follower === null || label !== GEN_CALL ? undefined : follower.carry();

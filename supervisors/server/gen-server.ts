@@ -193,7 +193,8 @@ export class GenServer<
 
   /**
    * Sends a request whose response is fetched later with `receiveResponse`, in the same process. Several may be
-   * outstanding, in any order; a `RequestCollection` keeps them.
+   * outstanding, in any order; a `RequestCollection` keeps them. Who has a `{ via }` or `{ global }` name has to answer
+   * as `reply` does, not by a message to the caller's pid.
    *
    * ```ts
    * const id = Counter.sendRequest(counter, 'get');

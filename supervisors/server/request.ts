@@ -66,7 +66,7 @@ async function relayRequest(
   innerOf(own).duty = innerOf(caller).sender;
   const [, from, request] = (await own.receive()) as readonly [Atom, From, unknown];
   const ref = await target
-    .then((pid) => sendRequestTo(own, pid ?? own.exit(Exit.noproc), GEN_CALL, request))
+    .then((pid) => sendRequestTo(own, pid ?? own.exit(Exit.noproc), GEN_CALL, request, false, caller.pid))
     .finally(onSent);
   const isLeft = isDown(own.monitor(caller.pid));
   const answer = await own.receive((message) => isAnswerTo(ref, message) || isLeft(message) || message === GIVE_UP);

@@ -42,6 +42,8 @@ export interface NameRegistry {
    * late for the one then goes to the other.
    */
   after?(name: unknown, gone: Pid): Pid | Promise<Pid>;
+  /** A term that all ways to write one name share: what a process sends to any of them stays in order. */
+  identity?(name: unknown): unknown;
   /** For casts, instead of `whereis` and a send. Same rule as `whereis`. */
   send?(name: unknown, message: unknown, self: Self): unknown;
 }
@@ -141,7 +143,7 @@ const onTheirWay: WeakMap<Scheduler, Map<string, Promise<unknown>>> = new WeakMa
 function laneOf(self: Self, ref: ViaName | GlobalName): string {
   const { key } = innerOf(self).sender;
   try {
-    return `${key} ${canonicalId(keyOf(ref))}`;
+    return `${key} ${canonicalId(registryOf(ref).identity?.(keyOf(ref)) ?? keyOf(ref))}`;
   } catch {
     return key; // a registry of the program's own may have names that are no terms
   }

@@ -3,7 +3,7 @@
  * exports it. The new process runs `runIn` of the class.
  */
 import { BadArgumentError } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { assertAlive, innerOf } from '../../runtime/process/inner.ts';
 import { isReserved } from '../../runtime/process/reserved-names.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { ModuleTable, PlacedFunction } from '../../runtime/process/spawn/load-function.ts';
@@ -154,7 +154,9 @@ export async function runPlaced(
   if (isForeign) markForeign(args);
   const found: unknown = await loadFunction(self, { module, exported }, 'start');
   if (!isRunnable(found)) throw new BadArgumentError(`${exported} of ${module} is not a server or supervisor class`);
-  return found.runIn(self, args, starter, await unpackName(self, name));
+  const unpacked = await unpackName(self, name);
+  assertAlive(self);
+  return found.runIn(self, args, starter, unpacked);
 }
 
 export function isRunnable(value: unknown): value is RunnableClass {

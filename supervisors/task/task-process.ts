@@ -3,6 +3,7 @@
  * owner has told it the reference that its result is to go to. If the owner ends first, so does the task, with
  * `{shutdown, Reason}`.
  */
+import { assertAlive, innerOf } from '../../runtime/process/inner.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { PlacedSpawnOptions, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -29,6 +30,8 @@ export async function runWaitingTask(self: Self, owner: Pid, fn: (self: Self) =>
   self.demonitor(monitor, { flush: true });
   const ref = message[1] as Ref;
   self.send(ref, tuple2(ref, await fn(self)));
+  // at once: who has the result may ask its supervisor for the place
+  innerOf(self).end(Exit.normal);
 }
 
 export function startPlacedTask(self: Self, start: ModuleStart, options: PlacedSpawnOptions): Promise<Pid> {
@@ -44,6 +47,10 @@ export function startPlacedTask(self: Self, start: ModuleStart, options: PlacedS
  */
 export function runPlacedTask(self: Self, start: ModuleStart, owner: Pid | null): Promise<unknown> {
   // loaded when the owner watches, who else would hear only `noproc` of a failure
-  const run = async (): Promise<unknown> => (await loadFunction(self, start, 'task'))(self, ...(start.args ?? []));
+  const run = async (): Promise<unknown> => {
+    const fn = await loadFunction(self, start, 'task');
+    assertAlive(self);
+    return fn(self, ...(start.args ?? []));
+  };
   return owner === null ? run() : runWaitingTask(self, owner, run);
 }

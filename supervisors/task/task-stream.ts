@@ -242,7 +242,7 @@ class Stream<Item, Result> {
       if (this.#items.length === 0) this.#pull();
       if (this.#items.length === 0) return;
       const item = this.#items.shift() as Item;
-      const task = await this.#start(self, (own) => this.#fn(item, own));
+      const task = await this.#start(self, (own) => (this.#stopped ? own.exit(Exit.normal) : this.#fn(item, own)));
       const timeoutMs = this.#timeoutMs;
       const timer = timeoutMs === Infinity ? null : self.sendAfter(timeoutMs, self.pid, tuple2(LATE, task.ref.key));
       const entry: Entry<Result> = { task, timer, outcome: null };

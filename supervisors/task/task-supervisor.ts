@@ -169,17 +169,24 @@ async function startChildTask(
   const start: ChildSpec['start'] =
     typeof fn === 'function'
       ? (parent) => parent.spawnLink((own) => (owner === null ? fn(own) : runWaitingTask(own, owner, fn)))
-      : { module: import.meta.url, exported: 'startLinkedTask', args: [fn, owner] };
+      : { module: import.meta.url, exported: 'startLinkedTask', args: [fn.module, fn.exported, fn.args ?? [], owner] };
   const pid = await DynamicSupervisor.startChild(supervisor, { id: 'Task', start, restart, shutdown }, { self });
   if (pid !== undefined) return pid;
   throw new SupervisorError('start_failed', 'the start of a task', nameAtom('ignore'));
 }
 
 /**
- * The start function of a supervised task, for a supervisor on another thread.
+ * The start function of a supervised task, for a supervisor on another thread. In pieces, as an object beside
+ * arguments of another node would count as that node's too.
  *
  * @public
  */
-export function startLinkedTask(self: Self, start: ModuleStart, owner: Pid | null): Pid {
-  return self.spawnLink((own) => runPlacedTask(own, start, owner));
+export function startLinkedTask(
+  self: Self,
+  module: string,
+  exported: string,
+  args: readonly unknown[],
+  owner: Pid | null,
+): Pid {
+  return self.spawnLink((own) => runPlacedTask(own, { module, exported, args }, owner));
 }

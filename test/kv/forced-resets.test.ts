@@ -1,7 +1,7 @@
 /** A reset by force loses what it has to and no more, and leaves one store. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Bucket, Cluster, PaxosKV } from '../../kv/index.ts';
+import { Bucket, Cluster, once, PaxosKV } from '../../kv/index.ts';
 import { simulate, type TestCluster, type TestNode } from '../../kv/testing/index.ts';
 
 const JOBS = { bucket: 'jobs' };
@@ -56,4 +56,29 @@ test('a reset without that survivor is refused', () =>
   simulate({ nodes: 3, seeds: 1, storage: 'disk' }, async (cluster) => {
     await leaveOnDisk(cluster);
     await assert.rejects(force(cluster.node('n2'), 'n2'), /the values of bucket jobs are on n1@/);
+  }));
+
+test('a survivor that stops right after the reset hands a spare what `once` remembers', () =>
+  simulate({ nodes: 4, clusterSize: 3, seeds: 3, storage: 'disk' }, async (cluster) => {
+    const n1 = cluster.node('n1');
+    await cluster.advance(3000);
+    await n1.run(() => once('job', () => 'first'));
+    await cluster.advance(500);
+    for (const name of ['n2', 'n3']) cluster.crash(name);
+    await cluster.advance(500);
+    await force(n1, 'n1');
+    await cluster.stop(n1);
+    assert.equal(await cluster.node('n4').run(() => once('job', () => 'second')), 'first');
+  }));
+
+test('one of two that does so leaves the bucket no more seats than the cluster has', () =>
+  simulate({ nodes: 6, clusterSize: 5, seed: 1, storage: 'disk' }, async (cluster) => {
+    await cluster.advance(3000);
+    await cluster.node('n1').run(() => once('job', () => 'first'));
+    await cluster.advance(500);
+    for (const name of ['n3', 'n4', 'n5']) cluster.crash(name);
+    await cluster.advance(500);
+    await force(cluster.node('n1'), 'n1', 'n2');
+    await cluster.stop('n1');
+    assert.equal(await cluster.node('n2').run(() => once('job', () => 'second')), 'first');
   }));

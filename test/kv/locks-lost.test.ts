@@ -1,13 +1,14 @@
 /** The moments between the loss of a lock and its next holder. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor } from '../../kv/index.ts';
+import { Paxtor, type Hold } from '../../kv/index.ts';
 import { LOCK_TIMES, QUICK_LOCK_TIMES } from '../../kv/locks/times.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
 const locks = { ...LOCK_TIMES, stopMs: 2000, takeoverMs: 3000 };
+const block = (): string => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LOCK_TIMES.takeoverMs);
 const never = (): Promise<never> => new Promise(() => undefined);
 
 test('who loses a lock while its ticket is renewed has all his time to stop', async () => {
@@ -36,11 +37,21 @@ test('work that holds up its thread through the loss, and then returns, is told'
   withInside(async (cluster) => {
     const [first] = await cluster.startSettled(1, 2, 3);
     assert.ok(first);
-    const block = (): string => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LOCK_TIMES.takeoverMs);
     await assert.rejects(
       first.node.run(() => Paxtor.withLock('a', block)),
       { code: 'lock_lost' },
     );
+  }));
+
+test('work does not begin when other work has held up the thread between its grant and the loss', () =>
+  withInside(async (cluster) => {
+    const [first] = await cluster.startSettled(1, 2, 3);
+    const leftMs: number[] = [];
+    const work = (hold: Hold): void => {
+      if (leftMs.push(hold.remainingMs()) === 1) block();
+    };
+    await first?.node.run(() => Promise.allSettled([1, 2, 3, 4, 5, 6].map((key) => Paxtor.withLock(key, work))));
+    assert.ok(leftMs.length > 0 && !leftMs.includes(0), leftMs.join());
   }));
 
 test('when one of several is stolen, the work has its time to stop under the others', () =>

@@ -52,3 +52,18 @@ test('a client gets the seat when the shrink is given up', () =>
     await cluster.stop('n3');
     assert.ok(cluster.nodes[0].quorate.status?.members.includes('n4@127.0.0.1'));
   }));
+
+test('two of five have lost a node for a while, and become two of three: what is bound to it stays', () =>
+  simulate({ seed: 1, nodes: 5 }, async (cluster) => {
+    const n1 = cluster.node('n1');
+    await cluster.advance(3000);
+    await n1.run(() => PaxosKV.put('bound', 'value', { node: 'n1@127.0.0.1' }));
+    await cluster.advance(500);
+    for (const other of ['n2', 'n3']) cluster.cut(n1, other);
+    await cluster.advance(30_000);
+    cluster.heal();
+    await cluster.advance(30_000);
+    await shrink(cluster, 'n1', 3, ['n4', 'n5']);
+    await cluster.advance(20_000);
+    assert.deepEqual(await n1.run(() => PaxosKV.get('bound')), { ok: true, value: 'value' });
+  }));

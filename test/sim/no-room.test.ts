@@ -1,7 +1,9 @@
 /** A member without room for its boot record, as the others see it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Paxtor } from '../../kv/index.ts';
 import { Random } from '../../kv/testing/random.ts';
+import { SlowWorld } from '../kv/kit/slow-world.ts';
 import { drawParameters } from './cluster/parameters.ts';
 import { loadSystem } from './cluster/system.ts';
 import { World } from './cluster/world.ts';
@@ -37,4 +39,24 @@ test('a node that stops does not take a member for its heir that came back to a 
   void world.stop(stopping).then(() => (isStopped = true));
   await world.run(world.nowMs + 10_000, () => isStopped);
   assert.ok(isStopped, 'it still waits');
+});
+
+test('the first client of a single node gets no lock before that has saved that it is not alone', async (t) => {
+  const world = new SlowWorld(1, 1, 2, { clusterSize: 1 });
+  t.after(() => world.end());
+  const [member, client] = world.sites;
+  assert.ok(member && client);
+  world.clockwork.after(0, () => world.start(member));
+  await world.run(5000);
+  member.fullDisk = 1;
+  world.clockwork.after(0, () => world.start(client));
+  await world.run(10_000);
+  let hasHeld = false;
+  void client.quorate?.node.run(() => Paxtor.withLock('a', () => (hasHeld = true)));
+  await world.run(30_000);
+  assert.equal(hasHeld, false);
+  assert.match(String(client.quorate?.status?.waits), /n1@\S+ cannot write to the state folder/);
+  member.fullDisk = 0;
+  await world.run(45_000);
+  assert.ok(hasHeld);
 });

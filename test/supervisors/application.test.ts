@@ -226,3 +226,34 @@ test('an application whose node stops has ended, and leaves signals alone', asyn
   assert.equal((await application.ended).cause, 'stop');
   assert.equal(process.listenerCount('SIGHUP'), 0);
 });
+
+test('a tree that gives up has the other applications stopped before the program ends', () =>
+  createTestNode().run(async (self) => {
+    const seen: unknown[] = [];
+    const options = { logger: false, exit: (code: number) => void seen.push(code) } as const;
+    await Application.start({ name: 'db', children: [], stopped: () => seen.push('db stopped') }, options);
+    const web = await Application.start({ name: 'web', children: [] }, options);
+    self.exit(web.supervisor('web'), atom('kill'));
+    await until(() => seen.includes(1));
+    assert.deepEqual([...new Set(seen)], ['db stopped', 1]);
+  }));
+
+test('what a supervisor in between has left behind ends with the tree', () =>
+  createTestNode().run(async (self) => {
+    class Stubborn extends GenServer {
+      override init(): InitResult<null> {
+        this.self.trapExit(true);
+        return Next.ok(null);
+      }
+
+      override terminate(): Promise<void> {
+        return new Promise(() => undefined);
+      }
+    }
+    const between = Supervisor.childSpec(
+      { children: [Stubborn.childSpec(undefined, { name: 'left' })] },
+      { shutdown: 1 },
+    );
+    const application = await Application.start({ name: 'db', children: [between] }, { logger: false });
+    assert.deepEqual([(await application.stop()).killed, self.whereis('left')], [[], undefined]);
+  }));

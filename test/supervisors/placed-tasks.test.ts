@@ -4,9 +4,11 @@ import { after, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { atom, Exit, isDown, isTagged, LocalNode, traceChannel, tuple } from '../../runtime/index.ts';
 import type { Pid, Self, TraceReport } from '../../runtime/index.ts';
+import { markForeign } from '../../runtime/term/foreign.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import { resume, suspend, Task, TaskSupervisor, trace } from '../../supervisors/index.ts';
-import { runWaitingTask } from '../../supervisors/task/task-process.ts';
+import { runPlaced } from '../../supervisors/start/start-class.ts';
+import { runPlacedTask, runWaitingTask } from '../../supervisors/task/task-process.ts';
 import { PlacedTasks } from './placed-tasks.ts';
 
 const PATIENCE = { timeoutMs: 5000 };
@@ -124,3 +126,22 @@ test('ignore lets a task go on alone: neither its result nor its end reaches the
     const [, foreign] = self.spawnMonitor((own) => Task.ignore(task, { self: own }));
     assert.notEqual((await self.receive(isDown(foreign), PATIENCE)).reason, Exit.normal, 'of another owner: badarg');
   }));
+
+test('a supervised task of a module of this node takes an argument from another', () =>
+  run(async () => {
+    const [supervisor, list] = [await TaskSupervisor.startLink(), [1000]];
+    markForeign(list);
+    const task = await TaskSupervisor.asyncNolink(supervisor, { module: MODULE, exported: 'leave', args: [list] });
+    assert.deepEqual(await Task.yield(task), { kind: 'exit', reason: [1000] });
+  }));
+
+test('neither a task nor a server begins in a process that has ended while its module was loaded', async (t) => {
+  const begin = t.mock.fn();
+  t.mock.method(node.scheduler.spawner, 'loadFunction', () => nextTurn(Object.assign(() => begin(), { runIn: begin })));
+  const started = await node.run((self) => [
+    runPlacedTask(self, threadOf(0), null),
+    runPlaced(self, MODULE, 'PlacedTasks', null, null as never, undefined, false),
+  ]);
+  await Promise.allSettled(started);
+  assert.equal(begin.mock.callCount(), 0);
+});

@@ -5,7 +5,15 @@
  */
 import type { Config, NodeName, RecordId } from '../../paxos/messages.ts';
 import { describeConfig, hasRecord } from '../config.ts';
-import { chainOf, completeSince, epochOf, idleBoot, newestOf, type BootRecord } from '../record/record.ts';
+import {
+  chainOf,
+  completeSince,
+  epochOf,
+  idleBoot,
+  newestOf,
+  wasAlwaysAlone,
+  type BootRecord,
+} from '../record/record.ts';
 
 export interface BucketHello {
   /** The present boot; when the bucket does not run there: the next, unused number. */
@@ -116,8 +124,10 @@ export function describeSelf(
   const { running, unannounced, leaving, isStopping, resizing, unsaved } = here;
   const own = newestOf(record.system);
   const cannotSit = unsaved !== null && own !== null && !hasRecord(own, record);
+  // its next start would not know that there may be holders to wait for (PROTOCOL.md, 10.11)
+  const withheld = unsaved !== null && wasAlwaysAlone(record) ? settings.locks?.bucket : undefined;
   for (const bucket of new Set([...Object.keys(record.buckets), ...running.keys()])) {
-    if (unannounced.has(bucket)) continue;
+    if (unannounced.has(bucket) || bucket === withheld) continue;
     const present = running.get(bucket);
     const chain = chainOf(record, bucket);
     const said: BucketHello = {

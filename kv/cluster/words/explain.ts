@@ -186,7 +186,7 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
 function explainReset(state: ClusterState, own: Config, bucket: string): string {
   const idle = idleSurvivors(state, own, bucket);
   if (idle.length === 0) return `bucket ${bucket} ${aboutTo(state)} go on with what the survivors hold`;
-  const ways = 'start the bucket there, or reset by force without that';
+  const ways = 'start the bucket there, or, to lose them, stop that node and reset by force without it';
   return `bucket ${bucket} waits after the reset for ${list(idle)}, which may have its values: ${ways}`;
 }
 

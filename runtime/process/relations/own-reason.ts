@@ -4,6 +4,8 @@ import { isAtom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
 import { describeTerm } from '../../term/describe.ts';
 import { describeValue } from '../../term/describe-value.ts';
+import { Exit } from '../../term/exit-reason.ts';
+import type { Pid } from '../../term/pid.ts';
 import type { Signal } from '../../term/signal.ts';
 import { isTuple, tuple2 } from '../../term/tuple.ts';
 import type { ProcessState } from '../process-state.ts';
@@ -57,4 +59,12 @@ export function shortReason(reason: unknown): unknown {
   return isTuple(reason) && reason.length === 2 && isAtom(reason[0])
     ? tuple2(reason[0], describeValue(reason[1]))
     : describeValue(reason);
+}
+
+/** Processes whose callers take `noproc` for a request that never arrived, and send that to the next one. */
+export const succeeded: WeakSet<Pid> = new WeakSet();
+
+/** Such a one may end with `noproc` after it has acted, as by a link to one that is gone. */
+export function toldReason(process: ProcessState, reason: unknown): unknown {
+  return reason === Exit.noproc && succeeded.has(process.pid) ? tuple2(reason, process.pid) : reason;
 }

@@ -66,6 +66,10 @@ export class SpawnRequests {
     this.#scheduler = scheduler;
   }
 
+  get size(): number {
+    return this.#pending.size;
+  }
+
   /** @throws `not_sendable` for arguments that cannot travel */
   send(
     wanted: Wanted,

@@ -20,6 +20,7 @@ import { isOtpOption } from './otp-options.ts';
 import { shutUntilBegun } from '../gate.ts';
 import type { Ways, Refs } from '../home.ts';
 import type { ProcessState, Resident } from '../process-state.ts';
+import { succeeded } from '../relations/own-reason.ts';
 import type { Relations } from '../relations/relations.ts';
 import { assertKnown } from '../assert-options.ts';
 import { assertMonitorOptions, toName } from '../targets.ts';
@@ -74,8 +75,10 @@ export class Spawner {
   nextWorker: () => number = () => this.#scheduler.thread;
   /** Is that thread being replaced? Set by the node. */
   isAway: (thread: number) => boolean = () => false;
-  /** Spawns that wait for a thread or a module: they do not end with who has asked. */
-  waitingCount = 0;
+  /** Has another thread ever asked for a process here? */
+  wasAsked = false;
+  /** Spawns that wait for a thread or a module. */
+  #waitingCount = 0;
 
   constructor(scheduler: Nursery, modules: ModuleTable = {}, load: ModuleLoader = importModule) {
     this.#scheduler = scheduler;
@@ -83,6 +86,11 @@ export class Spawner {
     this.#load = load;
     this.#requests = new SpawnRequests(scheduler);
     this.place = (placement) => (typeof placement === 'number' ? placement : scheduler.thread);
+  }
+
+  /** No spawn is under way: those do not end with who has asked. */
+  get isIdle(): boolean {
+    return this.#waitingCount === 0 && this.#requests.size === 0;
   }
 
   /**
@@ -155,14 +163,14 @@ export class Spawner {
     if (placed !== null && placed !== scheduler.thread && !this.isAway(placed))
       return this.#requests.send(wanted, placed, module, exported, args, name);
     const copies = copyTerm(args) as unknown[];
-    this.waitingCount += 1;
+    this.#waitingCount += 1;
     try {
       const thread = placed ?? (await scheduler.outside.isolate(options.memoryLimitMb));
       if (thread === scheduler.thread) return await this.#startHere(wanted, module, exported, copies, name);
       await this.#whenBack(thread, wanted.process);
       this.#requests.send(wanted, thread, module, exported, copies, name);
     } finally {
-      this.waitingCount -= 1;
+      this.#waitingCount -= 1;
       scheduler.onEnded?.();
     }
   }
@@ -190,6 +198,7 @@ export class Spawner {
 
   onReply(signal: SpawnReplySignal, from: Atom | null): void {
     this.#requests.onReply(signal, from);
+    this.#scheduler.onEnded?.();
   }
 
   explainRefusal(ref: Ref, error: PlainError): void {
@@ -198,6 +207,7 @@ export class Spawner {
 
   onLost(place: number | Atom): void {
     this.#requests.onLost(place);
+    this.#scheduler.onEnded?.();
   }
 
   /**
@@ -218,14 +228,20 @@ export class Spawner {
   /** Somebody on another thread of this node wants a process here. Always answered. */
   async onRequest(signal: SpawnRequestSignal): Promise<void> {
     const [module, exported, args, name, isShut] = signal.args as [string, string, unknown[], Atom?, boolean?];
+    this.wasAsked = true;
+    this.#waitingCount += 1;
     try {
       const fn = await this.loadFunction(module, exported, 'spawn');
       const pid = this.#beginRequested(signal, fn, exported, args, name);
+      // what the store puts on another thread may be a singleton, which is called before anybody else gets here
+      if (isShut === true) succeeded.add(pid);
       this.#answer(signal, isShut === true ? shutUntilBegun(pid) : pid);
     } catch (error) {
       const plain = toPlainError(error);
       this.#scheduler.outside.explainRefusal(pidThread(signal.from), signal.ref, plain);
       this.#answer(signal, nameAtom(plain.code));
+    } finally {
+      this.#waitingCount -= 1;
       this.#scheduler.onEnded?.();
     }
   }

@@ -1,0 +1,45 @@
+/** A thread that is slow to start is warned of, and ended at last. */
+import { realEnv } from '../env.ts';
+import { QuorateError } from '../errors.ts';
+import { warnOrLose } from '../log.ts';
+import type { Atom } from '../term/atom.ts';
+
+/** How long a thread has to get ready. It has its modules to load, on a busy machine. */
+const START_MS = 30_000;
+/** When a thread that is not ready yet is warned of. */
+const SLOW_START_MS = 10_000;
+
+interface Loaded {
+  readonly nodeName: Atom;
+  readonly entry: string;
+  readonly preload: readonly string[];
+}
+
+/** Ends a thread that does not get ready: whoever waits for it hears why. */
+export async function readyInTime(
+  thread: number,
+  launched: Promise<void>,
+  { nodeName, entry, preload }: Loaded,
+  kill: () => void,
+): Promise<void> {
+  const modules = [entry, ...preload].join(', ');
+  const slow = realEnv.setTimer(SLOW_START_MS, () => {
+    const text = `thread ${thread} of ${nodeName.name} has not started within ${SLOW_START_MS} ms`;
+    warnOrLose('QUORATE_SLOW_START', `${text}: it still loads its modules: ${modules}`);
+  });
+  let isLate = false;
+  const timer = realEnv.setTimer(START_MS, () => {
+    isLate = true;
+    kill();
+  });
+  try {
+    await launched;
+  } catch (error) {
+    if (!isLate) throw error;
+    const text = `thread ${thread} was not ready within ${START_MS} ms and was ended`;
+    throw new QuorateError('thread_ended', `${text}: see whether loading its modules ever ends: ${modules}`);
+  } finally {
+    slow.cancel();
+    timer.cancel();
+  }
+}
