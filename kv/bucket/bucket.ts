@@ -12,6 +12,7 @@ import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { PARTITIONS_MAX } from '../cluster/partitions.ts';
+import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { acceptorName } from '../cluster/messages/view.ts';
 import { destroyKept } from './acceptor/take-boot.ts';
 import { foreignOf, INTENSITY, partitionSpecs, tripleOf } from './partition-tree.ts';
@@ -95,6 +96,8 @@ export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions
     throw new BadArgumentError('a bucket needs a name: { bucket: "Name" }');
   if (bucket.startsWith('$'))
     throw new BadArgumentError(`bucket ${bucket}: names that begin with $ are the cluster's own`);
+  const { env: _env, more: _more, sweepTimes: _times, ...named } = options;
+  assertKnown(named, { bucket: true, name: true, partitions: true, storage: true }, `bucket ${bucket}`);
   nameAtom(acceptorName(bucket, PARTITIONS_MAX));
   if (!Number.isInteger(partitions) || partitions < 1 || partitions > PARTITIONS_MAX) {
     throw new BadArgumentError(
@@ -153,7 +156,7 @@ export const Bucket: {
    */
   destroy(bucket: string): Promise<void>;
 } = {
-  startLink(given, caller = {}) {
+  async startLink(given, caller = {}) {
     const options = checkBucketOptions(given);
     return BucketSupervisor.startLink(options, { ...registeredAs(options), ...caller });
   },

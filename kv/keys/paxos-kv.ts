@@ -201,7 +201,7 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
  */
 function scan(options: ScanOptions = {}): AsyncGenerator<unknown, void> {
   const { bucket } = accepted('scan', readScanOptions(options));
-  return scanFrom(runningScheduler(), bucket, options);
+  return scanFrom(runningScheduler(), bucket, { ...options });
 }
 
 async function* scanFrom(at: Scheduler | null, bucket: string, options: ScanOptions): AsyncGenerator<unknown, void> {

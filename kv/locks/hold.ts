@@ -4,6 +4,7 @@ import { describeValue } from '../../runtime/term/describe-value.ts';
 import { StoreError } from '../errors.ts';
 import type { HeldLock, HoldState } from '../operations/holding.ts';
 import type { RegisterOptions } from '../operations/kv-options.ts';
+import { asListener } from '../server/as-listener.ts';
 import { fenceKey } from './fence.ts';
 import type { HoldEvent, LossReason, Silence } from './messages.ts';
 
@@ -200,7 +201,7 @@ export class TicketHold implements Hold {
       this.#state = 'lost';
       const error = this.#lossOf(event.reason);
       this.#end(() => error);
-      this.#onLost(error, event.reason);
+      asListener(() => this.#onLost(error, event.reason));
     }
   }
 
@@ -211,6 +212,7 @@ export class TicketHold implements Hold {
   /** The error is made for who looks: a process may end with a hundred thousand locks. */
   #end(why: () => StoreError): void {
     this.#why ??= why;
-    this.#abort?.abort(this.#why());
+    const [abort, first] = [this.#abort, this.#why];
+    if (abort !== null) asListener(() => abort.abort(first()));
   }
 }

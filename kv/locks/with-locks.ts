@@ -67,9 +67,7 @@ export async function runWithLocks<T>(
     }
     return true;
   };
-  const giveBack = async (): Promise<void> => {
-    await Promise.all(Array.from(held.values(), (hold) => hold.release()));
-  };
+  const giveBack = (): Promise<unknown> => Promise.all(Array.from(held.values(), (hold) => hold.release()));
   const run = async (): Promise<T> => {
     const at = runningScheduler() ?? (await refuseNoNode());
     const hasAll = await take(at);

@@ -1,6 +1,7 @@
 /** The store's functions for one node, for programs that run several: each call is that of a process of the node. */
 import type { LocalNode } from '../../runtime/index.ts';
-import { runAs } from '../../runtime/process/context.ts';
+import { currentSelf, runAs } from '../../runtime/process/context.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { guard, spawnShut } from '../server/gate.ts';
 
@@ -17,11 +18,13 @@ export function startCaller(node: LocalNode): Promise<Self> {
   });
 }
 
-/** The same functions, called as by that process. */
+/** The same functions, called as by that process, unless one of the node calls: a watch ends with its caller. */
 export function boundTo<T extends object>(self: Self, functions: T): T {
+  const caller = (present = currentSelf()): Self =>
+    present !== undefined && innerOf(self).scheduler.find(present.pid) === present ? present : self;
   const bound = Object.entries(functions as Functions).map(([name, fn]) => [
     name,
-    (...args: never[]) => runAs(self, () => fn(...args)),
+    (...args: never[]) => runAs(caller(), () => fn(...args)),
   ]);
   return Object.fromEntries(bound) as T;
 }

@@ -34,7 +34,7 @@ import { aborted, StoreError } from '../errors.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { guard, runShielded } from '../server/gate.ts';
-import { lendProcess } from './lend-process.ts';
+import { asListener } from '../server/as-listener.ts';
 import { DOWN, GEN_CAST } from '../../runtime/process/message.ts';
 
 /** How long a request of an operator is worked on, and how long its answer may be on the way. */
@@ -60,7 +60,6 @@ export interface ClusterEvents {
 /** Follows the cluster's process of this node for as long as `self` lives, and emits what it says. */
 export async function followCluster(self: Self, events: EventEmitter<ClusterEvents>): Promise<never> {
   guard(self, 'who follows the cluster');
-  const asListener = lendProcess(self, 'who listens to the cluster');
   let last: ClusterStatus | null = null;
   const onStatus = (status: ClusterStatus): void => {
     const isNew = last === null || last.hasQuorum !== status.hasQuorum || last.connected !== status.connected;

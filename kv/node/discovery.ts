@@ -13,7 +13,6 @@ import { pause, RETRY_MS } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { guard } from '../server/gate.ts';
-import { lendProcess } from './lend-process.ts';
 
 /**
  * `dns:HOST`: a node at each address that the name has, of IPv6 if this node's name has one. `srv:NAME`: one at each
@@ -64,14 +63,13 @@ function isList(found: unknown): found is Iterable<string> {
 /** Tells the cluster's process of this node whom to look for. `onFailed` hears of the first of several failures. */
 export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: (why: string) => void): Promise<void> {
   guard(self, 'who looks for nodes');
-  const asFinder = lendProcess(self, 'the function of join');
   let names: readonly string[] = [];
   let failure: string | null = null;
   while (!self.signal.aborted && self.whereis(CLUSTER) === undefined) await pause(env, RETRY_MS, self.signal);
   while (!self.signal.aborted) {
     try {
       const given = await within(
-        asFinder(find).then((found: unknown) => ({ found })),
+        find().then((found: unknown) => ({ found })),
         env,
         ANSWER_MS,
         self.signal,

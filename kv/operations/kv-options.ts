@@ -163,7 +163,7 @@ export function readStatusOptions(options: StatusOptions): Checked<ReadOptions> 
 
 export function readWaitOptions(bucket: string | Atom, options: WaitOptions): Checked<ReadOptions> {
   const read = readCommon(options, OF_WAIT);
-  return read.ok ? readCommon({ timeoutMs: Infinity, ...options, bucket }, OF_STATUS) : read;
+  return read.ok ? readCommon({ ...options, timeoutMs: options.timeoutMs ?? Infinity, bucket }, OF_STATUS) : read;
 }
 
 /** Which keys, and how many at most. */

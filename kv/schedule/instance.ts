@@ -19,6 +19,7 @@ import { PaxosKV } from '../keys/paxos-kv.ts';
 import { pause } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble, STOPPING } from '../server/cast.ts';
 import { guard, shielded } from '../server/gate.ts';
+import { asListener } from '../server/as-listener.ts';
 import { describeEnd, runJob, takeForDead, type Job } from './job.ts';
 import {
   agreeOn,
@@ -203,7 +204,7 @@ export class Instance {
     }
     for (const { run, replace } of this.#begun.values())
       if (runOf(record, run)?.isReplaced === true)
-        replace.abort(new StoreError('aborted', 'unknown', 'the next tick has come'));
+        asListener(() => replace.abort(new StoreError('aborted', 'unknown', 'the next tick has come')));
     this.#arm(record);
   }
 

@@ -2,6 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { hasCode } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { showSafely } from '../../runtime/term/describe.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
@@ -121,6 +122,9 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
     // the lock was lost, or not to be had since the node stops
     await (hasBegun ? ended('died') : back()).catch(unlessOfStore);
   }
+  // a job that is left in a receive never gives its own locks back
+  const process = innerOf(self).scheduler.find(self.pid);
+  if (process?.waiting === true) process.isCutShort = true;
   if (failures.length > 0) throw failures[0];
 }
 

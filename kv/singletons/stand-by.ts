@@ -2,6 +2,7 @@
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isExit } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import { samePid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged } from '../../runtime/term/tuple.ts';
 import { endChild } from '../../supervisors/supervisor/start-child.ts';
@@ -27,12 +28,19 @@ export async function standBy(self: Self, job: Job): Promise<void> {
   self.trapExit(true);
   guard(self, 'who stands by for a singleton');
   for (;;) {
-    const runner = self.spawnLink((own) => runWhenFree(own, job, self.pid));
+    let hasRun = false;
+    const runner = self.spawnLink(async (own) => {
+      const why = await runWhenFree(own, job, self.pid);
+      hasRun = true;
+      own.exit(why);
+    });
     const { pid, reason } = await self.receive(isExit());
     if (!samePid(pid, runner)) {
       await endChild(self, runner, 'infinity');
       self.exit(reason);
     }
+    // by the lock server, before its busy thread had heard of the loss
+    if (reason === Exit.killed && !hasRun) continue;
     // anybody can end a singleton for that reason
     if (reason === NODE_STOPS && self.whereis(STOPPING) !== undefined) self.exit((await self.receive(isExit())).reason);
     if (!isTagged(reason, LOCK_LOST, 2) && !isTagged(reason, MOVED, 2)) self.exit(reason);
@@ -54,7 +62,7 @@ export async function standByForEver(self: Self, job: Job): Promise<void> {
   }
 }
 
-async function runWhenFree(self: Self, job: Job, parent: Pid): Promise<void> {
+async function runWhenFree(self: Self, job: Job, parent: Pid): Promise<unknown> {
   const runner = new Runner(self, job, parent);
   let hold: TicketHold | null = null;
   while (hold === null) {
@@ -65,7 +73,7 @@ async function runWhenFree(self: Self, job: Job, parent: Pid): Promise<void> {
       await rest(self, AGAIN_MS);
     }
   }
-  self.exit(await runner.run(hold));
+  return runner.run(hold);
 }
 
 /** For so long, and never again when the process has ended meanwhile. */

@@ -1,6 +1,6 @@
 /** Watching keys: what is chosen for them, as it happens. */
 import { refuseNextTurn } from '../../runtime/env.ts';
-import { presentEnv } from '../../runtime/node/default.ts';
+import { hasStopped, presentEnv, runningScheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -55,6 +55,8 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
   readonly #selector: Checked<Selector>;
   readonly #options: WatchOptions;
   readonly #caller: Self | undefined = currentSelf();
+  /** That of the call: the first `next` may come from anywhere. */
+  readonly #at = runningScheduler();
   #queue: EventQueue<WatchEvent> | null = null;
   #process: Self | null = null;
 
@@ -94,7 +96,7 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
     if (!plan.ok) throw new StoreError('invalid_value', 'not-applied', `watch: ${plan.path}: ${plan.message}`);
     const queue = new EventQueue<WatchEvent>(plan.value.eventsMax);
     const { signal } = this.#options;
-    const at = presentScheduler();
+    const at = this.#at !== null && !hasStopped(this.#at) ? this.#at : presentScheduler();
     const stop = (): void => this.#stop();
     const ends = [signal, this.#caller?.signal].filter((one) => one !== undefined);
     if (ends.some(({ aborted }) => aborted)) {

@@ -15,8 +15,8 @@ let scratch: TermWriter | null = null;
  * order of their encoded keys, bigints as integers, bytes as binaries. `decodeCanonicalKey` gives an equal term. Most
  * keys are short strings: theirs are ASCII, which is quicker to send than other text.
  *
- * `asKey` is for keys that people of JavaScript choose: bytes have another encoding than the string that they would
- * be. 0 and -0, which are `===`, always have one.
+ * `asKey` is for keys that people of JavaScript choose: 0 and -0, which are `===`, have one encoding, and bytes have
+ * another one than the string that they would be.
  *
  * @throws `not_sendable`; `TOO_LARGE` at about `bytesMax`
  */

@@ -63,7 +63,7 @@ export class TermWriter extends ValueWriter {
     switch (typeof value) {
       case 'number':
         // adding a zero takes the sign from a zero
-        return writeNumber(this, this.canonical ? value + 0 : value);
+        return writeNumber(this, this.asKey ? value + 0 : value);
       case 'string':
         return writeText(this, value);
       case 'object':

@@ -13,7 +13,7 @@ import { writeText } from './write-text.ts';
 export abstract class ValueWriter extends ByteWriter {
   /** Write one form for all values that are equal at a BEAM node, with maps in key order. @internal */
   readonly canonical: boolean;
-  /** Marks bytes although it is canonical. */
+  /** Writes -0 as 0, and marks bytes although it is canonical. */
   asKey = false;
 
   constructor(size?: number, canonical = false) {

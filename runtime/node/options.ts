@@ -50,7 +50,7 @@ export interface NodeOptions {
   /**
    * How long other nodes of quorate hear nothing from this one before it is gone; it tells them. Default 5,000 ms, and
    * 15,000 ms with `threads: 0`, where a program that computes cannot answer: what holds its event loop up for longer
-   * costs it its connections, and with them keys and names that live as long as it does. So may half of that time, as it
+   * costs it its connections, and with them keys and names that live as long as it does. So may half that time, as it
    * counts from the last that was sent.
    */
   readonly silenceMs?: number;

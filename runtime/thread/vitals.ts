@@ -71,6 +71,8 @@ interface Watched {
   beats: number;
   silentMs: number;
   isStuck: boolean;
+  /** When it fell silent, once that is certain. */
+  sinceMs: number | null;
 }
 
 /** Watches the threads of a node from one of them. */
@@ -89,7 +91,7 @@ export class ThreadWatcher {
   }
 
   add(thread: number): void {
-    this.#watched.set(thread, { beats: -1, silentMs: 0, isStuck: false });
+    this.#watched.set(thread, { beats: -1, silentMs: 0, isStuck: false, sinceMs: null });
     this.#vitals[thread * FIELDS + AWAY] = 0;
   }
 
@@ -100,7 +102,8 @@ export class ThreadWatcher {
   }
 
   silentMs(thread: number): number {
-    return this.#watched.get(thread)?.silentMs ?? 0;
+    const { beats, sinceMs = null } = this.#watched.get(thread) ?? {};
+    return sinceMs === null || beats !== this.#vitals[thread * FIELDS + BEATS] ? 0 : this.#options.env.now() - sinceMs;
   }
 
   stop(): void {
@@ -124,6 +127,7 @@ export class ThreadWatcher {
     const beats = this.#vitals[thread * FIELDS + BEATS] as number;
     if (beats === seen.beats) {
       seen.silentMs += countedMs;
+      if (seen.silentMs > 2 * everyMs) seen.sinceMs ??= this.#lookedAt - seen.silentMs;
       // the turn began up to an interval after the last beat
       if (seen.isStuck || seen.silentMs < thresholdMs + everyMs) return;
       seen.isStuck = true;
@@ -132,7 +136,7 @@ export class ThreadWatcher {
       return;
     }
     const { isStuck, silentMs } = seen;
-    Object.assign(seen, { beats, silentMs: 0, isStuck: false });
+    Object.assign(seen, { beats, silentMs: 0, isStuck: false, sinceMs: null });
     this.#vitals[thread * FIELDS + STUCK] = 0;
     const heldUpMs = (this.#vitals[thread * FIELDS + LATE] as number) + everyMs / 2;
     this.#vitals[thread * FIELDS + LATE] = 0;

@@ -232,8 +232,8 @@ export class Application {
     this.#treesDown = Promise.race([cutShort, this.#drainWhenTold(self)]);
     const { killed, failures } = await this.#treesDown;
     this.#isCutShort = self.signal.aborted;
-    listening.delete(this);
-    if (this.#cause?.cause === 'tree') this.#stopOthers(this.#cause);
+    const speaksForProgram = listening.delete(this) || this.#options.exit === undefined;
+    if (speaksForProgram && this.#cause?.cause === 'tree') this.#stopOthers(this.#cause);
     // `afterStop` may stop the node, which the others need
     if (draining.has(this)) for (const other of draining) await other.#treesDown;
     try {

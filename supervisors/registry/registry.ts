@@ -94,7 +94,7 @@ function registryOf(name: unknown): RegistryRef | Pid {
 }
 
 /**
- * Names of any term for the processes of this node.
+ * Names of any term for the processes of this node. Unlike in the store, -0 is a float and so another key than 0.
  *
  * ```ts
  * await Registry.startLink({ name: 'rooms', keys: 'unique' });

@@ -1,7 +1,7 @@
 /** What a node says of itself stays true, whatever the program does beside it. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
+import { Bucket, PaxosKV, waitForBucket, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { Task } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
@@ -57,3 +57,23 @@ test('a second node without implicitSelf is not ready because the first is', asy
   const second = await start(t, { name: 'n1@127.0.0.1', clusterSize: 3, threads: 0, implicitSelf: false });
   await assert.rejects(second.ready({ timeoutMs: 300 }));
 });
+
+test('a watch of a second node watches that, and ends with the process that has made it', async (t) => {
+  await (await start(t, { threads: 0 })).kv.put('key', 'first');
+  const { kv, node } = await start(t, { name: 'other@127.0.0.1', threads: 0 });
+  await kv.put('key', 'second');
+  const { value: event } = await kv.watch('key').next();
+  assert.equal(event?.kind === 'value' && event.value, 'second');
+  const left = await node.run(() => kv.watch('key'));
+  await kv.get('key');
+  assert.ok((await left.next()).done);
+});
+
+test('a misspelt option of a bucket is refused, and a time that is undefined is none', () =>
+  simulate({ seed: 1, nodes: 1 }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    await n1.run(() => assert.rejects(Bucket.startLink({ bucket: 'late', storge: 'disk' } as never), /storge/));
+    const waited = n1.run(() => waitForBucket('late', { timeoutMs: undefined } as never));
+    await cluster.advance(20_000);
+    await Promise.all([waited, n1.run(() => Bucket.startLink({ bucket: 'late' }))]);
+  }));

@@ -164,15 +164,19 @@ test('a process of another container has the folder, whatever its process id mea
   });
 });
 
-test("a folder with a path too long for the address of a socket is one process's too", async () => {
-  await inFolder(async (folder) => {
-    const deep = join(folder, 'a'.repeat(100), 'b'.repeat(100));
-    const storage = await openRecordFile(deep);
-    await assert.rejects(openRecordFile(deep), (e) => hasCode(e, 'state_in_use'));
-    await storage.release();
-    await (await openRecordFile(deep)).release();
+for (const platform of new Set([process.platform, 'darwin']))
+  test(`a folder with a path too long for the address of a socket is one process's too, as on ${platform}`, async (t) => {
+    const own = process.platform;
+    Object.defineProperty(process, 'platform', { value: platform });
+    t.after(() => Object.defineProperty(process, 'platform', { value: own }));
+    await inFolder(async (folder) => {
+      const deep = join(folder, 'a'.repeat(100), 'b'.repeat(100));
+      const storage = await openRecordFile(deep);
+      await assert.rejects(openRecordFile(deep), (e) => hasCode(e, 'state_in_use'));
+      await storage.release();
+      await (await openRecordFile(deep)).release();
+    });
   });
-});
 
 test('a damaged record is refused, not taken for an empty one', async () => {
   await inFolder(async (folder) => {

@@ -67,11 +67,6 @@ for (const registry of ['on 0', 'on 1']) {
     key.id = 2;
     assert.deepEqual([(await entries).length, await GenServer.call(name, 'casts')], [1, ['for 1']]);
   });
-
-  test(`${registry}: 0 and -0 are one key`, async () => {
-    await start([0]);
-    await assert.rejects(start([Math.round(-0.2)]), { code: 'already_started' });
-  });
 }
 
 test('those join a group who are in the list at the call', async () => {

@@ -8,7 +8,7 @@
  * sees the other. A socket gets its visible name when it listens already, and no name comes twice: one that does not
  * answer is dead for ever, and is removed.
  */
-import { access, open, readdir, rename, rm } from 'node:fs/promises';
+import { access, mkdtemp, open, readdir, realpath, rename, rm, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { realEnv, sleep } from '../../../runtime/env.ts';
@@ -138,14 +138,26 @@ function answers(path: string): Promise<boolean> {
   });
 }
 
-/** A long path is given by way of its open folder, where the system has that (Linux). */
+/** A long path is given by way of its open folder, where the system has that (Linux); else by a short link. */
 async function atAddress<T>(folder: string, name: string, use: (address: string) => Promise<T>): Promise<T> {
   const path = join(folder, name);
-  if (Buffer.byteLength(path) <= ADDRESS_MAX || process.platform !== 'linux') return use(path);
+  if (Buffer.byteLength(path) <= ADDRESS_MAX) return use(path);
+  if (process.platform !== 'linux') return byLink(folder, (link) => use(join(link, name)));
   const handle = await open(folder, 'r');
   try {
     return await use(`/proc/self/fd/${handle.fd}/${name}`);
   } finally {
     await handle.close();
+  }
+}
+
+async function byLink<T>(folder: string, use: (link: string) => Promise<T>): Promise<T> {
+  // not `tmpdir()`, which on macOS takes half of an address
+  const own = await mkdtemp('/tmp/quorate-');
+  try {
+    await symlink(await realpath(folder), join(own, 'state'));
+    return await use(join(own, 'state'));
+  } finally {
+    await rm(own, { recursive: true }).catch(() => undefined);
   }
 }

@@ -66,8 +66,10 @@ export class SpawnRequests {
     this.#scheduler = scheduler;
   }
 
-  get size(): number {
-    return this.#pending.size;
+  /** Not counting those of who was killed, or has failed: his thread may have to go, with its sockets. */
+  get isAwaited(): boolean {
+    for (const { process } of this.#pending.values()) if (!process.isCutShort) return true;
+    return false;
   }
 
   /** @throws `not_sendable` for arguments that cannot travel */

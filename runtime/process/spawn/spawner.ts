@@ -90,7 +90,7 @@ export class Spawner {
 
   /** No spawn is under way: those do not end with who has asked. */
   get isIdle(): boolean {
-    return this.#waitingCount === 0 && this.#requests.size === 0;
+    return this.#waitingCount === 0 && !this.#requests.isAwaited;
   }
 
   /**

@@ -1,0 +1,30 @@
+/** Listeners of the application are called by processes of ours, which must not end by what ends "the caller". */
+import { currentSelf, runAs } from '../../runtime/process/context.ts';
+import { shutUntilBegun } from '../../runtime/process/gate.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Self } from '../../runtime/process/self.ts';
+import { guard } from './gate.ts';
+
+const listeners: WeakMap<Scheduler, Self> = new WeakMap();
+
+/** Calls `tell` at once, as a process that this thread keeps for that: a new one when the last has ended. */
+export function asListener(tell: () => void): void {
+  const self = currentSelf();
+  if (self === undefined || !innerOf(self).alive) return tell();
+  const { scheduler } = innerOf(self);
+  const kept = listeners.get(scheduler);
+  runAs(kept !== undefined && innerOf(kept).alive ? kept : startListener(scheduler), tell);
+}
+
+function startListener(scheduler: Scheduler): Self {
+  const made = scheduler.create(async (self) => {
+    guard(self, 'who calls listeners');
+    for (;;) await self.receive();
+  });
+  shutUntilBegun(made.pid);
+  made.duty = 'servant';
+  scheduler.begin(made);
+  listeners.set(scheduler, made);
+  return made;
+}

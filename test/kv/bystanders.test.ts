@@ -1,0 +1,62 @@
+/** The trouble of one holder, job or singleton costs no other anything. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Paxtor, Schedule } from '../../kv/index.ts';
+import { simulate } from '../../kv/testing/index.ts';
+import { currentSelf, Exit } from '../../runtime/index.ts';
+import { GenServer, Supervisor, Task } from '../../supervisors/index.ts';
+
+function cleanUpBadly({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
+  return new Promise((resolve) =>
+    signal.addEventListener('abort', () => resolve([Task.async((self) => self.exit('failed'))])),
+  );
+}
+
+test('a listener of one hold does not cost the other locks of its thread', () =>
+  simulate({ seed: 1 }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    const over: string[] = [];
+    for (const [key, work] of Object.entries({ kept: () => new Promise(() => undefined), stolen: cleanUpBadly }))
+      await n1.run(() => void Promise.allSettled([Paxtor.withLock(key, work)]).then(() => over.push(key)));
+    await cluster.advance(500);
+    await n2.run(() => Paxtor.withLock('stolen', { steal: true }, () => undefined));
+    await cluster.advance(2000);
+    assert.deepEqual(over, ['stolen']);
+  }));
+
+const FIRST_RUNS = {
+  'has a listener that fails': cleanUpBadly,
+  'is left in a receive under a lock': () => Paxtor.withLock('db', () => currentSelf()?.receive(() => false)),
+};
+
+for (const [what, first] of Object.entries(FIRST_RUNS))
+  test(`a schedule goes on after a replaced run that ${what}`, () =>
+    simulate({ seed: 1, nodes: 1 }, async (cluster) => {
+      let [begun, done] = [0, 0];
+      const next = (): Promise<number> => Paxtor.withLock('db', () => (done += 1));
+      await cluster
+        .node('n1')
+        .run(
+          () =>
+            void Schedule.start('job', 2000, (run) => (begun++ === 0 ? first(run) : next()), { overlap: 'replace' }),
+        );
+      await cluster.advance(40_000);
+      assert.ok(done > 5, `${done} runs`);
+    }));
+
+test('a runner that is killed, as when it is late to hear of a loss, is no restart for the supervisor', () =>
+  simulate({ seed: 1, nodes: 1 }, async (cluster) => {
+    class Idle extends GenServer {}
+    const [n1] = cluster.nodes;
+    const supervisor = await n1.run(() =>
+      Supervisor.startLink({ intensity: 0, children: [Paxtor.childSpec('one', Idle)] }),
+    );
+    const killRunner = async (): Promise<number> => {
+      await cluster.advance(3000);
+      const all = (await n1.quorate.node.processes()).filter(({ initialCall }) => initialCall === 'Idle');
+      assert.ok(n1.quorate.node.isAlive(supervisor));
+      await n1.run((self) => all[0]?.links.forEach((runner) => self.exit(runner, Exit.kill)));
+      return all.length;
+    };
+    assert.deepEqual([await killRunner(), await killRunner()], [1, 1]);
+  }));
