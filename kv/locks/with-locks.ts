@@ -71,7 +71,7 @@ export async function runWithLocks<T>(
   const run = async (): Promise<T> => {
     const at = runningScheduler() ?? (await refuseNoNode());
     const hasAll = await take(at);
-    // other work may have held up this thread since the grant; with no await where it has not, or it still could
+    // Other work may have held up this thread since the grant. A needless await would let it do so again.
     const news = [...held.values()].flatMap((hold) => hold.catchUp() ?? []);
     if (news.length > 0) await Promise.all(news);
     if (loss !== null) return lost;

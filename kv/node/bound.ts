@@ -20,8 +20,12 @@ export function startCaller(node: LocalNode): Promise<Self> {
 
 /** The same functions, called as by that process, unless one of the node calls: a watch ends with its caller. */
 export function boundTo<T extends object>(self: Self, functions: T): T {
-  const caller = (present = currentSelf()): Self =>
-    present !== undefined && innerOf(self).scheduler.find(present.pid) === present ? present : self;
+  const caller = (): Self => {
+    const present = innerOf(currentSelf() ?? self);
+    return present.alive && present.duty !== 'servant' && present.scheduler === innerOf(self).scheduler
+      ? present
+      : self;
+  };
   const bound = Object.entries(functions as Functions).map(([name, fn]) => [
     name,
     (...args: never[]) => runAs(caller(), () => fn(...args)),

@@ -49,7 +49,7 @@ export interface RequestOptions {
 }
 
 export interface ClusterEvents {
-  /** The quorum or the number of connected members changed. */
+  /** The quorum or the number of connected members changed. It may be there before you listen: read `status` too. */
   quorum: [status: ClusterStatus];
   status: [status: ClusterStatus];
   /** A bucket began anew, or goes on with what some of its members hold: values may be lost. The log says which. */

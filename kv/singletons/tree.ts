@@ -2,7 +2,7 @@
 import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown } from '../../runtime/process/message.ts';
-import { succeeded } from '../../runtime/process/relations/own-reason.ts';
+import { revived } from '../../runtime/process/relations/own-reason.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -34,7 +34,7 @@ export class Tree {
     if (scheduler.find(top) === undefined) this.#watchFromAfar(top);
     const process = findOpen(scheduler, top);
     this.#top = top;
-    if (process !== undefined) succeeded.add(process.pid);
+    if (process !== undefined) revived.add(process.pid);
     if (process?.server?.kind === 'supervisor') inherit(process, this.#adopt);
   }
 

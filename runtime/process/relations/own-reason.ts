@@ -62,9 +62,9 @@ export function shortReason(reason: unknown): unknown {
 }
 
 /** Processes whose callers take `noproc` for a request that never arrived, and send that to the next one. */
-export const succeeded: WeakSet<Pid> = new WeakSet();
+export const revived: WeakSet<Pid> = new WeakSet();
 
 /** Such a one may end with `noproc` after it has acted, as by a link to one that is gone. */
 export function toldReason(process: ProcessState, reason: unknown): unknown {
-  return reason === Exit.noproc && succeeded.has(process.pid) ? tuple2(reason, process.pid) : reason;
+  return reason === Exit.noproc && revived.has(process.pid) ? tuple2(reason, process.pid) : reason;
 }

@@ -20,7 +20,7 @@ import { isOtpOption } from './otp-options.ts';
 import { shutUntilBegun } from '../gate.ts';
 import type { Ways, Refs } from '../home.ts';
 import type { ProcessState, Resident } from '../process-state.ts';
-import { succeeded } from '../relations/own-reason.ts';
+import { revived } from '../relations/own-reason.ts';
 import type { Relations } from '../relations/relations.ts';
 import { assertKnown } from '../assert-options.ts';
 import { assertMonitorOptions, toName } from '../targets.ts';
@@ -234,7 +234,7 @@ export class Spawner {
       const fn = await this.loadFunction(module, exported, 'spawn');
       const pid = this.#beginRequested(signal, fn, exported, args, name);
       // what the store puts on another thread may be a singleton, which is called before anybody else gets here
-      if (isShut === true) succeeded.add(pid);
+      if (isShut === true) revived.add(pid);
       this.#answer(signal, isShut === true ? shutUntilBegun(pid) : pid);
     } catch (error) {
       const plain = toPlainError(error);
