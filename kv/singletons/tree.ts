@@ -96,7 +96,9 @@ export class Tree {
     if (thread === pidThread(self.pid)) return; // it has ended
     castTo(self, LOCK_SERVER, { kind: 'worksFor', holder: self.pid, worker: top });
     if (thread === null) return;
-    const spawned = self.spawn(import.meta.url, 'runDeputy', [top, self.pid], { thread });
+    const spawned = self
+      .spawn(import.meta.url, 'runDeputy', [top, self.pid], { thread })
+      .then((deputy) => whenWatching(innerOf(self).scheduler, deputy));
     this.#deputy = Promise.all([spawned, self.processInfo(top)]).then(
       ([deputy, info]) => (info?.kind === 'supervisor' ? deputy : null),
       () => null, // no process can be put on a thread that is gone, or isolated
@@ -118,6 +120,12 @@ export async function runDeputy(self: Self, top: Pid, runner: Pid): Promise<void
   await self.receive(isDown());
   tree.kill();
   await tree.end();
+}
+
+/** A spawn is answered before the first instruction: a top that was killed in between would leave its children. */
+async function whenWatching(at: Scheduler, deputy: Pid): Promise<Pid> {
+  while ((await at.processInfo(deputy))?.monitors.length === 0);
+  return deputy;
 }
 
 /** Whoever may not end a process does not get at its children either: their pids would not tell who named them. */

@@ -198,6 +198,8 @@ for (const [when, end] of Object.entries(ENDS))
     withNode(
       ({ node }) =>
         node.run(async (self) => {
+          // so that the end may come before a process that was spawned there has begun
+          await self.spawn(RACING, 'delayTurns', [100], { thread: 3 });
           await self.spawn(module, 'useDeafTree', [self.pid], { thread: 2 });
           const top = (await self.receive()) as Pid;
           const isGone = isDown(self.monitor(self.whereis('deaf') as Pid));
