@@ -15,8 +15,8 @@ import {
   hasRecord,
   memberNamed,
   nextConfig,
+  resetOf,
   resetsOf,
-  saltOf,
   stepBetween,
   vacantSeats,
   type ConfigStep,
@@ -39,6 +39,7 @@ import {
   reachableMembers,
   salvagers,
   stateHolders,
+  survivors,
   votingMembers,
 } from './evidence.ts';
 import { mergingMembers } from './merging.ts';
@@ -82,11 +83,10 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
       : null;
   }
   if (resetsOf(newest) < resetsOf(own)) {
-    const survivors = holdersFirst(state, own, bucket, [...formerSurvivors(state, own, bucket), ...runners]);
     return members.length > 0 && idleSurvivors(state, own, bucket).length === 0
       ? {
           chain: bucket,
-          step: { kind: 'force', members: survivors.slice(0, own.members.length), salt: saltOf(own) },
+          step: { kind: 'force', members: forcedMembers(state, own, bucket), ...resetOf(own) },
           delayMs: delayMs + holdersGoneMs(state, bucket),
         }
       : null;
@@ -120,18 +120,18 @@ export function planForBucket(state: ClusterState, own: Config, bucket: string):
   );
 }
 
+/** Of those without values only as many as a quorum needs: with more the bucket kept more seats than its cluster. */
+function forcedMembers(state: ClusterState, own: Config, bucket: string): readonly Incarnation[] {
+  const holders = stateHolders(state, own, bucket);
+  return holdersFirst(state, own, bucket, survivors(state, own, bucket))
+    .slice(0, own.members.length)
+    .filter(({ name }, place) => holders.includes(name) || place < quorumSize(own.seats));
+}
+
 function holdersFirst(state: ClusterState, own: Config, bucket: string, all: readonly Incarnation[]): Incarnation[] {
   const holders = stateHolders(state, own, bucket);
   const rank = ({ name }: Incarnation): number => (holders.includes(name) ? 0 : 1);
   return all.toSorted((a, b) => rank(a) - rank(b));
-}
-
-/** Who was named in the last reset, has handed its seat on since, and is still here with the bucket's values. */
-function formerSurvivors(state: ClusterState, own: Config, bucket: string): readonly Incarnation[] {
-  const reset = state.record.system.configs.findLast(({ forced }) => forced);
-  const newest = newestOf(chainOf(state.record, bucket));
-  if (reset === undefined || newest === null) return [];
-  return presentMembers(state, bucket, newest).filter((m) => hasRecord(reset, m) && !memberNamed(own, m.name));
 }
 
 /** A node without a seat may outlive all members, and its holders have to stop first (PROTOCOL.md, 10.11). */

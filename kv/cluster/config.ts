@@ -34,9 +34,14 @@ export type ConfigStep =
   /**
    * The operator's unsafe step: goes on with what these members hold, whatever the others may have decided. `salt`, a
    * random whole number below `FORCE_SALTS`, tells two such steps apart that were taken without knowing of each other:
-   * the higher epoch wins.
+   * the higher epoch wins. A bucket follows all `resets` of its cluster in one step; default: one more than it had.
    */
-  | { readonly kind: 'force'; readonly members: readonly Incarnation[]; readonly salt?: number };
+  | {
+      readonly kind: 'force';
+      readonly members: readonly Incarnation[];
+      readonly salt?: number;
+      readonly resets?: number;
+    };
 
 /**
  * A forced configuration leaves room for those that the lost members may have decided: it must be newer than all of
@@ -147,7 +152,7 @@ function afterStep(prev: Config, step: ConfigStep): Config {
     case 'force': {
       const members = step.members.length;
       const N = Math.max(members, Math.min(prev.seats, 2 * members - 1));
-      const e = (resetsOf(prev) + 1) * FORCED_EPOCHS + (step.salt ?? 0);
+      const e = Math.max(resetsOf(prev) + 1, step.resets ?? 0) * FORCED_EPOCHS + (step.salt ?? 0);
       return successor(prev, N, step.members, { epoch: e, uniform: true, mergeAll: true, forced: true });
     }
   }
@@ -159,8 +164,13 @@ export function resetsOf(config: Config): number {
 }
 
 /** A bucket is forced with that of its cluster: so of two resets the same one wins in both. */
-export function saltOf(config: Config): number {
-  return config.epoch % FORCED_EPOCHS;
+export function resetOf(config: Config): { readonly resets: number; readonly salt: number } {
+  return { resets: resetsOf(config), salt: config.epoch % FORCED_EPOCHS };
+}
+
+/** All who founded the bucket go on, as when that was after the reset: none of its values was ever elsewhere. */
+export function losesNothing(forced: Config): boolean {
+  return forced.prev?.epoch === 1 && forced.prev.members.every((member) => hasMember(forced, member));
 }
 
 /** It goes on with what its members hold, without an operator's reset. */
@@ -235,7 +245,7 @@ export function stepRefusal(prev: Config | null, next: Config): string | null {
  */
 export function stepBetween(prev: Config, next: Config): ConfigStep | null {
   if (isSalvaged(prev, next)) return { kind: 'salvage', members: next.members };
-  if (next.forced) return { kind: 'force', members: next.members, salt: saltOf(next) };
+  if (next.forced) return { kind: 'force', members: next.members, ...resetOf(next) };
   if (next.fresh) return { kind: 'fresh', members: next.members };
   const added = next.members.filter((m) => !hasMember(prev, m));
   const removed = prev.members.filter((m) => !hasMember(next, m));

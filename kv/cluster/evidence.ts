@@ -297,9 +297,22 @@ export function stateHolders(state: ClusterState, own: Config, bucket: string): 
   return [...new Set(holders.map(({ name }) => name))].sort();
 }
 
-/** Those of them that have a seat in the cluster, as after a reset by force, and do not run the bucket yet. */
+/**
+ * Who a bucket goes on with after a reset by force. Also one that was named in it and is still here with the values,
+ * though it stops, or has handed its seat on since.
+ */
+export function survivors(state: ClusterState, own: Config, bucket: string): readonly Incarnation[] {
+  const runners = bucketRunners(state, own, bucket);
+  const reset = state.record.system.configs.findLast(({ forced }) => forced);
+  const newest = chainOf(state.record, bucket).configs.at(-1);
+  if (reset === undefined || newest === undefined) return runners;
+  const named = presentMembers(state, bucket, newest).filter((m) => hasRecord(reset, m));
+  return [...named.filter((m) => !runners.some(({ name }) => name === m.name)), ...runners];
+}
+
+/** Holders that have a seat in the cluster, as after a reset by force, and do not run the bucket yet. */
 export function idleSurvivors(state: ClusterState, own: Config, bucket: string): readonly NodeName[] {
-  const running = bucketRunners(state, own, bucket).map(({ name }) => name);
+  const running = survivors(state, own, bucket).map(({ name }) => name);
   return stateHolders(state, own, bucket).filter((name) => memberNamed(own, name) && !running.includes(name));
 }
 

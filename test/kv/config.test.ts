@@ -219,3 +219,9 @@ test('two changes at once are refused', () => {
   ];
   for (const [what, config] of wrong) assert.notEqual(stepRefusal(three, config), null, what);
 });
+
+test('one forced step follows any number of resets', () => {
+  const one = found(1, 1);
+  const forced = nextConfig(one, { kind: 'force', members: [member(1)], resets: 5000, salt: 7 });
+  assert.deepEqual([forced.epoch, stepRefusal(one, forced)], [5_000_000_007, null]);
+});

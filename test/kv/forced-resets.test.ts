@@ -72,7 +72,7 @@ test('a survivor that stops right after the reset hands a spare what `once` reme
   }));
 
 test('one of two that does so leaves the bucket no more seats than the cluster has', () =>
-  simulate({ nodes: 6, clusterSize: 5, seed: 1, storage: 'disk' }, async (cluster) => {
+  simulate({ nodes: 6, clusterSize: 5, seeds: 4, storage: 'disk' }, async (cluster) => {
     await cluster.advance(3000);
     await cluster.node('n1').run(() => once('job', () => 'first'));
     await cluster.advance(500);
@@ -81,4 +81,20 @@ test('one of two that does so leaves the bucket no more seats than the cluster h
     await force(cluster.node('n1'), 'n1', 'n2');
     await cluster.stop('n1');
     assert.equal(await cluster.node('n2').run(() => once('job', () => 'second')), 'first');
+  }));
+
+test('a bucket that is founded after resets is not said to have lost anything', () =>
+  simulate({ nodes: 3, storage: 'disk' }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    const lost = new Set<string>();
+    n1.quorate.on('dataLost', (bucket) => lost.add(bucket));
+    for (const node of [n2, n3]) cluster.crash(node);
+    for (let resets = 0; resets < 3; resets++) {
+      await force(n1, 'n1');
+      await cluster.advance(5000);
+    }
+    await startJobs(n1);
+    await cluster.advance(5000);
+    assert.ok((await n1.run(() => PaxosKV.put('key', 1, JOBS))).ok);
+    assert.deepEqual([...lost].sort(), ['PaxosKV', 'Paxtor']);
   }));
