@@ -17,6 +17,7 @@ const SECRET_BYTES = 32;
 
 /** Shortest wait: a timer for a fraction that the clock cannot show would stand still for ever. */
 const LEAST_MS = 0.001;
+const FREE_TURNS = 200;
 const NO_TIMER: TimerHandle = { cancel: () => undefined };
 
 /** What outlives a program: the disk, and the clock. */
@@ -58,6 +59,8 @@ export class Life {
   /** When it went on after it had stood still, and whether the whole machine was asleep. */
   woke: { readonly atMs: number; readonly wasAsleep: boolean } = { atMs: -Infinity, wasAsleep: false };
   #isFrozen = false;
+  #turnsInRow = 0;
+  #turnDueMs = 0;
   /** While the machine was asleep its timers stood still, too; only the system's clock shows what passed. */
   #sleptMs = 0;
   #asleepSinceMs: number | null = null;
@@ -137,12 +140,21 @@ export class Life {
       randomBytes: (size) =>
         Uint8Array.from({ length: size }, () => (size < SECRET_BYTES ? random : secrets).below(256)),
       setTimer: (delayMs, fn, unref = false) => this.#setTimer(delayMs, inContext(fn), unref ? 0 : 1),
-      yieldTurn: (fn) => this.after(0, 'turn', inContext(fn)),
+      yieldTurn: (fn) => this.after(this.#turnMs(), 'turn', inContext(fn)),
       defer: (fn) => queueMicrotask(() => this.isOver || fn()),
       endOfTurn: (fn) => clockwork.endOfTurn(inContext(() => this.isOver || fn())),
       folder: (path) => this.#folder(path),
       processors: 4,
     };
+  }
+
+  /** Work takes no time, until it goes on without a pause: it may be a loop that waits for a timer. */
+  #turnMs(): number {
+    const { nowMs } = this.#options.clockwork;
+    this.#turnsInRow = nowMs <= this.#turnDueMs ? this.#turnsInRow + 1 : 0;
+    const delayMs = this.#turnsInRow < FREE_TURNS ? 0 : 1;
+    this.#turnDueMs = nowMs + delayMs;
+    return delayMs;
   }
 
   #folder(path: string): Folder {

@@ -21,6 +21,9 @@ type Replace = (object: object, name: string, replacement: unknown) => void;
 /** Those whose number was asked for, from -2 down: above are Node's own, and what programs take for none. */
 const numbered: NodeTimer[] = [];
 
+/** Node makes 1 of anything longer. */
+const DELAY_MS_MAX = 2 ** 31 - 1;
+
 /** Stands for what `setTimeout` returns. */
 class NodeTimer {
   readonly #env: Env;
@@ -28,11 +31,12 @@ class NodeTimer {
   readonly #delayMs: number;
   #timer: TimerHandle;
   #number: number | undefined;
+  #isClosed = false;
 
   constructor(env: Env, run: () => void, delayMs: unknown) {
     this.#env = env;
     this.#run = run;
-    this.#delayMs = Math.max(1, Number(delayMs) || 0);
+    this.#delayMs = Number(delayMs) >= 1 && Number(delayMs) <= DELAY_MS_MAX ? Number(delayMs) : 1;
     this.#timer = env.setTimer(this.#delayMs, this.#run);
   }
 
@@ -53,12 +57,14 @@ class NodeTimer {
   }
 
   refresh(): this {
+    if (this.#isClosed) return this;
     this.#timer.cancel();
     this.#timer = this.#env.setTimer(this.#delayMs, this.#run);
     return this;
   }
 
   close(): this {
+    this.#isClosed = true;
     this.#timer.cancel();
     return this;
   }
@@ -136,6 +142,7 @@ function sleepIn(env: Env, delayMs: unknown, value?: unknown, { signal }: Aborta
 
 function replaceClock(replace: Replace): void {
   const { Date } = globalThis;
+  const { now: realNow } = Date;
   const { timeout } = AbortSignal;
   const now = (): number => {
     const env = presentEnv();
@@ -146,6 +153,9 @@ function replaceClock(replace: Replace): void {
     construct: (target, args: unknown[], made) =>
       Reflect.construct(target, args.length === 0 ? [now()] : args, made) as object,
     get: (target, name) => (name === 'now' ? now : (Reflect.get(target, name) as unknown)),
+    // who has put a stub there gives ours back, which would call itself
+    defineProperty: (target, name, field) =>
+      Reflect.defineProperty(target, name, field.value === now ? { ...field, value: realNow } : field),
   });
   replace(globalThis, 'Date', clock);
   replace(Date.prototype, 'constructor', clock);

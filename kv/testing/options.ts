@@ -40,7 +40,7 @@ const NAMES: Readonly<Record<keyof TestClusterOptions, true>> = {
 };
 /** The network counts them in six bits. */
 const NODES_MAX = 64;
-const SEED_MAX = 2 ** 32 - 1;
+export const SEED_MAX: number = 2 ** 32 - 1;
 
 /** @throws `badarg` */
 export function checkOptions(options: TestClusterOptions, of: string): CheckedOptions {

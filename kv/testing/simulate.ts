@@ -1,7 +1,7 @@
 /** A test in a simulated cluster, once or with many seeds, that says how to run again what went wrong. */
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { assertOptions } from '../../runtime/process/assert-options.ts';
-import { assertWhole, type TestClusterOptions } from './options.ts';
+import { assertWhole, SEED_MAX, type TestClusterOptions } from './options.ts';
 import { explained } from './story.ts';
 import { TestCluster } from './test-cluster.ts';
 
@@ -34,6 +34,7 @@ export async function simulate(options: SimulateOptions, test: (cluster: TestClu
   const { seeds = 1, ...own } = options;
   const { seed: first = 1 } = own;
   assertWhole(seeds, 1, SEEDS_MAX, 'simulate: seeds');
+  assertWhole(first, 0, SEED_MAX, 'simulate: seed');
   for (let seed = first; seed < first + seeds; seed++) {
     const cluster = await TestCluster.start({ ...own, seed });
     let story: readonly string[] = [];

@@ -32,7 +32,12 @@ export function explained(thrown: unknown, seed: number, story: readonly string[
     ...(left > 0 ? [`  (${left} lines before)`] : []),
     ...told.map((line) => `  ${line}`),
   ];
-  error.message = `${message}\n\n${lines.join('\n')}\n`;
+  // that of a DOMException cannot be assigned
+  Object.defineProperty(error, 'message', {
+    value: `${message}\n\n${lines.join('\n')}\n`,
+    writable: true,
+    configurable: true,
+  });
   // runners print the stack, which has the message as it was
   error.stack = stack.includes(message) ? stack.replace(message, () => error.message) : `${error.message}\n${stack}`;
   return error;

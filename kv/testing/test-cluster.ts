@@ -75,7 +75,7 @@ export class TestCluster {
     world.hooks = { ...world.hooks, onEnded: (_site, life) => void ended.add(life.env) };
     this.seed = options.seed;
     this.#world = world;
-    this.#waits = new Waits(world);
+    this.#waits = new Waits(world, (error) => this.#fail(error));
     this.#program = options.program;
     const chance = streamOf(options.seed, 'test');
     this.random = () => chance.precise();

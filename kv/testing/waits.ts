@@ -3,7 +3,7 @@
  * is slow, is the same test; and whoever waits never has to move the clock himself.
  */
 import { runOutside } from '../../runtime/process/context.ts';
-import { settle } from './clockwork.ts';
+import { nextTurn, settle } from './clockwork.ts';
 import type { SimulatedWorld } from './world.ts';
 
 interface Wait {
@@ -15,18 +15,30 @@ interface Wait {
 
 export class Waits {
   readonly #world: SimulatedWorld;
+  readonly #onThrown: (error: unknown) => void;
   readonly #open: Set<Wait> = new Set();
   /** Until these have settled time stands still. */
   readonly #pauses: Set<Promise<unknown>> = new Set();
   #isRunning = false;
 
-  constructor(world: SimulatedWorld) {
+  /** `onThrown` hears what an event throws, as a timer of a program. */
+  constructor(world: SimulatedWorld, onThrown: (error: unknown) => void) {
+    this.#onThrown = onThrown;
     this.#world = world;
   }
 
-  /** Resolves when `isOver` says so, which is asked after each event: true; false when that much time has passed. */
-  until(isOver: () => boolean, withinMs: number): Promise<boolean> {
+  /** Resolves when `isSo` says so, which is asked after each event: true; false when that much time has passed. */
+  until(isSo: () => boolean, withinMs: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
+      let hasThrown = false;
+      const isOver = (): boolean => {
+        try {
+          return hasThrown || isSo();
+        } catch (error) {
+          reject(error as Error);
+          return (hasThrown = true);
+        }
+      };
       this.#open.add({ untilMs: this.#world.nowMs + withinMs, isOver, resolve, reject });
       // the events of the cluster belong to nobody's request
       if (!this.#isRunning) runOutside(() => void this.#run());
@@ -61,7 +73,7 @@ export class Waits {
       try {
         await this.#next();
       } catch (error) {
-        this.reject(error);
+        this.#onThrown(error);
       }
       // what follows from what is over happens at the same time
       await settle();
@@ -77,6 +89,8 @@ export class Waits {
     // what the test has begun was no event, and what it sent leaves at the end of one
     this.#world.clockwork.after(0, () => undefined);
     await this.#world.run(untilMs, () => isOther() || open.some(isOver));
+    // only then Node tells what was rejected and not awaited: the test may end that node next
+    await nextTurn();
     for (const wait of open) {
       const isEnd = wait.isOver();
       if ((isEnd || wait.untilMs <= this.#world.nowMs) && this.#open.delete(wait)) wait.resolve(isEnd);

@@ -53,3 +53,54 @@ test('an agent outlives a function that is sent to its name from another node, a
     await cluster.advance(1000);
     assert.equal(await n1.run(read), 41);
   }));
+
+for (const end of ['crash', 'stop'] as const)
+  test(`what nobody awaits fails the test also before a ${end} of its node`, async () => {
+    const ran = simulate({}, async (cluster) => {
+      await cluster.node('n1').run(() => void Promise.reject(new Error('a bug')));
+      await cluster[end]('n1');
+    });
+    await assert.rejects(ran, /a bug/);
+  });
+
+test('so does what a timer throws while a rejection is expected', async () => {
+  const work = (): Promise<void> => (setTimeout(() => assert.fail('a bug')), timers.setTimeout(100));
+  await assert.rejects(
+    simulate({ nodes: 1 }, ({ nodes: [n1] }) => assert.rejects(n1.run(work))),
+    /a bug/,
+  );
+});
+
+test('a seed that is no number is refused, and a DOMException is told with its seed', async () => {
+  const fail = (): void => AbortSignal.abort().throwIfAborted();
+  await assert.rejects(simulate({ seed: NaN }, fail), { code: 'badarg' });
+  await assert.rejects(simulate({ nodes: 1 }, fail), { name: 'AbortError', message: /This was seed 1/ });
+});
+
+test('time passes beside a process that never rests', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async (self) => {
+      const signal = AbortSignal.timeout(20);
+      for (let left = 3_000_000; !signal.aborted; left--) {
+        assert.ok(left > 0);
+        self.send(self.pid, 'again');
+        await self.receive();
+      }
+    }),
+  ));
+
+test('timers have the quirks of those of Node, and a stub of Date.now can be taken back', async () => {
+  await simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      const fired: string[] = [];
+      setTimeout(() => fired.push('too long'), 2 ** 31);
+      setTimeout(() => fired.push('cleared'), 5)
+        .close()
+        .refresh();
+      await timers.setTimeout(50);
+      assert.deepEqual(fired, ['too long']);
+      for (const now of [() => 5, Date.now]) Date.now = now;
+    }),
+  );
+  assert.ok(Date.now() > 5);
+});
