@@ -83,6 +83,17 @@ export function sleep(env: Env, delayMs: number, unref?: boolean): Promise<void>
   return new Promise((resolve) => env.setTimer(delayMs, resolve, unref));
 }
 
+/** Whether `work` was done within that time; it goes on in any case. The wait keeps no program alive. */
+export async function isDoneWithin(env: Env, work: Promise<unknown>, limitMs: number): Promise<boolean> {
+  let timer: TimerHandle | undefined;
+  const late = new Promise<boolean>((resolve) => (timer = env.setTimer(limitMs, () => resolve(false), true)));
+  try {
+    return await Promise.race([work.then(() => true), late]);
+  } finally {
+    timer?.cancel();
+  }
+}
+
 /** Resolves when I/O and timers have had their turn. */
 export function afterTurn(env: Env): Promise<void> {
   return new Promise((resolve) => env.yieldTurn(resolve));

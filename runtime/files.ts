@@ -159,12 +159,15 @@ async function reading(file: FileHandle): Promise<ReadableFile> {
   };
 }
 
+/** Made here, and not known to outlast a loss of power. */
+const unsynced = new Set<string>();
+
 /**
  * Makes what is missing of the path, for its owner only. Not by `recursive`, which on Node 20 tries for ever below
  * /proc.
  */
 export async function makeFolder(path: string): Promise<void> {
-  if (await isFolder(path)) return;
+  if ((await isFolder(path)) && !unsynced.has(path)) return;
   if (dirname(path) !== path) await makeFolder(dirname(path));
   try {
     await mkdir(path, { mode: 0o700 });
@@ -173,10 +176,12 @@ export async function makeFolder(path: string): Promise<void> {
     // somebody else was quicker
     if (!hasCode(error, 'EEXIST') || !(await isFolder(path))) throw error;
   }
+  unsynced.add(path);
   // what is synced in it is lost with it, unless its name is; a parent may be closed to readers
   await syncFolder(dirname(path)).catch((error: unknown) => {
     if (!hasCode(error, 'EACCES')) throw error;
   });
+  unsynced.delete(path);
 }
 
 /** What a link leads to may come later, as a volume does: it is not known to be empty. */

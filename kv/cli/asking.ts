@@ -41,8 +41,7 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   // who names the node and the cookie needs no folder
   const folder = (): string => stateFolder(asked.stateDir);
   const cookie = givenCookie(asked) ?? keptCookie(folder());
-  const told = asked.name !== undefined ? [asked.name] : asked.stateDir === undefined ? await nodesByVariables() : [];
-  const names = told.length > 0 ? told : await nodesIn(folder());
+  const names = await namesToAsk(asked);
   if (cookie === null) {
     if (names.length === 0) throw nobody(names);
     const remedy = 'give theirs by QUORATE_COOKIE or --cookie-file, or their --state-dir';
@@ -50,9 +49,10 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   }
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
   let hint: string | undefined;
+  let atPort = names;
   const resolve: ResolveNode = async (name) => {
     // members on other hosts are likely to have the same port; those on the same one cannot
-    const isBeside = !names.includes(name) && names.some((one) => hostOf(one) === hostOf(name));
+    const isBeside = !atPort.includes(name) && atPort.some((one) => hostOf(one) === hostOf(name));
     if (asked.port !== undefined && !isBeside) return { host: hostOf(name), port: asked.port };
     const found = await directory.lookup(nameAtom(name));
     if (typeof found !== 'string') return found;
@@ -73,18 +73,20 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     await directory.close();
   };
   try {
-    return { node, name: await findAnswering(node, names, () => hint), stop };
+    const name = await findAnswering(node, names, () => hint);
+    atPort = [name];
+    return { node, name, stop };
   } catch (error) {
     await stop();
     throw error;
   }
 }
 
-/** The program of this environment. */
-async function nodesByVariables(): Promise<string[]> {
-  const name = readVariable('QUORATE_NAME', process.env);
-  const stateDir = readVariable('QUORATE_STATE_DIR', process.env);
-  return name !== null ? [name] : stateDir === null ? [] : nodesIn(stateDir);
+/** Who names a folder that tells of no node does not mean those of the user's, which may be another cluster. */
+async function namesToAsk({ name, stateDir }: AskedNode): Promise<string[]> {
+  const named = name ?? (stateDir === undefined ? readVariable('QUORATE_NAME', process.env) : null);
+  if (named !== null) return [named];
+  return nodesIn(stateFolder(stateDir ?? readVariable('QUORATE_STATE_DIR', process.env) ?? undefined));
 }
 
 /** Says where it runs, as it may be seen among those who hold locks; and two machines may have the same numbers. */

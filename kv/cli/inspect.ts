@@ -3,6 +3,7 @@
  * They ask; nothing is stopped. A supervisor that is busy for longer than a second is shown without its children.
  */
 import type { LocalNode, ProcessInfo } from '../../runtime/index.ts';
+import { plainText } from '../../runtime/plain-text.ts';
 import { BadArgumentError, describeTerm, isPid, type Pid } from '../../runtime/index.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import { getStatus, Supervisor, type ChildInfo } from '../../supervisors/index.ts';
@@ -14,7 +15,7 @@ export class Listing {
   readonly lines: readonly string[];
 
   constructor(lines: readonly string[]) {
-    this.lines = lines;
+    this.lines = lines.map((line) => plainText(line, Infinity));
   }
 
   toString(): string {

@@ -1,16 +1,14 @@
 /** `quorate locks` and `quorate singletons`: who has them and who waits; and the way to take one away. */
-import { realEnv } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { StoreError } from '../errors.ts';
 import type { LockStatus, LockTicket } from '../locks/list-locks.ts';
 import { Paxtor } from '../locks/paxtor.ts';
-import { pause } from '../operations/run-request.ts';
+import { takeAway } from '../locks/take-away.ts';
 import { singletonOf } from '../singletons/messages.ts';
 import type { ListCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest, TAKEOVER_MS } from './guest.ts';
-import { printJson, printLines } from './print.ts';
+import { printJson, printLines, tell } from './print.ts';
 
 interface Row extends LockStatus {
   /** As it is typed: strings without quotes, unless they look like another value. */
@@ -45,10 +43,6 @@ function nameOf(key: unknown): string {
   return /^[[{"]|^(-?\d+(\.\d+)?|true|false|null|undefined)$/.test(key) ? JSON.stringify(key) : key;
 }
 
-/**
- * Whoever has it is told to stop, and the next one gets it when he must have done so: a second later, as when his node
- * is lost.
- */
 async function release({ release: name, isForced, json }: ListCommand, rows: readonly Row[]): Promise<void> {
   const held = rows.filter(({ holders }) => holders.length > 0);
   const row = held.find((one) => one.name === name) ?? held.find((one) => one.name === nameOf(name));
@@ -56,10 +50,8 @@ async function release({ release: name, isForced, json }: ListCommand, rows: rea
   const holders = row.holders.map(({ node }) => node).join(', ');
   if (!isForced)
     throw new CommandError('refused', `${holders} has ${name}, and what it does may be cut short: add --force`);
-  const taking = Paxtor.withLock(row.key, { steal: true }, () => pause(realEnv, TAKEOVER_MS));
-  await taking.catch((error: unknown) => {
-    // taken it is, and the members let the next one in
-    if (!hasCode(error, 'lock_lost')) throw error;
+  await takeAway(row.key, (keptMs) => {
+    if (keptMs > TAKEOVER_MS) tell(`keeping ${name} for ${keptMs / 1000} s, in which ${holders} has to stop`);
   });
   if (json) printJson(plainRow(row));
   else printLines([`${name} was taken away from ${holders}`]);

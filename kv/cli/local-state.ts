@@ -39,17 +39,18 @@ export async function openStateFolder(folder: string): Promise<void> {
 
 /** Whose folder it is, and whose those in it are, whatever they are called. */
 export async function nodesIn(folder: string): Promise<string[]> {
-  const below = rememberedNodes(folder).map(async (name) => (name.includes('@') ? name : ownerOf(join(folder, name))));
+  const below = foldersIn(folder).map(async ({ node, path }) => node ?? ownerOf(path));
   return (await Promise.all([ownerOf(folder), ...below])).filter((name) => name !== null);
 }
 
-/** The nodes that have left something in the folder. */
-export function rememberedNodes(folder: string): string[] {
+/** `node`: the one that it is named after, as `nodeFolder` does it. */
+export function foldersIn(folder: string): { readonly path: string; readonly node: string | null }[] {
   try {
     return readdirSync(folder, { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
-      .map((entry) => unescape(entry.name))
-      .sort();
+      .map((entry) => entry.name)
+      .sort()
+      .map((name) => ({ path: join(folder, name), node: name.includes('%40') ? unescape(name) : null }));
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return [];
     const found = (error as Error).message;

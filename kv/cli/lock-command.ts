@@ -92,8 +92,8 @@ class LockedWork {
         return busyCode;
       }
       if (this.#ended === null) throw new CommandError('unreachable', message, error);
-      tell(message);
-      return this.#ended;
+      // not before: a write to a pipe that is full holds up this thread, which has yet to kill the program
+      return await this.#ended.finally(() => tell(message));
     } finally {
       waiting.cancel();
     }

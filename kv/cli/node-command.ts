@@ -2,13 +2,16 @@
  * `quorate node N`: starts a node, then runs the code that was given, or piped in, or typed; without any of these it
  * serves until SIGINT or SIGTERM. Every way out stops the node.
  */
+import { once } from 'node:events';
 import { fstatSync } from 'node:fs';
+import { realEnv } from '../../runtime/env.ts';
 import { stringOf } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
 import { Evaluator } from './evaluator.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { NodeCommand } from './commands.ts';
 import { jsonLine } from './print.ts';
+import { exitCodeOf } from './program-group.ts';
 import { describeEvaluation } from './reply.ts';
 import type { Session, SessionEvents } from './session.ts';
 import { createJsonOutput, createTextOutput, runCode, runPiped } from './shell.ts';
@@ -18,6 +21,9 @@ import type { OnShow } from './terminal.ts';
 
 export type StartSession = (command: NodeCommand, events: SessionEvents) => Promise<Session>;
 
+/** So long the timers and loops of given code outlast their node. */
+const LEFT_BEHIND_MS = 1000;
+
 export async function runNodeCommand(command: NodeCommand, startSession: StartSession): Promise<number> {
   const stopping = new AbortController();
   let show = (line: string): void => writeOrLose(`${line}\n`);
@@ -25,7 +31,7 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
     if (command.json) writeOrLose(jsonLine({ event, ...fields }), process.stdout);
     else show(line);
   };
-  const onSignal = (): void => stopping.abort();
+  const onSignal = (signal: NodeJS.Signals): void => stopping.abort(signal);
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
   let session: Session | null = null;
   try {
@@ -39,31 +45,38 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
       () => tell('ready', { name }, `${name} is ready`),
       () => undefined, // it was stopped before
     );
-    const allWell = await serve(command, session, stopping.signal, (terminal) => (show = terminal));
-    return allWell ? EXIT_CODES.ok.code : EXIT_CODES.failed.code;
+    return await serve(command, session, stopping.signal, (terminal) => (show = terminal));
   } finally {
     await session?.stop();
     process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
+    realEnv.setTimer(LEFT_BEHIND_MS, exitWhenWritten, true);
   }
 }
 
-/** True when no code threw. */
-async function serve(command: NodeCommand, session: Session, signal: AbortSignal, onShow: OnShow): Promise<boolean> {
+function exitWhenWritten(): void {
+  process.stdout.write('', () => process.stderr.write('', () => process.exit()));
+}
+
+/** Resolves to the exit code. */
+async function serve(command: NodeCommand, session: Session, signal: AbortSignal, onShow: OnShow): Promise<number> {
   const { stdin, stdout } = process;
-  const aborted = new Promise<true>((resolve) => {
-    if (signal.aborted) resolve(true);
-    signal.addEventListener('abort', () => resolve(true), { once: true });
-  });
+  const { ok, failed } = EXIT_CODES;
+  // a node that only serves has done its work; given code has not
+  const aborted = (signal.aborted ? Promise.resolve() : once(signal, 'abort')).then(() =>
+    command.code === undefined ? ok.code : exitCodeOf(signal.reason as NodeJS.Signals),
+  );
+  if (signal.aborted) return aborted;
   if (command.repl ?? (command.code === undefined && stdin.isTTY && stdout.isTTY)) {
     await runTerminal({ session, input: stdin, output: stdout, signal, onShow });
-    return true;
+    return ok.code;
   }
   if (command.code === undefined && (command.repl === false || !hasPipedInput())) return aborted;
   await Promise.race([session.waitForQuorum(command.waitMs), aborted]);
-  return signal.aborted || Promise.race([runGiven(command, session, signal), aborted]);
+  if (signal.aborted) return aborted;
+  return Promise.race([runGiven(command, session, signal).then((isWell) => (isWell ? ok : failed).code), aborted]);
 }
 
-/** Runs the code of the arguments, or else of the standard input. */
+/** Runs the code of the arguments, or else of the standard input. True when none threw. */
 async function runGiven(command: NodeCommand, session: Session, signal: AbortSignal): Promise<boolean> {
   const { stdin, stdout, stderr } = process;
   const evaluator = new Evaluator({

@@ -372,6 +372,7 @@ function parseAsk(command: AskCommand['command'], rest: readonly string[], value
 }
 
 function parseNode(rest: readonly string[], values: Values): NodeCommand {
+  if (rest[0] === '_' && values['name'] !== undefined) refuse('_ looks for a free name: with --name give a number');
   return {
     command: 'node',
     number: parseNumber(rest),

@@ -1,11 +1,11 @@
 /** `quorate reset`: removes what stopped local nodes remember of their cluster, and says what that gives up. */
 import { existsSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname } from 'node:path';
 import { hasCode } from '../../runtime/errors.ts';
 import { hasValues, ownerOf, removeRecord, resetCommandFor } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { nodeFolder, rememberedNodes, stateFolder } from './local-state.ts';
+import { foldersIn, nodeFolder, stateFolder } from './local-state.ts';
 import { printLines } from './print.ts';
 import type { ResetCommand } from './commands.ts';
 
@@ -37,17 +37,15 @@ export async function runResetCommand(command: ResetCommand): Promise<number> {
   await forget(`the node in ${folder}`, folder);
   // who names the folder of a node means that one alone
   const isOfOne = named !== undefined && removed + running.length > 0;
-  const below = isOfOne ? [] : rememberedNodes(folder).filter((name) => name.includes('@'));
-  await Promise.all(below.map((name) => forget(name, nodeFolder(folder, name))));
+  if (!isOfOne)
+    await Promise.all(foldersIn(folder).flatMap(({ node, path }) => (node === null ? [] : forget(node, path))));
   if (removed > 0) {
     printLines([
       'A node that is forgotten comes back as a new one. Where a majority of the founders is, another cluster may be founded.',
     ]);
   } else if (running.length + spared.length === 0) printLines([`nothing to forget in ${folder}`]);
   // not with the folder above, which may be that of anything
-  for (const own of rememberedNodes(folder)
-    .filter((name) => !below.includes(name))
-    .map((name) => (name.includes('@') ? nodeFolder(folder, name) : join(folder, name)))) {
+  for (const { path: own } of foldersIn(folder).filter(({ node }) => isOfOne || node === null)) {
     const owner = await ownerOf(own);
     if (owner !== null) printLines([`${owner} has a folder of its own there: ${resetCommandFor(own)} forgets it`]);
   }

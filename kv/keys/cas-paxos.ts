@@ -9,10 +9,18 @@
  *   present cell, and the function runs again.
  * - null stands for "nothing is there", for the function and for what it gives: a change to null ends the key.
  */
+import { isAsyncFunction } from 'node:util/types';
 import { runningScheduler } from '../../runtime/node/default.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import { applyChange, changeOf, refusedBy, type Applied, type ChangeFunction } from '../operations/apply-change.ts';
+import {
+  applyChange,
+  changeOf,
+  notAtOnce,
+  refusedBy,
+  type Applied,
+  type ChangeFunction,
+} from '../operations/apply-change.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
@@ -90,6 +98,8 @@ export async function changeRegister(
   const { bucket, guard } = read;
   if (typeof change !== 'function')
     throw new StoreError('invalid_value', 'not-applied', `${of}: change must be a function of the present value`);
+  // not called: the rest of it would run as the proposer, and could end that
+  if (isAsyncFunction(change)) throw notAtOnce();
   const encoded = accepted(of, encodeKey(key));
   return asOperation(bucket, 'change', key, async () => {
     const applied = await withLifetime(read, options, async ({ lifetime: given, timeoutMs }) => {

@@ -35,7 +35,7 @@ import {
 import { withLifetime } from '../operations/lifetime.ts';
 import { asFailed, found, NOT_FOUND, toFailed } from '../operations/results.ts';
 import type { Done, Found, GetResult, KeysResult, PutResult, Style } from '../operations/results.ts';
-import { inStyle, refuseNoNode, refuseUnanswered, runRequest } from '../operations/run-request.ts';
+import { asOperation, inStyle, refuseNoNode, refuseUnanswered, runRequest } from '../operations/run-request.ts';
 import { isOfVersions } from './versions.ts';
 import { within } from '../operations/within.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
@@ -157,7 +157,7 @@ async function keys(options: KeysOptions = {}): Promise<unknown[] | KeysResult> 
 
 async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions): Promise<unknown[]> {
   const at = runningScheduler() ?? (await refuseNoNode());
-  const all = await collectKeys(at, options, timeoutMs);
+  const all = await asOperation(bucket, 'keys', options.prefix ?? '', () => collectKeys(at, options, timeoutMs));
   if (all === 'late') {
     const text = `keys: bucket ${bucket} was not listed in ${timeoutMs} ms: give it more time, or use scan`;
     throw new StoreError('timeout', 'not-applied', text);
@@ -219,7 +219,7 @@ async function* scanFrom(at: Scheduler | null, bucket: string, options: ScanOpti
 }
 
 async function* partsOf(at: Scheduler, options: ScanOptions, asker: Asker): AsyncGenerator<readonly unknown[] | null> {
-  const { bucket, selector, limit } = accepted('keys', readScanOptions(options));
+  const { bucket, selector, limit } = accepted('keys', readKeysOptions(options));
   let left = limit;
   for await (const part of streamKeys(at, bucket, selector, asker)) {
     if (part === null) return yield null;

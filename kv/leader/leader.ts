@@ -97,8 +97,12 @@ class Leading<T> implements Leadership<T> {
       hold.onHolderEnd();
       void hold.release();
     };
-    onAbort(hold.signal, () => this.#over.abort(hold.signal.reason));
     this.#forgetCaller = onAbort(ofCaller, onEnd);
+    onAbort(hold.signal, () => {
+      // who campaigns again after each loss need not resign
+      if (hold.state === 'lost') this.#forgetCaller();
+      this.#over.abort(hold.signal.reason);
+    });
     if (ofCaller?.aborted === true) onEnd();
   }
 

@@ -6,13 +6,14 @@ import { lookup, resolveSrv } from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
 import type { Env } from '../../runtime/env.ts';
 import { BadArgumentError, stringOf } from '../../runtime/errors.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isDialable } from '../cluster/options.ts';
 import { pause, RETRY_MS } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import { guard } from '../server/gate.ts';
+import { guard, runShielded } from '../server/gate.ts';
 
 /**
  * `dns:HOST`: a node at each address that the name has, of IPv6 if this node's name has one. `srv:NAME`: one at each
@@ -65,32 +66,46 @@ export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: 
   guard(self, 'who looks for nodes');
   let names: readonly string[] = [];
   let failure: string | null = null;
-  while (!self.signal.aborted && self.whereis(CLUSTER) === undefined) await pause(env, RETRY_MS, self.signal);
-  while (!self.signal.aborted) {
-    try {
-      const given = await within(
-        find().then((found: unknown) => ({ found })),
-        env,
-        ANSWER_MS,
-        self.signal,
-      );
-      if (given === null) throw new Error(`no list of names within ${ANSWER_MS} ms`);
-      const all = isList(given.found) ? [...given.found] : null;
-      if (all !== null) names = all.filter(isDialable).sort();
-      if (names.length !== all?.length)
-        throw new Error(
-          `join gave ${describeValue(given.found, 200)}, not only names like 'n1@10.0.0.1', without ports`,
-        );
-      failure = null;
-    } catch (error) {
-      if (self.signal.aborted) return;
-      const why = `nodes cannot be looked for: ${stringOf(error)}`;
-      if (failure === null) onFailed(why);
-      failure = why;
-    }
+  const fail = (error: unknown): void => {
+    const why = `nodes cannot be looked for: ${stringOf(error)}`;
+    if (failure === null) onFailed(why);
+    failure = why;
+  };
+  const tellAndPause = (by: Self): Promise<void> => {
     const nobody = names.every((name) => name === self.pid.node) ? 'the lookup of join finds no other node' : null;
     // each time: that process may be a new one
-    castTo(self, CLUSTER, { kind: 'discovered', names, failure: failure ?? nobody });
-    await pause(env, AGAIN_MS, self.signal);
+    castTo(by, CLUSTER, { kind: 'discovered', names, failure: failure ?? nobody });
+    return pause(env, AGAIN_MS, by.signal);
+  };
+  const look = async (own: Self): Promise<void> => {
+    while (!own.signal.aborted) {
+      try {
+        const found = await answerOf(find, env, own.signal);
+        const all = isList(found) ? [...found] : null;
+        if (all !== null) names = all.filter(isDialable).sort();
+        if (names.length !== all?.length)
+          throw new Error(`join gave ${describeValue(found, 200)}, not only names like 'n1@10.0.0.1', without ports`);
+        failure = null;
+      } catch (error) {
+        if (own.signal.aborted) return;
+        fail(error);
+      }
+      await tellAndPause(own);
+    }
+  };
+  while (!self.signal.aborted && self.whereis(CLUSTER) === undefined) await pause(env, RETRY_MS, self.signal);
+  while (!self.signal.aborted) {
+    // the application's function may end the process that calls it, as by a task that fails
+    const end = await runShielded(innerOf(self).scheduler, look).catch((error: unknown) => error);
+    if (self.signal.aborted) return;
+    fail(end);
+    await tellAndPause(self);
   }
+}
+
+async function answerOf(find: Finder, env: Env, signal: AbortSignal): Promise<unknown> {
+  const answer = find().then((found: unknown) => ({ found }));
+  const given = await within(answer, env, ANSWER_MS, signal);
+  if (given === null) throw new Error(`no list of names within ${ANSWER_MS} ms`);
+  return given.found;
 }

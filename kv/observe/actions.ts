@@ -4,19 +4,17 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { Paxtor } from '../locks/paxtor.ts';
+import { takeAway } from '../locks/take-away.ts';
 import { pause } from '../operations/run-request.ts';
 import { Schedule } from '../schedule/schedule.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
 import { MOVE } from '../singletons/messages.ts';
 import { askRunner, runnerOf } from '../singletons/runners.ts';
-import type { Action, ActionAnswer } from './answers.ts';
+import type { Action, ActionAnswer, ProcessAnswer } from './answers.ts';
 import { pidOf } from './census.ts';
 import { encodedOfId, isTooLong, keyOfId, TOO_LONG_TEXT } from './ids.ts';
 
 const ANSWER_MS = 2500;
-/** As long as `quorate locks --release` keeps what it took: until who had it must have stopped. */
-const TAKEOVER_MS = 1000;
 const MOVE_MS = 20_000;
 /** What cannot run says so at once. */
 const BEGIN_MS = 300;
@@ -37,12 +35,18 @@ export async function act(self: Self, action: Action, nodes: readonly string[]):
     case 'stop':
       return stop(self, action.node, action.id, nodes);
     case 'release':
-      return release(self, action.id);
+      return release(action.id);
     case 'move':
       return move(self, action.id);
     case 'run':
       return run(self, action.name);
   }
+}
+
+/** The page is trusted with no more than a peer is, also on its own node. */
+export function stopRefusal(found: ProcessAnswer | null): ActionAnswer | null {
+  if (found === null) return refused('it has ended, or does not answer');
+  return found.isGuarded ? refused(`${found.pid} is a part of its node, and ends with that`) : null;
 }
 
 /** As a supervisor ends a child: who traps exits may finish. */
@@ -53,13 +57,11 @@ function stop(self: Self, node: string, id: string, nodes: readonly string[]): A
   return done(`${pid.toString()} was told to stop`);
 }
 
-/** Whoever has it is told to stop, and the next one gets it when he must have done so. */
-async function release(self: Self, id: string): Promise<ActionAnswer> {
+async function release(id: string): Promise<ActionAnswer> {
   if (isTooLong(id)) return refused(TOO_LONG_TEXT);
   const holder = await runnerOf(encodedOfId(id), ANSWER_MS);
   if (holder === null) return refused('nobody has it any more');
-  const { env } = innerOf(self).scheduler;
-  Paxtor.withLock(keyOfId(id), { steal: true }, () => pause(env, TAKEOVER_MS)).catch(() => undefined);
+  await new Promise((resolve, reject) => void takeAway(keyOfId(id), resolve).then(resolve, reject));
   return done(`it is taken away from ${holder.node}`);
 }
 

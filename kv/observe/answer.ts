@@ -3,9 +3,17 @@ import type { LocalNode } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { DURATIONS_MS } from '../bucket/proposer/operation-counts.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
-import { act, isAction } from './actions.ts';
+import { act, isAction, stopRefusal } from './actions.ts';
 import { adviceFor } from './advice.ts';
-import type { Action, Branch, ClusterAnswer, ObservedProcess, ProcessesAnswer, TreesAnswer } from './answers.ts';
+import type {
+  Action,
+  Branch,
+  ClusterAnswer,
+  ProcessAnswer,
+  ObservedProcess,
+  ProcessesAnswer,
+  TreesAnswer,
+} from './answers.ts';
 import type { Counted } from './census.ts';
 import { Collector } from './collect.ts';
 import { Fresh } from './fresh.ts';
@@ -69,7 +77,12 @@ export class Answers {
   /** Null: nothing that can be done. */
   async act(action: unknown): Promise<unknown> {
     if (!isAction(action)) return null;
-    return runShielded(this.#node.scheduler, (self) => act(self, action as Action, this.#nodes.names));
+    const asked = action as Action;
+    if (asked.kind === 'stop') {
+      const refusal = stopRefusal(await this.#process(asked.node, { kind: 'process', id: asked.id }));
+      if (refusal !== null) return refusal;
+    }
+    return runShielded(this.#node.scheduler, (self) => act(self, asked, this.#nodes.names));
   }
 
   async #cluster(from: string): Promise<ClusterAnswer> {
@@ -109,9 +122,9 @@ export class Answers {
   }
 
   /** Null: it has ended. */
-  async #process(node: string, question: OneProcess): Promise<unknown> {
+  async #process(node: string, question: OneProcess): Promise<ProcessAnswer | null> {
     if (!this.#nodes.names.includes(node)) return null;
     const answer = await this.#nodes.ask(node, question);
-    return answer.ok ? answer.value : null;
+    return answer.ok ? (answer.value as ProcessAnswer | null) : null;
   }
 }

@@ -235,6 +235,8 @@ export interface ProcessAnswer extends ObservedProcess {
   readonly monitors: readonly string[];
   readonly monitoredBy: readonly string[];
   readonly trapsExits: boolean;
+  /** The node needs it: it cannot be stopped. */
+  readonly isGuarded: boolean;
 }
 
 /** A process in its tree; `children` of a worker is empty. */

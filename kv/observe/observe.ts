@@ -59,7 +59,7 @@ export async function serveObserver(
 ): Promise<ObserverPage> {
   assertObserveOptions(options);
   const { port = 0, host = LOOPBACK, hosts = [], token, actions: mayAct = false, signal } = options;
-  if (signal?.aborted === true) throw new StoreError('aborted', 'not-applied', 'observe: its signal was aborted');
+  assertWanted(signal);
   const secret = token ?? Buffer.from(node.scheduler.env.randomBytes(TOKEN_BYTES)).toString('base64url');
   const rules: AccessRules = {
     token: secret === false ? null : secret,
@@ -84,10 +84,16 @@ export async function serveObserver(
       server.close(() => resolve());
       server.closeAllConnections();
     });
+  if (signal?.aborted === true) await stop();
+  assertWanted(signal);
   signal?.addEventListener('abort', stop, { once: true });
   const at = host.includes(':') ? `[${host}]` : host;
   const url = `http://${EVERYWHERE.has(host) ? LOOPBACK : at}:${actual}/${secret === false ? '' : `${secret}/`}`;
   return { url, stop, [Symbol.asyncDispose]: stop };
+}
+
+function assertWanted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted === true) throw new StoreError('aborted', 'not-applied', 'observe: its signal was aborted');
 }
 
 const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::']);

@@ -28,12 +28,15 @@ export function sizeOf(value: unknown, depth: number = DEPTH_MAX, seen: Set<obje
   if (depth === 0 || types.isProxy(value)) return OBJECT_BYTES;
   const inner = (one: unknown): number => sizeOf(one, depth - 1, seen);
   const most = seen.size < SEEN_MANY ? SAMPLED_MAX : 1;
-  if (Array.isArray(value)) return OBJECT_BYTES + sampled(value, value.length, most, inner);
-  if (value instanceof Set) return OBJECT_BYTES + sampled(value, value.size, most, inner);
-  if (value instanceof Map)
-    return (
-      OBJECT_BYTES + sampled(value.keys(), value.size, most, inner) + sampled(value.values(), value.size, most, inner)
-    );
+  const all = (values: Iterable<unknown>, count: number): number => sampled(values, count, most, inner);
+  // ... and a method of a subclass
+  if (Array.isArray(value)) return OBJECT_BYTES + all(Array.prototype.values.call(value), value.length);
+  if (types.isSet(value))
+    return OBJECT_BYTES + all(Set.prototype.values.call(value), Reflect.get(Set.prototype, 'size', value));
+  if (types.isMap(value)) {
+    const size = Reflect.get(Map.prototype, 'size', value);
+    return OBJECT_BYTES + all(Map.prototype.keys.call(value), size) + all(Map.prototype.values.call(value), size);
+  }
   return OBJECT_BYTES + sampledFields(value, inner);
 }
 

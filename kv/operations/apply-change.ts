@@ -37,12 +37,20 @@ export class Anew {
 /** From a change of our own: nothing is written, whatever is there. */
 export const AS_IT_IS: unique symbol = Symbol('as it is');
 
+let changesUnderWay = 0;
+
+/** Whether the code that runs now was called by a change function. */
+export function isInChange(): boolean {
+  return changesUnderWay > 0;
+}
+
 export function applyChange(change: ChangeFunction, cell: Cell | null): Applied {
   const isThere = cell !== null && cell.live;
   const before = isThere ? (cell.value as string) : null;
   // Looking at what it gave may throw too (a getter), and what is thrown in the proposer's step ends the proposer, for
   // everybody.
   try {
+    changesUnderWay += 1;
     const given = decodeValue(before);
     const made = change(given);
     if (made === AS_IT_IS) return { kind: 'keep', value: before };
@@ -54,6 +62,8 @@ export function applyChange(change: ChangeFunction, cell: Cell | null): Applied 
     return checkNext(next);
   } catch (error) {
     return { kind: 'failed', error };
+  } finally {
+    changesUnderWay -= 1;
   }
 }
 
@@ -91,7 +101,7 @@ function checkNext(next: unknown): Applied {
   if (typeof (next as { then?: unknown }).then === 'function') {
     // what becomes of it is nobody's affair any more
     Promise.resolve(next).catch(() => undefined);
-    return refuse('', 'the change gave a promise: it runs inside an agreement, and must answer at once');
+    return { kind: 'refused', error: notAtOnce() };
   }
   const checked = encodeValue(next);
   return checked.ok
@@ -99,7 +109,11 @@ function checkNext(next: unknown): Applied {
     : refuse(checked.path.slice('value'.length), checked.message);
 }
 
-function refuse(path: string, message: string): Applied {
+export function notAtOnce(): StoreError {
+  return refuse('', 'the change gave a promise: it runs inside an agreement, and must answer at once').error;
+}
+
+function refuse(path: string, message: string): Applied & { readonly kind: 'refused' } {
   const details = { path: `change()${path}` };
   return { kind: 'refused', error: new StoreError('invalid_value', 'not-applied', message, { details }) };
 }

@@ -106,7 +106,8 @@ const COMMON: readonly string[] = ['bucket', 'noQuorum', 'signal', 'timeoutMs'];
 const OF_GET: ReadonlySet<string> = new Set([...COMMON, 'default']);
 const OF_STATUS: ReadonlySet<string> = new Set(['bucket', 'signal', 'timeoutMs']);
 const OF_WAIT: ReadonlySet<string> = new Set(['signal', 'timeoutMs']);
-const OF_KEYS: ReadonlySet<string> = new Set([...OF_STATUS, 'strict', 'prefix', 'limit']);
+const OF_SCAN: ReadonlySet<string> = new Set(['bucket', 'signal', 'prefix', 'limit']);
+const OF_KEYS: ReadonlySet<string> = new Set([...OF_SCAN, 'timeoutMs', 'strict']);
 const OF_WATCH: ReadonlySet<string> = new Set(['bucket', 'signal', 'eventsMax']);
 const OF_REGISTER: ReadonlySet<string> = new Set(COMMON);
 const OF_HOLDING: ReadonlySet<string> = new Set([...COMMON, 'holding']);
@@ -167,10 +168,10 @@ export function readWaitOptions(bucket: string | Atom, options: WaitOptions): Ch
 }
 
 /** Which keys, and how many at most. */
-export function readScanOptions(
-  options: ScanOptions,
-): Checked<ReadOptions & { readonly selector: Selector | null; readonly limit: number }> {
-  const read = readCommon(options as CommonOptions, OF_KEYS);
+type ReadListing = ReadOptions & { readonly selector: Selector | null; readonly limit: number };
+
+export function readScanOptions(options: ScanOptions, names: ReadonlySet<string> = OF_SCAN): Checked<ReadListing> {
+  const read = readCommon(options as CommonOptions, names);
   if (!read.ok) return read;
   const { prefix, limit = Infinity } = options;
   if (!(limit > 0) || (limit !== Infinity && !Number.isInteger(limit)))
@@ -180,8 +181,8 @@ export function readScanOptions(
   return { ok: true, value: { ...read.value, selector: selector?.value ?? null, limit } };
 }
 
-export function readKeysOptions(options: KeysOptions): Checked<ReadOptions> {
-  const read = readScanOptions(options);
+export function readKeysOptions(options: KeysOptions): Checked<ReadListing> {
+  const read = readScanOptions(options, OF_KEYS);
   if (read.ok && options.strict !== undefined && typeof options.strict !== 'boolean')
     return invalid('options.strict', 'strict must be true or false');
   return read;

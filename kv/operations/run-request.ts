@@ -15,6 +15,7 @@ import type { LocalProposer } from '../bucket/partition.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../bucket/requests.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { decodeKey } from '../key.ts';
+import { isInChange } from './apply-change.ts';
 import { inTurn } from './in-turn.ts';
 import type { CommonOptions } from './kv-options.ts';
 import type { Key } from '../paxos/messages.ts';
@@ -256,14 +257,19 @@ function runOn(
   signal: AbortSignal | undefined,
 ): Promise<Settled> {
   return new Promise((resolve, reject) => {
+    let isSettled = false;
     const operation = createOperationOf(request, at.env, at.env.now(), (settled) => {
+      isSettled = true;
       unlisten();
       inTurn(at, settled, resolve);
     });
-    const unlisten = onAbort(signal, () => {
+    const cancel = (): void => {
+      if (isSettled) return;
       reject(aborted(operation.isExposed ? 'unknown' : 'not-applied'));
       engine.cancel(operation);
-    });
+    };
+    // a change function that aborts does so in the middle of a step of the proposer
+    const unlisten = onAbort(signal, () => (isInChange() ? at.env.defer(cancel) : cancel()));
     engine.run(operation);
   });
 }

@@ -29,13 +29,14 @@ export interface ObservingMeter<Instrument> {
   ): void;
 }
 
+const NO_ANSWER_SECONDS = 1;
 const HISTOGRAM_PARTS = ['_bucket', '_sum', '_count'];
 
 /**
  * Reports the node's metrics whenever the meter's readers collect, until the function that it returns is called or the
  * node has ended. A histogram becomes three counters, `..._bucket` with the attribute `le`, `..._sum` and `..._count`:
- * only what is measured one by one can be an OpenTelemetry histogram. A peer that takes over a second to answer has no
- * round trip.
+ * only what is measured one by one can be an OpenTelemetry histogram. A peer that takes over a second to answer has a
+ * round trip of 1; the gauges of one that has gone are 0.
  */
 export function observeMetrics<Instrument>(
   quorate: Pick<Quorate, 'node' | 'metrics'>,
@@ -53,15 +54,22 @@ export function observeMetrics<Instrument>(
     }
   }
   const all = [...instruments.values()];
+  /** The SDK goes on with what it was told last, also of what is no more. */
+  let zeroes = new Map<string, (observer: Observer<Instrument>) => void>();
   const observe = async (observer: Observer<Instrument>): Promise<void> => {
-    // once more: the SDK goes on with what it was told last
     if (quorate.node.isStopping) stop();
-    for (const { name, samples } of familiesOf(await quorate.metrics())) {
+    const families = familiesOf(await quorate.metrics());
+    const former = zeroes;
+    zeroes = new Map();
+    for (const { name, type, samples } of families) {
       for (const { value, labels, suffix } of samples) {
         const instrument = instruments.get(name + suffix);
-        if (instrument !== undefined && Number.isFinite(value)) observer.observe(instrument, value, labels);
+        if (instrument === undefined || Number.isNaN(value)) continue;
+        observer.observe(instrument, value === Infinity ? NO_ANSWER_SECONDS : value, labels);
+        if (type === 'gauge') zeroes.set(name + JSON.stringify(labels), (next) => next.observe(instrument, 0, labels));
       }
     }
+    for (const [series, zero] of former) if (!zeroes.has(series)) zero(observer);
   };
   const stop = (): void => meter.removeBatchObservableCallback(observe, all);
   meter.addBatchObservableCallback(observe, all);

@@ -155,7 +155,12 @@ class Spans implements Follower {
 
   #extract(carried: unknown): Context {
     const { context, propagation, trace } = this.#api;
-    return propagation.extract(trace.deleteSpan(context.active()), Object(carried) as object, GETTER);
+    const untraced = trace.deleteSpan(context.active());
+    try {
+      return propagation.extract(untraced, Object(carried) as object, GETTER);
+    } catch {
+      return untraced; // what a peer has sent must not end the server
+    }
   }
 }
 

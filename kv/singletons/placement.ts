@@ -1,13 +1,16 @@
 /** On which node a singleton is started: one that can run it, and has little to do, unless the program says which. */
+import { onAbort } from '../../runtime/on-abort.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import { multiCallFrom } from '../../supervisors/index.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import { hashText } from '../paxos/hash.ts';
+import { runShielded } from '../server/gate.ts';
 import { NAMES_SERVER, type OfferRequest, type SentStart } from './messages.ts';
 import type { Job } from './spec.ts';
 
@@ -41,10 +44,21 @@ export async function placeFor(
   const offers = await offersOf(self, nodes, sent);
   const names = offers.map(({ node }) => node).sort();
   if (names.length === 0) return self.nodeAtom;
-  const chosen = placement === 'hash' ? byHash(names, key) : await placement(names, key);
+  const chosen = placement === 'hash' ? byHash(names, key) : await askApart(self, () => placement(names, key));
   if (names.includes(chosen)) return nameAtom(chosen);
   const text = `the placement of ${describeValue(key)} gave ${describeValue(chosen)}; it must be one of ${names.join(', ')}`;
   throw new StoreError('invalid_value', 'not-applied', text);
+}
+
+/** The application's function may end the process that calls it, as by a task that fails. */
+function askApart(self: Self, choose: () => string | Promise<string>): Promise<string> {
+  return runShielded(innerOf(self).scheduler, (own) => {
+    onAbort(
+      own.signal,
+      onAbort(self.signal, () => own.exit(own.pid, Exit.kill)),
+    );
+    return choose();
+  });
 }
 
 /** Where one that runs here can be moved to; null: nowhere. */

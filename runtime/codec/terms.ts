@@ -26,7 +26,7 @@ export function encodeOwn(value: unknown): Uint8Array {
 }
 
 export function decodeOwn(bytes: Uint8Array): unknown {
-  return decodeTerm(bytes, { isOwnNode: true, atoms: OWN_ATOMS });
+  return decodeTerm(bytes, { isOwnNode: true, atoms: OWN_ATOMS, keepFloats: true });
 }
 
 function encode(value: unknown, toOwnNode: boolean): Uint8Array {

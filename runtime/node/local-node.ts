@@ -42,7 +42,7 @@ import type { NodeEvents } from './events.ts';
 import { assertNodeOptions, type NodeOptions } from './options.ts';
 import { startRex, withRpc } from './rpc.ts';
 import { statsOf } from './thread-stats.ts';
-import { Threads } from './threads.ts';
+import { awaitThreadEnd, Threads } from './threads.ts';
 import { assertOwnThread, loadWorkers } from './workers.ts';
 
 const LONG_SCHEDULE_MS = 500;
@@ -314,7 +314,7 @@ export class LocalNode {
     await this.#network.stop();
     this.scheduler.stop(Exit.shutdown);
     await this.#threads?.stop();
-    await this.#offloading.close();
+    await awaitThreadEnd(this.name, this.#offloading.close());
     for (const work of this.#lastWorks) await work();
     releaseDefaultScheduler(this.scheduler);
     this.#events.removeAllListeners();

@@ -11,8 +11,6 @@ import { createNoThreadsError, type OffloadWork } from '../process/outside.ts';
 import type { ThreadHost } from '../thread/host.ts';
 import type { OffloadAnswer } from '../thread/offload-answer.ts';
 import type { Workers } from '../thread/pool.ts';
-import { realEnv, sleep } from '../env.ts';
-import { END_MS } from './threads.ts';
 import { isRequired } from './own-copy.ts';
 import type { OffloadTask } from './run-offloaded.ts';
 import type { Threads } from './threads.ts';
@@ -84,8 +82,7 @@ export class Offloading {
   async close(): Promise<void> {
     this.#isClosed = true;
     const pool = await this.#pool?.catch(() => null);
-    if (pool == null) return;
-    await Promise.race([pool.destroy(), sleep(realEnv, END_MS, true)]);
+    await pool?.destroy();
   }
 
   async #open(): Promise<Workers> {

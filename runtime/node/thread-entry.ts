@@ -131,7 +131,7 @@ function endWithProcesses(scheduler: Scheduler, stopped: AbortController): void 
   };
   const isLeft = (): boolean => scheduler.spawner.isIdle && isEmpty();
   const unused = realEnv.setTimer(UNUSED_MS, () => isLeft() && stopped.abort(), true);
-  scheduler.onEnded = (last) => {
+  scheduler.onLessWork = (last) => {
     if (!scheduler.spawner.wasAsked || !isEmpty()) return;
     // A message that came with its end may have set its code going, and no kill reaches that any more.
     if (last?.isCutShort === true) scheduler.outside.enforceKill(last.pid, Infinity, AFTER_END_MS);

@@ -7,7 +7,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { distChannel } from '../channels.ts';
 import { createSharedTable, clearSharedTable, findRunning } from '../process/table.ts';
 import { decodeOwn, encodeOwn } from '../codec/terms.ts';
-import { realEnv, sleep } from '../env.ts';
+import { isDoneWithin, realEnv, sleep } from '../env.ts';
 import { fromPlainError, messageOf, QuorateError } from '../errors.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import type { Atom } from '../term/atom.ts';
@@ -64,7 +64,7 @@ const PATIENCE_MS = 2000;
 /** A thread may have a million processes to list. */
 const LIST_MS = 15_000;
 /** Nothing ends a thread for which the system has not finished a call, as on a disk that hangs. */
-export const END_MS = 10_000;
+const END_MS = 10_000;
 const WAITS_FOR_SYSTEM = 'it waits for the system, as on a disk that hangs, and the program cannot end before it';
 /** How long a process that was sent `kill` has to end by itself, before its thread is terminated. */
 const KILL_GRACE_MS = 50;
@@ -79,6 +79,13 @@ const AGAIN_MS = 1000;
 const BEATS_PER_THRESHOLD = 2;
 /** Whatever is to be reported: probes and stops go by the beats too. */
 const BEAT_MS_MAX = 250;
+
+/** For threads that were told to end. Gives up on them after a while, and the log of that node says so. */
+export async function awaitThreadEnd(node: string, ended: Promise<unknown>): Promise<void> {
+  if (await isDoneWithin(realEnv, ended, END_MS)) return;
+  const message = `a thread has not ended in ${END_MS / 1000} s: ${WAITS_FOR_SYSTEM}`;
+  distChannel.publish({ node, peer: 'threads', code: 'thread_stuck', message });
+}
 
 export class Threads {
   readonly #options: ThreadsOptions;
@@ -181,8 +188,7 @@ export class Threads {
     await this.#withPatience(Promise.allSettled(stopped));
     this.#own?.mesh.close();
     const destroyed = [this.#pool, ...this.#pools.values()].map((pool) => pool.destroy());
-    if (!(await this.#withPatience(Promise.all(destroyed), END_MS)))
-      this.#say('threads', 'thread_stuck', `a thread has not ended in ${END_MS / 1000} s: ${WAITS_FOR_SYSTEM}`);
+    await awaitThreadEnd(this.#options.nodeName.name, Promise.all(destroyed));
     for (const port of this.#controlPorts.values()) port.close();
   }
 
@@ -344,16 +350,8 @@ export class Threads {
   }
 
   /** True when it settled in time. */
-  async #withPatience(work: Promise<unknown>, patienceMs: number = PATIENCE_MS): Promise<boolean> {
-    const env = this.#own?.scheduler.env;
-    if (env === undefined) return work.then(() => true);
-    let timer = null;
-    const patience = new Promise<boolean>((resolve) => {
-      timer = env.setTimer(patienceMs, () => resolve(false), true);
-    });
-    const inTime = await Promise.race([work.then(() => true), patience]);
-    (timer as { cancel(): void } | null)?.cancel();
-    return inTime;
+  #withPatience(work: Promise<unknown>, patienceMs: number = PATIENCE_MS): Promise<boolean> {
+    return isDoneWithin(this.#own?.scheduler.env ?? realEnv, work, patienceMs);
   }
 
   async #onLost(thread: number, reason: unknown, error: unknown): Promise<void> {

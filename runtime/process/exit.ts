@@ -108,7 +108,9 @@ function sendable(copy: Make, value: unknown, wrap: Make): unknown {
 /** An error is worth more than what hangs on it. */
 function withoutCause(error: Error): unknown {
   try {
-    return rebuildError({ ...errorFields(error), cause: undefined, own: undefined });
+    const { code } = error as { readonly code?: unknown };
+    const own = typeof code === 'string' || typeof code === 'number' ? { code } : undefined;
+    return rebuildError({ ...errorFields(error), cause: undefined, own });
   } catch {
     return describeTerm(error);
   }

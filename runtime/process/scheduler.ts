@@ -54,8 +54,8 @@ export class Scheduler {
   readonly spawner: Spawner;
   /** What lies beyond this thread; set once, by whoever builds the node. */
   outside: Outside;
-  /** Told whenever a process has ended; for a thread that lasts as long as its processes. */
-  onEnded: ((process?: ProcessState) => void) | null = null;
+  /** Told when a process has ended or a spawn is over; for a thread that lasts as long as its processes. */
+  onLessWork: ((process?: ProcessState) => void) | null = null;
   readonly exits: Record<ExitKind, number> = { clean: 0, crashed: 0, killed: 0 };
   readonly #table: ProcessTable<Resident>;
   readonly #createProcess: CreateProcess;
@@ -346,7 +346,7 @@ export class Scheduler {
     this.relations.onEnd(process, toldReason(process, reason));
     process.onEnd?.(reason);
     process.abort?.abort();
-    this.onEnded?.(process);
+    this.onLessWork?.(process);
   }
 
   // Turns

@@ -134,6 +134,8 @@ export class Registry {
    * ```ts
    * await Room.call(Registry.via('rooms', 'lobby'), 'who');
    * ```
+   *
+   * @throws `not_sendable` for a key that is no term
    */
   static via(registry: RegistryRef, key: unknown, value?: unknown): ViaName {
     return { via: registryNames, name: [registry, copyTerm(key), value] };

@@ -32,7 +32,7 @@ export interface StartOptions extends CallerOptions {
   /**
    * How long init may take; then the process is killed and the start fails with `timeout`. Default: for ever. A thread
    * or node that stands still is waited for besides, until it goes on or is lost: to spawn there, to kill, and
-   * for a `Registry`; that of who has the name, for a second.
+   * for a `Registry`; that of who has the name, for a second; and the lookup of a `{ global }` name, for up to ten.
    */
   readonly timeoutMs?: number;
   /** The scheduler thread to run on, or how to choose one; needs `static module`. Default: the caller's. */

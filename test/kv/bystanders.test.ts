@@ -1,9 +1,11 @@
 /** The trouble of one holder, job or singleton costs no other anything. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, Schedule } from '../../kv/index.ts';
+import { PaxosKV, Paxtor, Register, Schedule } from '../../kv/index.ts';
+import { keepLooking } from '../../kv/node/discovery.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { currentSelf, Exit } from '../../runtime/index.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import { GenServer, Supervisor, Task } from '../../supervisors/index.ts';
 
 function cleanUpBadly({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
@@ -60,3 +62,47 @@ test('a runner that is killed, as when it is late to hear of a loss, is no resta
     };
     assert.deepEqual([await killRunner(), await killRunner()], [1, 1]);
   }));
+
+const failInTask = (): Promise<never> => Task.await(Task.async(() => assert.fail('in a task')));
+
+test('nodes are looked for again after a task of the lookup has failed, which is said once', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    const seen: string[] = [];
+    const find = (): Promise<never> => (seen.push('look'), failInTask());
+    await cluster.nodes[0].run((self) =>
+      self.spawn((own) => keepLooking(own, innerOf(own).scheduler.env, find, (why) => seen.push(why))),
+    );
+    await cluster.advance(12_000);
+    assert.match(seen.join(), /^look,[^]*in a task[^]*,look,look$/);
+  }));
+
+export class Placed extends GenServer {
+  static readonly module: string = import.meta.url;
+}
+
+test('a use says that a task of the placement has failed', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    assert.rejects(
+      n1.run(() => Paxtor.whereis(Paxtor.name('one', Placed, { placement: failInTask }))),
+      /in a task/,
+    ),
+  ));
+
+test('an async change function is not run, and one that aborts itself is not told that nothing was done', () =>
+  simulate({}, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      let calls = 0;
+      await assert.rejects(
+        Register.change<unknown>('key', async () => (calls += 1)),
+        { code: 'invalid_value' },
+      );
+      const own = new AbortController();
+      const changed = Register.change('key', () => (own.abort(), 7), { signal: own.signal });
+      await assert.rejects(changed, { code: 'aborted', outcome: 'unknown' });
+      assert.equal(calls, 0);
+    }),
+  ));
+
+test('scan refuses a time that it would not keep', () => {
+  assert.throws(() => PaxosKV.scan({ timeoutMs: 1 } as object), { code: 'invalid_value' });
+});

@@ -69,6 +69,7 @@ test('operations of the store are spans; what they need of other processes and n
     const stop = traceCalls(api);
     await inSpan('request', async () => {
       await PaxosKV.put('k', 1);
+      await PaxosKV.keys();
       await PaxosKV.get(['no', 'such']);
       await Register.change('r', (count: number | null) => (count ?? 0) + 1);
       const wrong = Register.change('k', () => 2);
@@ -85,6 +86,7 @@ test('operations of the store are spans; what they need of other processes and n
       'CLIENT change PaxosKV (write_once) < INTERNAL request',
       'CLIENT change PaxosKV < INTERNAL request',
       'CLIENT get PaxosKV < INTERNAL request',
+      'CLIENT keys PaxosKV < INTERNAL request',
       'CLIENT lock Paxtor < INTERNAL request',
       'CLIENT put PaxosKV < INTERNAL request',
       'CLIENT write PaxosKV < INTERNAL request',
@@ -97,4 +99,29 @@ test('operations of the store are spans; what they need of other processes and n
       t.after(traceCalls(api));
       await first?.ready();
     });
+  }));
+
+test('the gauges of a peer that is silent, or has gone, do not stay as they were', () =>
+  withInside(async (cluster) => {
+    const [{ node }] = (await cluster.startSettled(1, 2)) as [Quorate];
+    const looks = [[{ node: 'a', queuedBytes: 1, roundTripMs: 2 }], [{ node: 'a', queuedBytes: 9, roundTripMs: null }]];
+    const metrics: Quorate['metrics'] = async () => ({
+      cluster: null,
+      threads: [],
+      buckets: [],
+      peers: looks.shift() ?? [],
+    });
+    const reader = new Reader();
+    observeMetrics({ node, metrics }, new MeterProvider({ readers: [reader] }).getMeter('quorate'));
+    for (const expected of [
+      [1, 0.002],
+      [9, 1],
+      [0, 0],
+    ]) {
+      const ofPeer = [...(await reader.read())].filter(([name]) => name.startsWith('quorate_peer_'));
+      assert.deepEqual(
+        ofPeer.map(([, value]) => value),
+        expected,
+      );
+    }
   }));

@@ -16,6 +16,7 @@ import type {
 import { Collector } from '../../kv/observe/collect.ts';
 import { Diary } from '../../kv/observe/diary.ts';
 import { OBSERVER } from '../../kv/observe/reporter.ts';
+import { sizeOf } from '../../kv/observe/size-of.ts';
 import type { Pid, Self } from '../../runtime/index.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
@@ -185,6 +186,9 @@ test('with actions it stops processes, releases locks, runs schedules; without i
       const { shown } = await ask<ProcessesAnswer>('processes?find=idle');
       assert.equal(await act({ kind: 'stop', node: 'n1@127.0.0.1', id: shown[0]?.id }), true);
       await eventually(() => !node.isAlive(idle));
+      const anchors = (await ask<ProcessesAnswer>('processes?find=Quorate.Anchor')).shown;
+      const stopped = await Promise.all(anchors.map((one) => act({ kind: 'stop', node: one.node, id: one.id })));
+      assert.deepEqual(stopped, [false, false, false]);
       assert.equal((await post(url, { kind: 'format the disk' })).status, 400);
     },
     { actions: true },
@@ -322,3 +326,17 @@ test("other people's texts are neither long nor turned round, and what is cut of
     );
     await eventually(async () => JSON.stringify(await ask('trees')).includes(`"${'y'.repeat(200)}…"`));
   }));
+
+test('a page whose signal is aborted while it opens does not stay open', () =>
+  withPage(async ([first]) => {
+    const wanted = new AbortController();
+    const opening = first?.observe({ signal: wanted.signal });
+    queueMicrotask(() => wanted.abort());
+    await assert.rejects(async () => opening, { code: 'aborted' });
+  }));
+
+test('to weigh a state runs none of its code', () => {
+  const own = { keys: assert.fail, [Symbol.iterator]: assert.fail };
+  for (const state of [[1], new Set([1]), new Map([[1, 1]])])
+    assert.equal(sizeOf(state), sizeOf(Object.assign(state, own)));
+});

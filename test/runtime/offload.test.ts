@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { hasCode } from '../../runtime/errors.ts';
-import { atom, Exit, isDown, isTagged, LocalNode, offload, tuple } from '../../runtime/index.ts';
+import { atom, Exit, float, isDown, isTagged, LocalNode, offload, tuple } from '../../runtime/index.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
@@ -27,6 +27,7 @@ for (const threads of [0, 2]) {
       node.run(async (self) => {
         const terms = [atom('a'), tuple(1, 'b'), self.pid, 10n, new Map([[1, 2]]), new Date(5), undefined];
         assert.ok(equalTerms(await node.offload(placed, 'echoAll', terms), terms));
+        assert.deepEqual(await node.offload(placed, 'echoAll', [float(1)]), [float(1)]);
         assert.ok(!equalTerms(await node.offload(placed, 'echoAll', terms), terms.toReversed()));
       }));
 

@@ -52,7 +52,7 @@ interface Nursery extends Ways, Refs {
   readonly thread: number;
   readonly env: Env;
   readonly relations: Relations;
-  readonly onEnded: (() => void) | null;
+  readonly onLessWork: (() => void) | null;
   whereis(name: Atom): Pid | undefined;
   create(fn: ProcessFunction): Resident;
   begin(process: Resident): void;
@@ -171,7 +171,7 @@ export class Spawner {
       this.#requests.send(wanted, thread, module, exported, copies, name);
     } finally {
       this.#waitingCount -= 1;
-      scheduler.onEnded?.();
+      scheduler.onLessWork?.();
     }
   }
 
@@ -198,7 +198,7 @@ export class Spawner {
 
   onReply(signal: SpawnReplySignal, from: Atom | null): void {
     this.#requests.onReply(signal, from);
-    this.#scheduler.onEnded?.();
+    this.#scheduler.onLessWork?.();
   }
 
   explainRefusal(ref: Ref, error: PlainError): void {
@@ -207,7 +207,7 @@ export class Spawner {
 
   onLost(place: number | Atom): void {
     this.#requests.onLost(place);
-    this.#scheduler.onEnded?.();
+    this.#scheduler.onLessWork?.();
   }
 
   /**
@@ -242,7 +242,7 @@ export class Spawner {
       this.#answer(signal, nameAtom(plain.code));
     } finally {
       this.#waitingCount -= 1;
-      this.#scheduler.onEnded?.();
+      this.#scheduler.onLessWork?.();
     }
   }
 

@@ -72,3 +72,9 @@ test('an error that arrives between two pieces of code is stray', async () => {
   await arrived;
   assert.deepEqual(stray.map(String), ['Error: late']);
 });
+
+test('so is one of earlier code that arrives within the next piece', async () => {
+  await value('let goOn; setTimeout(() => { setImmediate(goOn, "own"); throw new Error("earlier"); }, 1); 0');
+  assert.equal(await value('await new Promise((resolve) => (goOn = resolve))'), 'own');
+  assert.equal(String(stray.at(-1)), 'Error: earlier');
+});

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import type { ClusterStatus } from '../../../kv/index.ts';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import { TAKEOVER_MS } from '../../../kv/cli/guest.ts';
+import { COMMAND } from '../../kit/package.ts';
 import { freePort } from '../../kit/ports.ts';
 import { WHOLE_FILE, type Owner } from '../../kit/programs.ts';
 import { unlessThorough } from '../../kit/thorough.ts';
@@ -235,5 +236,35 @@ test('--wait is also the time for a quorum', { skip: unlessThorough }, async (co
   assert.equal((await ask('--wait', '7000').ended).status, EXIT_CODES.unreachable.code);
   nodes[1]?.child.kill('SIGCONT');
   const { status, stderr } = await patient.ended;
+  assert.equal(status, 0, stderr);
+});
+
+test('a command that has filled the pipe of its errors is killed in time all the same', async (context) => {
+  const { machine } = await startMachine(context);
+  const code = `trap "" TERM; yes >&2 & echo "child $$"; wait`;
+  const lock = `'${process.execPath}' '${COMMAND}' lock job -- sh -c '${code}'`;
+  const [, child] = await machine.startShell(`{ ${lock} 2>&1 >&3 | sleep 1000; } 3>&1`).until(/child (\d+)/);
+  await machine.run(['locks', '--release', 'job', '--force']);
+  assert.equal(isAlive(child), false);
+});
+
+test('a lock that is taken away is kept for as long as its holder may work without hearing of it', async () => {
+  await lockShell(shared, 'echo has it; sleep 1000', '--takeover', '4000').until(/has it/);
+  const sinceMs = performance.now();
+  assert.match((await shared.run(['locks', '--release', 'job', '--force'])).stderr, /keeping job for 4 s/);
+  assert.ok(performance.now() - sinceMs > 4000);
+});
+
+test("a variable that names an empty folder does not lead to the user's cluster", async () => {
+  const line = `QUORATE_STATE_DIR='${shared.folder}/typo' '${process.execPath}' '${COMMAND}' lock job -- true`;
+  assert.equal((await shared.startShell(line).ended).status, EXIT_CODES.unreachable.code);
+});
+
+test('--port is of the node that answers there, and not of all in the folder', async (context) => {
+  const machine = await Machine.create(context);
+  const port = ['--port', String(await freePort())];
+  machine.start(['node', '1', '--no-repl', ...port]);
+  await machine.start(['node', '2', '--no-repl']).until(/is ready/);
+  const { status, stderr } = await machine.run(['lock', 'job', ...port, ...PATIENT, '--', 'true']);
   assert.equal(status, 0, stderr);
 });

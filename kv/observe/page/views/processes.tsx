@@ -101,11 +101,13 @@ function OneProcess({ node, id }: { readonly node: string; readonly id: string }
     );
   const tools = (
     <>
-      <Do
-        action={{ kind: 'stop', node, id }}
-        label="Stop"
-        sure="It is told to end; its supervisor may start it again"
-      />
+      {!one.isGuarded && (
+        <Do
+          action={{ kind: 'stop', node, id }}
+          label="Stop"
+          sure="It is told to end; its supervisor may start it again"
+        />
+      )}
       {close}
     </>
   );

@@ -1,0 +1,31 @@
+/** A command that has not done what it was asked does not say that all went well. */
+import assert from 'node:assert/strict';
+import { renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
+import { beforeTimer } from '../../kit/wait.ts';
+import { Machine } from './command.ts';
+
+const ALONE = ['node', '1', '--cluster-size', '1'];
+
+test('given code ends with a signal, whatever timers it has, and the exit code says so', async (context) => {
+  const machine = await Machine.create(context);
+  const node = machine.start([...ALONE, '--eval', 'new Promise(() => setInterval(console.log, 50, "works"))']);
+  await node.until(/works/);
+  node.kill('SIGTERM');
+  assert.equal((await beforeTimer(30_000, node.ended)).status, 143);
+});
+
+test('a name is not dropped for the next free number', async (context) => {
+  const machine = await Machine.create(context);
+  assert.equal((await machine.run(['node', '_', '--name', 'web@127.0.0.1'])).status, EXIT_CODES.usage.code);
+});
+
+test('reset tells of a folder that a program has named after its node', async (context) => {
+  const machine = await Machine.create(context);
+  const { folder } = machine;
+  await machine.run([...ALONE, '--state-dir', folder, '--eval', '1']);
+  renameSync(join(folder, 'n1%40127.0.0.1'), join(folder, 'n1@127.0.0.1'));
+  assert.match((await machine.run(['reset', '--state-dir', folder])).stdout, /n1@\S+ has a folder of its own/);
+});
