@@ -246,13 +246,25 @@ function hasNamesake(state: ClusterState, own: Config, newest: Config, name: Nod
   return seated !== undefined && !hasRecord(newest, seated) && canTakeOver(helloOf(state, name));
 }
 
+/** Without its seat those who stay would be too few to give the values back to those who are away, or about to be. */
+function isNeededByAway(state: ClusterState, bucket: string, newest: Config, name: NodeName | null): boolean {
+  const away = awayMembers(state, bucket, newest).map((m) => m.name);
+  if (isLeaving(state, bucket)) away.push(state.record.name);
+  if (name === null || isKept(state, bucket) || away.includes(name)) return false;
+  const staying = newest.members.filter((m) => m.name !== name && !away.includes(m.name));
+  const seats = newest.seats - 1;
+  return staying.length <= seats - quorumSize(seats);
+}
+
 /** What any member may propose: the bucket follows the cluster, and gives up seats of those that do not need them. */
 function commonWishes(state: ClusterState, own: Config, bucket: string, newest: Config): readonly Wish[] {
   const wished: Wish[] = [];
   const departed = newest.members.filter((m) => !hasRecord(own, m)).map((m) => m.name);
   if (newest.seats > own.seats) {
     const names: readonly (NodeName | null)[] = vacantSeats(newest) > 0 ? [null] : departed;
-    for (const name of names) wished.push({ step: { kind: 'shrink', name }, afterMs: TURN_MS });
+    const isNeeded = (name: NodeName | null): boolean => isNeededByAway(state, bucket, newest, name);
+    for (const name of names.toSorted((a, b) => Number(isNeeded(a)) - Number(isNeeded(b))))
+      wished.push({ step: { kind: 'shrink', name }, afterMs: isNeeded(name) ? BACK_SOON_MS : TURN_MS });
   }
   if (newest.seats < own.seats) wished.push({ step: { kind: 'grow', member: null }, afterMs: TURN_MS });
   const soon = (name: NodeName): Omit<Wish, 'step'> =>
