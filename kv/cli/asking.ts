@@ -86,7 +86,10 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
 async function namesToAsk({ name, stateDir }: AskedNode): Promise<string[]> {
   const named = name ?? (stateDir === undefined ? readVariable('QUORATE_NAME', process.env) : null);
   if (named !== null) return [named];
-  return nodesIn(stateFolder(stateDir ?? readVariable('QUORATE_STATE_DIR', process.env) ?? undefined));
+  const ofProgram = stateDir === undefined ? readVariable('QUORATE_STATE_DIR', process.env) : null;
+  const names = await nodesIn(stateFolder(ofProgram ?? stateDir));
+  if (ofProgram === null || names.length > 0) return names;
+  throw nobody(names, `QUORATE_STATE_DIR says ${ofProgram}; correct or unset that, or give --name`);
 }
 
 /** Says where it runs, as it may be seen among those who hold locks; and two machines may have the same numbers. */

@@ -2,9 +2,9 @@
  * Runs code as typed into a REPL: top-level await, and declarations that last from one piece of code to the next. It is
  * the engine of Node's own REPL, whose terminal is replaced by a stream nobody types on.
  *
- * Code is run one piece after the other. An error from a timer of earlier code goes to `onStrayError`.
+ * Code is run one piece after the other. An error that arrives while none runs (from a timer of earlier code) goes to
+ * `onStrayError`.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { PassThrough } from 'node:stream';
 import { Recoverable, start } from 'node:repl';
 import { isThenable } from '../../runtime/process/context.ts';
@@ -23,14 +23,10 @@ export interface EvaluatorOptions {
   readonly onStrayError: (error: unknown) => void;
 }
 
-type Finish = (evaluation: Evaluation) => void;
-
 export class Evaluator {
   readonly #server: REPLServer;
   readonly #options: EvaluatorOptions;
-  /** Of the piece that runs; and of the one that has begun the present code. */
-  #finish: Finish | null = null;
-  readonly #pieces: AsyncLocalStorage<Finish | null> = new AsyncLocalStorage();
+  #finish: ((evaluation: Evaluation) => void) | null = null;
 
   constructor(options: EvaluatorOptions) {
     this.#options = options;
@@ -38,7 +34,7 @@ export class Evaluator {
     // In the global context: an object from another one would not count as a plain object, and could not be sent.
     this.#server = start({ input: new PassThrough(), output, terminal: false, prompt: '', useGlobal: true });
     bindGlobals(this.#server, options.bindings);
-    runTyped(this.#server, (fn) => options.runInside(() => this.#pieces.run(this.#finish, fn)));
+    runTyped(this.#server, options.runInside);
     // The engine hands some errors to its terminal instead of its caller; the last one is then in `lastError`.
     output.on('data', (chunk: Buffer) => {
       if (String(chunk).startsWith('Uncaught')) this.#onError(this.#server.lastError);
@@ -48,7 +44,8 @@ export class Evaluator {
   /** Runs a piece of code; resolves when what it awaits has settled. Never rejects. */
   evaluate(code: string): Promise<Evaluation> {
     return new Promise((resolve) => {
-      const finish: Finish = (evaluation) => {
+      // its own: one that an error of earlier code has ended goes on, and must not answer for the next
+      const finish = (evaluation: Evaluation): void => {
         if (this.#finish === finish) this.#finish = null;
         resolve(evaluation);
       };
@@ -65,8 +62,7 @@ export class Evaluator {
   }
 
   #onError(error: unknown): void {
-    const isOfEarlier = (this.#pieces.getStore() ?? this.#finish) !== this.#finish;
-    if (this.#finish !== null && !isOfEarlier) this.#finish({ kind: 'error', error });
+    if (this.#finish !== null) this.#finish({ kind: 'error', error });
     else this.#options.onStrayError(error);
   }
 }

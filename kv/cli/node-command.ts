@@ -21,7 +21,7 @@ import type { OnShow } from './terminal.ts';
 
 export type StartSession = (command: NodeCommand, events: SessionEvents) => Promise<Session>;
 
-/** So long the timers and loops of given code outlast their node. */
+/** So long the timers and loops of given code outlast a node that a signal has stopped. */
 const LEFT_BEHIND_MS = 1000;
 
 export async function runNodeCommand(command: NodeCommand, startSession: StartSession): Promise<number> {
@@ -49,7 +49,7 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
   } finally {
     await session?.stop();
     process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
-    realEnv.setTimer(LEFT_BEHIND_MS, exitWhenWritten, true);
+    if (stopping.signal.aborted) realEnv.setTimer(LEFT_BEHIND_MS, exitWhenWritten, true);
   }
 }
 

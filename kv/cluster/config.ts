@@ -168,11 +168,6 @@ export function resetOf(config: Config): { readonly resets: number; readonly sal
   return { resets: resetsOf(config), salt: config.epoch % FORCED_EPOCHS };
 }
 
-/** All who founded the bucket go on, as when that was after the reset: none of its values was ever elsewhere. */
-export function losesNothing(forced: Config): boolean {
-  return forced.prev?.epoch === 1 && forced.prev.members.every((member) => hasMember(forced, member));
-}
-
 /** It goes on with what its members hold, without an operator's reset. */
 export function isSalvaged(prev: Config, next: Config): boolean {
   return next.forced === true && resetsOf(next) === resetsOf(prev);

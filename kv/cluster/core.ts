@@ -25,7 +25,7 @@ import {
 } from './record/record.ts';
 import type { BootRecord } from './record/record.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
-import { isSalvaged, losesNothing } from './config.ts';
+import { isSalvaged } from './config.ts';
 import {
   helloRefusal,
   sizeDifference,
@@ -276,7 +276,6 @@ function learnOfBucket(
     const next = recordDecided(record, bucket, config);
     if (next === record) continue;
     record = next;
-    if (config.forced && losesNothing(config)) continue;
     if (config.forced) effects.push({ kind: 'log', level: 'error', text: forcedText(config) });
     else if (config.fresh && known !== null)
       effects.push({ kind: 'log', level: config.seats === 1 ? 'info' : 'error', text: freshText(state, config) });

@@ -151,13 +151,13 @@ async function keys(options: KeysOptions = {}): Promise<unknown[] | KeysResult> 
   const read = readKeysOptions(options);
   if (!read.ok && isStrict(options)) return read;
   const { bucket, timeoutMs } = accepted('keys', read);
-  if (isStrict(options)) return listKeys(bucket, timeoutMs, options).then((value) => ({ ok: true, value }), asFailed);
-  return listKeys(bucket, timeoutMs, options);
+  const listed = asOperation(bucket, 'keys', options.prefix ?? '', () => listKeys(bucket, timeoutMs, options));
+  return isStrict(options) ? listed.then((value) => ({ ok: true, value }), asFailed) : listed;
 }
 
 async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions): Promise<unknown[]> {
   const at = runningScheduler() ?? (await refuseNoNode());
-  const all = await asOperation(bucket, 'keys', options.prefix ?? '', () => collectKeys(at, options, timeoutMs));
+  const all = await collectKeys(at, options, timeoutMs);
   if (all === 'late') {
     const text = `keys: bucket ${bucket} was not listed in ${timeoutMs} ms: give it more time, or use scan`;
     throw new StoreError('timeout', 'not-applied', text);

@@ -52,7 +52,10 @@ export interface ClusterEvents {
   /** The quorum or the number of connected members changed. It may be there before you listen: read `status` too. */
   quorum: [status: ClusterStatus];
   status: [status: ClusterStatus];
-  /** A bucket began anew, or goes on with what some of its members hold: values may be lost. The log says which. */
+  /**
+   * A bucket began anew, or goes on with what some of its members hold: values may be lost. The log says which. Also
+   * at the first start of a bucket after a reset by force: the members that were given up may have had it.
+   */
   dataLost: [bucket: string];
   log: [level: 'info' | 'error', text: string];
 }

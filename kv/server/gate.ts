@@ -10,6 +10,7 @@ import { withScheduler } from '../../runtime/node/default.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { aliasOf } from '../../runtime/process/message.ts';
 import { reserveNames } from '../../runtime/process/reserved-names.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -20,7 +21,6 @@ import { assertSendable } from '../../runtime/term/sendable.ts';
 import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { EXIT, GEN_CALL, GEN_CAST, SYSTEM } from '../../supervisors/atoms.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
-import { aliasOf } from '../../supervisors/server/call.ts';
 import { stopped } from '../errors.ts';
 import { castTo, CLUSTER } from './cast.ts';
 

@@ -1,4 +1,5 @@
 /** On which node a singleton is started: one that can run it, and has little to do, unless the program says which. */
+import { hasCode, messageOf } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -58,6 +59,9 @@ function askApart(self: Self, choose: () => string | Promise<string>): Promise<s
       onAbort(self.signal, () => own.exit(own.pid, Exit.kill)),
     );
     return choose();
+  }).catch((cause: unknown) => {
+    if (!hasCode(cause, 'exited') || self.signal.aborted) throw cause;
+    throw new StoreError('invalid_value', 'not-applied', `the placement gave no node: ${messageOf(cause)}`, { cause });
   });
 }
 

@@ -90,6 +90,8 @@ export function findStart(
   scheduler: Scheduler,
   { module, exported }: Pick<SentStart, 'module' | 'exported'>,
 ): SentAs | null {
+  // the node's own, which would run any registered function as the runner itself
+  if (module === 'erpc') return null;
   const registered = scheduler.spawner.registered(module, exported);
   if (module !== STARTABLE) return registered === undefined ? null : { module, exported };
   const server = named.get(exported);

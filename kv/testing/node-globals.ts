@@ -146,16 +146,15 @@ function replaceClock(replace: Replace): void {
   const { timeout } = AbortSignal;
   const now = (): number => {
     const env = presentEnv();
-    return env === realEnv ? Date.now() : env.systemTime();
+    if (env !== realEnv) return env.systemTime();
+    // who has put a stub there gives this function back
+    return Date.now === now ? realNow() : Date.now();
   };
   const clock = new Proxy(Date, {
     apply: () => new Date(now()).toString(),
     construct: (target, args: unknown[], made) =>
       Reflect.construct(target, args.length === 0 ? [now()] : args, made) as object,
     get: (target, name) => (name === 'now' ? now : (Reflect.get(target, name) as unknown)),
-    // who has put a stub there gives ours back, which would call itself
-    defineProperty: (target, name, field) =>
-      Reflect.defineProperty(target, name, field.value === now ? { ...field, value: realNow } : field),
   });
   replace(globalThis, 'Date', clock);
   replace(Date.prototype, 'constructor', clock);

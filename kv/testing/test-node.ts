@@ -58,7 +58,17 @@ export class TestNode {
    * Rejects with what the function throws, `timeout` when it has not returned within `withinMs`, and `node_down` when
    * the node does not run, or ended meanwhile.
    */
-  async run<T>(fn: (self: Self) => T | Promise<T>, options: WithinOptions = {}): Promise<T> {
+  run<T>(fn: (self: Self) => T | Promise<T>, options: WithinOptions = {}): Promise<T> {
+    const { life } = this.#site;
+    const ran: Promise<T> = this.#run(fn, options).catch((error: unknown) => {
+      // the test has ended that node itself, and may look at this later
+      if (life !== null && hasCode(error, 'node_down')) ran.catch(() => undefined);
+      throw error;
+    });
+    return ran;
+  }
+
+  async #run<T>(fn: (self: Self) => T | Promise<T>, options: WithinOptions): Promise<T> {
     if (typeof fn !== 'function') throw new BadArgumentError(`${this.name}.run: takes a function, not ${typeof fn}`);
     const { quorate } = this;
     const { life } = this.#site;

@@ -5,20 +5,17 @@
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
-import { ImproperList } from '../term/opaque.ts';
 import { isPid, type Pid } from '../term/pid.ts';
-import { isRef, type Ref } from '../term/ref.ts';
 import { isTagged, isTuple, tuple2 } from '../term/tuple.ts';
 import { shutUntilBegun } from '../process/gate.ts';
 import { innerOf } from '../process/inner.ts';
-import { GEN_CALL, isDown } from '../process/message.ts';
+import { aliasOf, GEN_CALL, isDown } from '../process/message.ts';
 import { NET_KERNEL } from '../process/spawn/spawn-requests.ts';
 
 const IO_REQUEST = nameAtom('io_request');
 const USER = nameAtom('user');
 const IS_AUTH = nameAtom('is_auth');
 const YES = nameAtom('yes');
-const ALIAS = nameAtom('alias');
 
 export function startNetKernel(scheduler: Scheduler): void {
   keepRunning(scheduler, NET_KERNEL, netKernel);
@@ -54,7 +51,6 @@ async function netKernel(self: Self): Promise<void> {
 
 /** A tag `[alias | Ref]` is answered to the alias, so that late answers go nowhere. No third node is answered. */
 export function replyToCall(self: Self, caller: Pid, tag: unknown, answer: unknown): void {
-  const isAlias = tag instanceof ImproperList && tag.elements[0] === ALIAS && isRef(tag.tail);
-  const to = isAlias ? (tag.tail as Ref) : caller;
+  const to = aliasOf(tag) ?? caller;
   if (to.giver === null) self.send(to, tuple2(tag, answer));
 }

@@ -13,9 +13,14 @@ import { assertMonitorOptions, isNameless } from './targets.ts';
 /** A record, so that the compiler misses an option that is not listed. */
 export type OptionNames = Readonly<Record<string, true>>;
 
+/** Not a list or a binary, which would have a field for each of millions of elements. */
+export function hasFields(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
+}
+
 /** @throws `badarg` unless it is an object (undefined stands for none) */
 export function assertOptions(options: unknown, what: string): void {
-  if (options === undefined || (typeof options === 'object' && options !== null && !Array.isArray(options))) return;
+  if (options === undefined || hasFields(options)) return;
   throw new BadArgumentError(`${what}: options must be an object, not ${options === null ? 'null' : typeof options}`);
 }
 

@@ -7,7 +7,7 @@ import { isAtom, nameAtom } from '../term/atom.ts';
 import { ImproperList } from '../term/opaque.ts';
 import { isPid, samePid, type Pid } from '../term/pid.ts';
 import { isRef, sameRef, type Ref } from '../term/ref.ts';
-import { isTagged, Tuple, tuple2, type TupleOf } from '../term/tuple.ts';
+import { isTagged, isTuple, Tuple, tuple2, type TupleOf } from '../term/tuple.ts';
 import type { RemoteName } from './self.ts';
 
 /** What servers are asked and told comes in tuples that begin so. */
@@ -15,6 +15,7 @@ export const GEN_CALL: Atom = nameAtom('$gen_call');
 export const GEN_CAST: Atom = nameAtom('$gen_cast');
 /** The first element of a DOWN whose monitor has no `tag` of its own. */
 export const DOWN: Atom = nameAtom('DOWN');
+const ALIAS = nameAtom('alias');
 const EXIT = nameAtom('EXIT');
 const PROCESS = nameAtom('process');
 const NODEDOWN = nameAtom('nodedown');
@@ -153,4 +154,12 @@ export function answeredBy(message: unknown): Ref | null {
   const head = message[0];
   if (message.length === 2) return head instanceof ImproperList && isRef(head.tail) ? head.tail : null;
   return message.length === 5 && head === DOWN && isRef(message[1]) ? message[1] : null;
+}
+
+/** The alias that a caller waits at: the tag is `[alias | Ref]`, or a list that begins with that. Old OTP has none. */
+export function aliasOf(tag: unknown): Ref | undefined {
+  const first: unknown = tag instanceof ImproperList ? tag.elements[0] : Array.isArray(tag) && !isTuple(tag) && tag[0];
+  const pair = first === ALIAS ? tag : first;
+  const isPair = pair instanceof ImproperList && pair.elements.length === 1 && pair.elements[0] === ALIAS;
+  return isPair && isRef(pair.tail) ? pair.tail : undefined;
 }

@@ -10,7 +10,7 @@ import type { Env } from '../../runtime/env.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { follower } from '../../runtime/process/follower.ts';
 import { givingWay, innerOf } from '../../runtime/process/inner.ts';
-import { isAnswerTo } from '../../runtime/process/message.ts';
+import { aliasOf, isAnswerTo } from '../../runtime/process/message.ts';
 import { OF_REQUEST } from '../../runtime/process/process-state.ts';
 import type { MailMark } from '../../runtime/process/receiver.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -21,7 +21,7 @@ import { explainReason, nameOf } from '../../runtime/term/explain.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { ImproperList } from '../../runtime/term/opaque.ts';
 import { isPid, pidThread, samePid, type Pid } from '../../runtime/term/pid.ts';
-import { isRef, type Ref } from '../../runtime/term/ref.ts';
+import type { Ref } from '../../runtime/term/ref.ts';
 import { isTuple, tuple2, tuple3, type Tuple } from '../../runtime/term/tuple.ts';
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
 import { CallError, type CallErrorCode } from '../errors.ts';
@@ -361,12 +361,4 @@ export function castServer(self: Self, server: ServerRef, message: unknown): voi
 export function replyTo(self: Self, from: From, reply: unknown): void {
   const tag = from[1];
   innerOf(self).sendMade(aliasOf(tag) ?? from[0], tuple2(tag, reply));
-}
-
-/** The alias that a caller waits at: the tag is `[alias | Ref]`, or a list that begins with that. Old OTP has none. */
-export function aliasOf(tag: unknown): Ref | undefined {
-  const first: unknown = tag instanceof ImproperList ? tag.elements[0] : Array.isArray(tag) && !isTuple(tag) && tag[0];
-  const pair = first === ALIAS ? tag : first;
-  const isPair = pair instanceof ImproperList && pair.elements.length === 1 && pair.elements[0] === ALIAS;
-  return isPair && isRef(pair.tail) ? pair.tail : undefined;
 }

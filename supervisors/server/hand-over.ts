@@ -6,7 +6,7 @@
  * which tells him that nothing was done. Casts whose senders wait to hear of them are among `Casts` as far as they fit.
  */
 import { encodeTerm } from '../../runtime/codec/terms.ts';
-import { createDown, DOWN, isCast, isFrom } from '../../runtime/process/message.ts';
+import { aliasOf, createDown, DOWN, isCast, isFrom } from '../../runtime/process/message.ts';
 import { endReasonOf } from '../../runtime/process/exit.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -16,7 +16,7 @@ import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple3, type Tuple } from '../../runtime/term/tuple.ts';
 import { GEN_CALL, OK, SYSTEM } from '../atoms.ts';
-import { aliasOf, replyTo, sendRequestTo } from './call.ts';
+import { replyTo, sendRequestTo } from './call.ts';
 import type { From } from './gen-server-types.ts';
 import type { Shutdown } from '../start/child-spec.ts';
 

@@ -2,7 +2,7 @@
  * Child specifications: types, defaults, and the checks that OTP makes, in its order and with its reasons, before
  * anything starts. An error names the child, the field, what was found and what would be right.
  */
-import { type OptionNames, definedOf } from '../../runtime/process/assert-options.ts';
+import { type OptionNames, definedOf, hasFields } from '../../runtime/process/assert-options.ts';
 import type { Placement, Self } from '../../runtime/process/self.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
@@ -250,7 +250,7 @@ export function describeSpec(given: unknown): unknown {
 }
 
 function readFields(given: unknown): Record<string, unknown> | null {
-  if (typeof given !== 'object' || given === null || Array.isArray(given) || isAtom(given)) return null;
+  if (!hasFields(given) || isAtom(given)) return null;
   if (!(given instanceof Map)) return { ...given };
   return Object.fromEntries([...given].flatMap(([key, value]) => (isAtom(key) ? [[key.name, value]] : [])));
 }

@@ -11,7 +11,7 @@
  *
  * Source: Elixir 1.14, DynamicSupervisor.
  */
-import { definedOf } from '../../runtime/process/assert-options.ts';
+import { definedOf, hasFields } from '../../runtime/process/assert-options.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
@@ -95,7 +95,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
     const own = new this<unknown>();
     const init = async (given: unknown): Promise<unknown> => {
       const returned = await own.init(given);
-      return returned === IGNORE ? IGNORE : { ...(returned as DynamicSupervisorInit), children: [] };
+      return returned !== IGNORE && hasFields(returned ?? {}) ? { ...(returned as object), children: [] } : returned;
     };
     return runServer(
       self,

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxosKV, Paxtor, Register, Schedule } from '../../kv/index.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
+import { findStart } from '../../kv/singletons/spec.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { currentSelf, Exit } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -106,3 +107,8 @@ test('an async change function is not run, and one that aborts itself is not tol
 test('scan refuses a time that it would not keep', () => {
   assert.throws(() => PaxosKV.scan({ timeoutMs: 1 } as object), { code: 'invalid_value' });
 });
+
+test('what the node has registered for itself is no start of a singleton', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    assert.equal(findStart(n1.quorate.node.scheduler, { module: 'erpc', exported: 'execute_call' }), null),
+  ));

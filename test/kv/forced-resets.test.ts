@@ -83,18 +83,17 @@ test('one of two that does so leaves the bucket no more seats than the cluster h
     assert.equal(await cluster.node('n2').run(() => once('job', () => 'second')), 'first');
   }));
 
-test('a bucket that is founded after resets is not said to have lost anything', () =>
+test('a bucket that the survivor has never heard of may have had values: that is told, once for all resets', () =>
   simulate({ nodes: 3, storage: 'disk' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
-    const lost = new Set<string>();
-    n1.quorate.on('dataLost', (bucket) => lost.add(bucket));
     for (const node of [n2, n3]) cluster.crash(node);
     for (let resets = 0; resets < 3; resets++) {
       await force(n1, 'n1');
       await cluster.advance(5000);
     }
+    const lost: string[] = [];
+    n1.quorate.on('dataLost', (bucket) => lost.push(bucket));
     await startJobs(n1);
     await cluster.advance(5000);
-    assert.ok((await n1.run(() => PaxosKV.put('key', 1, JOBS))).ok);
-    assert.deepEqual([...lost].sort(), ['PaxosKV', 'Paxtor']);
+    assert.deepEqual(lost, ['jobs']);
   }));

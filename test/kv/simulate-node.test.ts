@@ -104,3 +104,12 @@ test('timers have the quirks of those of Node, and a stub of Date.now can be tak
   );
   assert.ok(Date.now() > 5);
 });
+
+test('a run that a crash has ended can be looked at later', () =>
+  simulate({}, async (cluster) => {
+    const waiting = cluster.node('n1').run((self) => self.receive());
+    await cluster.advance(100);
+    cluster.crash('n1');
+    await cluster.advance(60_000);
+    await assert.rejects(waiting, { code: 'node_down' });
+  }));

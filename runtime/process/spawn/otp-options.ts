@@ -1,6 +1,7 @@
 /** The options of a spawn that another node asks for, as OTP checks them. Those about heaps and priority do nothing. */
 import { isAtom } from '../../term/atom.ts';
 import { isTuple } from '../../term/tuple.ts';
+import { hasFields } from '../assert-options.ts';
 import { LINK, MONITOR } from './spawn-requests.ts';
 
 type Check = (value: unknown) => boolean;
@@ -23,7 +24,7 @@ const VALUES: ReadonlyMap<string, Check> = new Map([
   ['fullsweep_after', isSize],
   ['min_heap_size', isSize],
   ['min_bin_vheap_size', isSize],
-  ['max_heap_size', (value) => isSize(value) || (typeof value === 'object' && !isAtom(value))],
+  ['max_heap_size', (value) => isSize(value) || (hasFields(value) && !isAtom(value))],
 ]);
 
 export function isOtpOption(option: unknown): boolean {

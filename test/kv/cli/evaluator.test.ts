@@ -73,8 +73,8 @@ test('an error that arrives between two pieces of code is stray', async () => {
   assert.deepEqual(stray.map(String), ['Error: late']);
 });
 
-test('so is one of earlier code that arrives within the next piece', async () => {
-  await value('let goOn; setTimeout(() => { setImmediate(goOn, "own"); throw new Error("earlier"); }, 1); 0');
-  assert.equal(await value('await new Promise((resolve) => (goOn = resolve))'), 'own');
-  assert.equal(String(stray.at(-1)), 'Error: earlier');
+test('a piece that such an error has ended does not answer for the next', async () => {
+  await value('let goOn; setTimeout(() => { throw new Error("earlier"); }, 1); 0');
+  await failure('await new Promise((resolve) => (goOn = resolve))');
+  assert.equal(await value('goOn("second"); await new Promise((resolve) => setImmediate(resolve, "third"))'), 'third');
 });

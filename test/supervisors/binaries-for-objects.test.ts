@@ -1,0 +1,26 @@
+/** A binary in the place of an object is refused as it is, and not made into a field for each byte. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { atom, LocalNode, tuple } from '../../runtime/index.ts';
+import { isOtpOption } from '../../runtime/process/spawn/otp-options.ts';
+import { callServer, DynamicSupervisor, Supervisor } from '../../supervisors/index.ts';
+
+const BYTES = Uint8Array.of(255, 254);
+
+test('as a child specification, and as the flags of a dynamic supervisor', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  t.after(() => node.stop());
+  const supervisor = await Supervisor.startLink({ children: [] });
+  const answer = await node.run((self) => callServer(self, supervisor, tuple(atom('start_child'), BYTES)));
+  assert.match(String(answer), /invalid_child_spec/);
+  await assert.rejects(DynamicSupervisor.startLink(BYTES as never), ({ reason }: { reason: unknown }) =>
+    /bad_return/.test(String(reason)),
+  );
+});
+
+test('as the limit of a heap', () => {
+  assert.deepEqual(
+    [BYTES, [], {}].map((value) => isOtpOption(tuple(atom('max_heap_size'), value))),
+    [false, false, true],
+  );
+});
