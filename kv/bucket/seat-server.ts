@@ -57,9 +57,11 @@ class SeatServer extends StoreServer<Seat, never, never, Seat> {
   override async terminate(_reason: unknown, { bucket, partitions }: Seat): Promise<void> {
     const { self } = this;
     const acceptors = Array.from({ length: partitions }, (_, partition) => acceptorName(bucket, partition));
-    // a node that stops has waited already, and a bucket that has lost a part is on its way to a restart
-    const isOfUse = (): boolean =>
-      self.whereis(STOPPING) === undefined && acceptors.every((name) => self.whereis(name) !== undefined);
+    const isWhole = (): boolean => acceptors.every((name) => self.whereis(name) !== undefined);
+    // on its way to a restart: for a seat that is given up the others would merge, and answer nothing meanwhile
+    if (partitions > 1 && !isWhole()) return;
+    // a node that stops has waited already
+    const isOfUse = (): boolean => self.whereis(STOPPING) === undefined && isWhole();
     // when the cluster's process has ended the bucket's boot is lost anyway, and comes back as a new one
     await leave(self, bucket, isOfUse).catch(() => undefined);
   }

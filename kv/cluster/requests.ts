@@ -319,6 +319,8 @@ export function explainRequest(state: ClusterState, open: OpenRequest): string {
       return `${what} waits for ${request.joining}: ${explainAbsent(state, request.joining, toStart)}`;
     if (cannotWrite(hello)) return `${what} waits for ${request.joining}, which cannot write to its disk: see its log`;
     if (isSeated(own, request)) return `${what} waits until ${request.joining} votes`;
+    if (newcomers(state, own).some(({ name }) => name === request.joining))
+      return `${what} waits for the members to agree`;
     return `${what} waits for ${request.joining}, which had a seat before: it can take one again when everything has followed`;
   }
   const first = resizingTo(state);

@@ -84,7 +84,8 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
       if (isTagged(message, GEN_CAST, 2)) asListener(() => emitNews(events, message[1] as ClusterNews, onStatus));
       else if (isTagged(message, DOWN, 5)) {
         // as with its thread: this node is in no quorum until the next one says so
-        if (!isCleanExit(message[4])) onStatus({ ...(last ?? status), hasQuorum: false, connected: 1 });
+        const waits = ['the store of this node has ended, and is not back yet: health() and the log say why'];
+        if (!isCleanExit(message[4])) onStatus({ ...(last ?? status), hasQuorum: false, connected: 1, waits });
         break;
       }
     }

@@ -1,7 +1,7 @@
 /** Buckets with partitions: keys are spread over several triples of processes, and everything else stays as it is. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PaxosKV, type Quorate } from '../../kv/index.ts';
+import { PaxosKV, startQuorate, type BucketStatus, type Quorate } from '../../kv/index.ts';
 import { localBucket } from '../../kv/bucket/local.ts';
 import { partitionOf } from '../../kv/cluster/partitions.ts';
 import { isOutcomesTerm, createHopWriter, pushRun, readOutcomes, runTerm } from '../../kv/bucket/requests.ts';
@@ -14,6 +14,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { withDisks } from './kit/disks.ts';
 import { eventually, settled, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 import { assertAnswer } from '../kit/answers.ts';
+import { freePort } from '../kit/ports.ts';
 
 const PARTS = 4;
 const MANY = { bucket: 'Many' };
@@ -182,4 +183,23 @@ test('with a disk they are found again there, and only there', async () => {
     for (const key of keys) assertAnswer(await second.kv.get(key, MANY), { ok: true, value: key });
     assert.equal(disks.size, PARTS + 3, 'one for each partition, for the buckets that every node has, and its log');
   });
+});
+
+test('a bucket that loses the thread of a partition keeps its seat, so that the others need not merge', async (t) => {
+  const epmd = { port: await freePort() };
+  const common = { cookie: 'secret', epmd, stateDir: null, bootstrap: 'new', logger: false } as const;
+  const buckets = [{ ...MANY, partitions: 2 }];
+  const nodes = await Promise.all(
+    [2, 0, 0].map((threads, i) => startQuorate({ ...common, name: `n${i + 1}@127.0.0.1`, buckets, threads })),
+  );
+  t.after(() => Promise.all(nodes.map((one) => one.stop())));
+  await Promise.all(nodes.map((one) => one.ready()));
+  const [first, second] = nodes as [Quorate, Quorate];
+  const seen = (): BucketStatus | undefined => second.status?.buckets.find(({ bucket }) => bucket === MANY.bucket);
+  const isWhole = (): boolean => seen()?.members.filter(({ state }) => state === 'active').length === 3;
+  await eventually(isWhole);
+  const before = seen()?.epoch ?? 0;
+  first.node.killThread(2);
+  await eventually(() => seen()?.epoch !== before && isWhole());
+  assert.equal(seen()?.epoch, before + 1);
 });

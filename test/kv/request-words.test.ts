@@ -203,3 +203,18 @@ test('a reset by force does not delete the bucket of the locks either, with what
   for (const members of [['n4'], ['n4', 'n1']]) world.ask('n4', { kind: 'force', cluster, members });
   assert.deepEqual(world.answers, ['badarg', 'ok']);
 });
+
+test('a newcomer is not said to have had a seat when it is the member that cannot write', () =>
+  withInside(async (cluster) => {
+    const alone = { clusterSize: 1, founders: ['n1@127.0.0.1'] };
+    const recordStorage = { ...createMemoryStorage() };
+    const old = await cluster.start(1, { ...alone, recordStorage });
+    await Promise.all([old.ready(), (await cluster.start(2, alone)).ready()]);
+    const { save } = recordStorage;
+    recordStorage.save = () => Promise.reject(new Error('ENOSPC'));
+    const told = await old.node.run(() =>
+      Cluster.replaceMember(cluster.name(1), cluster.name(2), { timeoutMs: 1000 }).catch(String),
+    );
+    recordStorage.save = save;
+    assert.match(String(told), /waits for the members to agree/);
+  }));
