@@ -54,10 +54,8 @@ export async function placeFor(
 /** The application's function may end the process that calls it, as by a task that fails. */
 function askApart(self: Self, choose: () => string | Promise<string>): Promise<string> {
   return runShielded(innerOf(self).scheduler, (own) => {
-    onAbort(
-      own.signal,
-      onAbort(self.signal, () => own.exit(own.pid, Exit.kill)),
-    );
+    const unlisten = onAbort(self.signal, () => own.exit(own.pid, Exit.kill));
+    onAbort(own.signal, unlisten);
     return choose();
   }).catch((cause: unknown) => {
     if (!hasCode(cause, 'exited') || self.signal.aborted) throw cause;
