@@ -78,6 +78,7 @@ export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: 
     return pause(env, AGAIN_MS, by.signal);
   };
   const look = async (own: Self): Promise<void> => {
+    guard(own, 'who looks for nodes');
     while (!own.signal.aborted) {
       try {
         const found = await answerOf(find, env, own.signal);
