@@ -18,7 +18,7 @@ export const EXIT_CODES = {
   bug: { code: 70, meaning: 'a bug: please report the stack' },
   systemLimit: { code: 71, meaning: 'the system gives no more files or threads' },
   notFree: { code: 75, meaning: 'the lock was not free, or not in time' },
-  interrupted: { code: 130, meaning: 'the tour or --eval was interrupted; --eval by SIGTERM: 143' },
+  interrupted: { code: 130, meaning: 'the tour or given code was interrupted; code by SIGTERM: 143' },
 } as const;
 
 export type ExitName = keyof typeof EXIT_CODES;

@@ -1,13 +1,15 @@
 /** `quorate locks` and `quorate singletons`: who has them and who waits; and the way to take one away. */
+import { realEnv, sleep } from '../../runtime/env.ts';
+import { hasCode } from '../../runtime/errors.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { StoreError } from '../errors.ts';
 import type { LockStatus, LockTicket } from '../locks/list-locks.ts';
 import { Paxtor } from '../locks/paxtor.ts';
-import { takeAway } from '../locks/take-away.ts';
+import { takeAway, takeoverMsOf } from '../locks/take-away.ts';
 import { singletonOf } from '../singletons/messages.ts';
 import type { ListCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { startGuest, TAKEOVER_MS } from './guest.ts';
+import { guestTimes, startGuest, TAKEOVER_MS } from './guest.ts';
 import { printJson, printLines, tell } from './print.ts';
 
 interface Row extends LockStatus {
@@ -16,13 +18,18 @@ interface Row extends LockStatus {
 }
 
 export async function runListCommand(command: ListCommand): Promise<number> {
-  const guest = await startGuest(command);
+  if (command.release !== undefined) await release(command, TAKEOVER_MS);
+  else
+    await withRows(command, TAKEOVER_MS, (rows) =>
+      command.json ? printJson(rows.map(plainRow)) : printLines(rows.flatMap(describeRow)),
+    );
+  return EXIT_CODES.ok.code;
+}
+
+async function withRows<T>(command: ListCommand, takeoverMs: number, use: (rows: Row[]) => T | Promise<T>): Promise<T> {
+  const guest = await startGuest(command, guestTimes(takeoverMs));
   try {
-    const rows = (await Paxtor.query()).flatMap((status) => rowOf(command.command, status));
-    if (command.release !== undefined) await release(command, rows);
-    else if (command.json) printJson(rows.map(plainRow));
-    else printLines(rows.flatMap(describeRow));
-    return EXIT_CODES.ok.code;
+    return await use((await Paxtor.query()).flatMap((status) => rowOf(command.command, status)));
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     throw new CommandError('unreachable', error.message, error);
@@ -43,15 +50,37 @@ function nameOf(key: unknown): string {
   return /^[[{"]|^(-?\d+(\.\d+)?|true|false|null|undefined)$/.test(key) ? JSON.stringify(key) : key;
 }
 
-async function release({ release: name, isForced, json }: ListCommand, rows: readonly Row[]): Promise<void> {
+/** As a guest with the takeover time of the holder: so the members keep the lock that long, whatever becomes of this. */
+async function release(command: ListCommand, ownMs: number): Promise<void> {
+  const neededMs = await withRows(command, ownMs, async (rows) => {
+    const row = rowToRelease(command, rows);
+    const holderMs = await takeoverMsOf(row.key);
+    if (holderMs <= ownMs) await releaseRow(command, row, ownMs);
+    return holderMs;
+  });
+  if (neededMs > ownMs) await release(command, neededMs);
+}
+
+const holdersIn = ({ holders }: Row): string => holders.map(({ node }) => node).join(', ');
+
+function rowToRelease({ release: name, isForced }: ListCommand, rows: readonly Row[]): Row {
   const held = rows.filter(({ holders }) => holders.length > 0);
   const row = held.find((one) => one.name === name) ?? held.find((one) => one.name === nameOf(name));
   if (row === undefined) throw new CommandError('refused', `nobody has ${name}`);
-  const holders = row.holders.map(({ node }) => node).join(', ');
-  if (!isForced)
-    throw new CommandError('refused', `${holders} has ${name}, and what it does may be cut short: add --force`);
-  await takeAway(row.key, (keptMs) => {
+  if (isForced) return row;
+  throw new CommandError('refused', `${holdersIn(row)} has ${name}, and what it does may be cut short: add --force`);
+}
+
+async function releaseRow({ release: name, json }: ListCommand, row: Row, keptMs: number): Promise<void> {
+  const holders = holdersIn(row);
+  let untilMs = Infinity;
+  await takeAway(row.key, keptMs, () => {
+    untilMs = realEnv.now() + keptMs;
     if (keptMs > TAKEOVER_MS) tell(`keeping ${name} for ${keptMs / 1000} s, in which ${holders} has to stop`);
+  }).catch((error: unknown) => {
+    if (!hasCode(error, 'lock_lost')) throw error;
+    // the stop of the guest would give it back
+    return sleep(realEnv, Math.max(0, Math.min(keptMs, untilMs - realEnv.now())));
   });
   if (json) printJson(plainRow(row));
   else printLines([`${name} was taken away from ${holders}`]);

@@ -62,8 +62,9 @@ async function serve(command: NodeCommand, session: Session, signal: AbortSignal
   const { stdin, stdout } = process;
   const { ok, failed } = EXIT_CODES;
   // a node that only serves has done its work; given code has not
+  let isAtWork = command.code !== undefined;
   const aborted = (signal.aborted ? Promise.resolve() : once(signal, 'abort')).then(() =>
-    command.code === undefined ? ok.code : exitCodeOf(signal.reason as NodeJS.Signals),
+    isAtWork ? exitCodeOf(signal.reason as NodeJS.Signals) : ok.code,
   );
   if (signal.aborted) return aborted;
   if (command.repl ?? (command.code === undefined && stdin.isTTY && stdout.isTTY)) {
@@ -73,11 +74,17 @@ async function serve(command: NodeCommand, session: Session, signal: AbortSignal
   if (command.code === undefined && (command.repl === false || !hasPipedInput())) return aborted;
   await Promise.race([session.waitForQuorum(command.waitMs), aborted]);
   if (signal.aborted) return aborted;
-  return Promise.race([runGiven(command, session, signal).then((isWell) => (isWell ? ok : failed).code), aborted]);
+  const given = runGiven(command, session, signal, (is) => (isAtWork = is));
+  return Promise.race([given.then((isWell) => (isWell ? ok : failed).code), aborted]);
 }
 
 /** Runs the code of the arguments, or else of the standard input. True when none threw. */
-async function runGiven(command: NodeCommand, session: Session, signal: AbortSignal): Promise<boolean> {
+async function runGiven(
+  command: NodeCommand,
+  session: Session,
+  signal: AbortSignal,
+  onWork: (isAtWork: boolean) => void,
+): Promise<boolean> {
   const { stdin, stdout, stderr } = process;
   const evaluator = new Evaluator({
     bindings: session.bindings,
@@ -85,7 +92,12 @@ async function runGiven(command: NodeCommand, session: Session, signal: AbortSig
     onStrayError: (error) => void stderr.write(`error in code that had returned: ${stringOf(error)}\n`),
   });
   const colors = !command.json && stdout.isTTY;
-  const evaluate: Evaluate = async (code) => describeEvaluation(await evaluator.evaluate(code), colors);
+  const evaluate: Evaluate = async (code) => {
+    onWork(true);
+    const evaluation = await evaluator.evaluate(code);
+    onWork(false);
+    return describeEvaluation(evaluation, colors);
+  };
   const output = command.json ? createJsonOutput(stdout) : createTextOutput(stdout, stderr);
   try {
     if (command.code !== undefined) return await runCode(evaluate, command.code, output);

@@ -165,7 +165,7 @@ export const OPTIONS: readonly OptionRow[] = [
     help: 'take it away from who has it; only with --force, as work may be cut short',
     commands: LIST,
   },
-  { name: 'force', help: 'do release it', commands: LIST },
+  { name: 'force', help: 'do release it, which takes the takeover time of its holder', commands: LIST },
   {
     name: 'serve',
     value: '[HOST:]PORT',

@@ -98,7 +98,7 @@ export async function changeRegister(
   const { bucket, guard } = read;
   if (typeof change !== 'function')
     throw new StoreError('invalid_value', 'not-applied', `${of}: change must be a function of the present value`);
-  // not called: the rest of it would run as the proposer, and could end that
+  // not called: what follows its first `await` would be done although the change is refused
   if (isAsyncFunction(change)) throw notAtOnce();
   const encoded = accepted(of, encodeKey(key));
   return asOperation(bucket, 'change', key, async () => {

@@ -1,6 +1,4 @@
 /** What an operator does about a lock that is not given back. */
-import { hasCode } from '../../runtime/errors.ts';
-import { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { accepted, TIMEOUT_MS_DEFAULT } from '../operations/kv-options.ts';
 import { liveCell } from '../operations/lifetime.ts';
@@ -10,23 +8,21 @@ import { LOCK_BUCKET } from './messages.ts';
 import { Paxtor } from './paxtor.ts';
 import { LOCK_TIMES } from './times.ts';
 
-/**
- * Whoever has it is told to stop, and the next one gets it when they must have done so, also if they hear nothing:
- * after their own takeover time, which `onTaken` is told. Rejects as `withLock`; `lock_lost`: it was not kept so long.
- */
-export async function takeAway(key: unknown, onTaken?: (keptMs: number) => void): Promise<void> {
-  const { env } = presentScheduler();
+/** For so long those who have it may work without hearing that they have lost it. Rejects as a read. */
+export async function takeoverMsOf(key: unknown): Promise<number> {
   const read = { kind: 'get', key: accepted('release', encodeKey(key)), timeoutMs: TIMEOUT_MS_DEFAULT } as const;
   const holders = holdersOf(ticketsOf(await runRequest(LOCK_BUCKET, read, {}, liveCell)));
-  const keptMs = holders.reduce((most, { takeoverMs }) => Math.max(most, takeoverMs), LOCK_TIMES.takeoverMs);
+  return holders.reduce((most, { takeoverMs }) => Math.max(most, takeoverMs), LOCK_TIMES.takeoverMs);
+}
+
+/**
+ * Whoever has it is told to stop, and the next one gets it after `keptMs`. Should this node fall silent meanwhile, its
+ * own takeover time counts. Rejects as `withLock`.
+ */
+export async function takeAway(key: unknown, keptMs: number, onTaken: () => void): Promise<void> {
+  const { env } = presentScheduler();
   await Paxtor.withLock(key, { steal: true }, ({ signal }) => {
-    onTaken?.(keptMs);
+    onTaken();
     return pause(env, keptMs, signal);
-  }).catch((error: unknown) => {
-    if (!hasCode(error, 'lock_lost')) throw error;
-    // the members wait about that long themselves before they let the next one in
-    if (keptMs === LOCK_TIMES.takeoverMs) return;
-    const text = `it was taken away, but not kept for ${keptMs} ms: a holder that is cut off may work beside the next`;
-    throw new StoreError('lock_lost', 'applied', text, { cause: error });
   });
 }

@@ -6,14 +6,13 @@ import { lookup, resolveSrv } from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
 import type { Env } from '../../runtime/env.ts';
 import { BadArgumentError, stringOf } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isDialable } from '../cluster/options.ts';
 import { pause, RETRY_MS } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import { guard, runShielded } from '../server/gate.ts';
+import { guard, runApart } from '../server/gate.ts';
 
 /**
  * `dns:HOST`: a node at each address that the name has, of IPv6 if this node's name has one. `srv:NAME`: one at each
@@ -96,8 +95,7 @@ export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: 
   };
   while (!self.signal.aborted && self.whereis(CLUSTER) === undefined) await pause(env, RETRY_MS, self.signal);
   while (!self.signal.aborted) {
-    // the application's function may end the process that calls it, as by a task that fails
-    const end = await runShielded(innerOf(self).scheduler, look).catch((error: unknown) => error);
+    const end = await runApart(self, look).catch((error: unknown) => error);
     if (self.signal.aborted) return;
     fail(end);
     await tellAndPause(self);

@@ -4,7 +4,7 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { takeAway } from '../locks/take-away.ts';
+import { takeAway, takeoverMsOf } from '../locks/take-away.ts';
 import { pause } from '../operations/run-request.ts';
 import { Schedule } from '../schedule/schedule.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
@@ -61,8 +61,12 @@ async function release(id: string): Promise<ActionAnswer> {
   if (isTooLong(id)) return refused(TOO_LONG_TEXT);
   const holder = await runnerOf(encodedOfId(id), ANSWER_MS);
   if (holder === null) return refused('nobody has it any more');
-  await new Promise((resolve, reject) => void takeAway(keyOfId(id), resolve).then(resolve, reject));
-  return done(`it is taken away from ${holder.node}`);
+  const key = keyOfId(id);
+  const keptMs = await takeoverMsOf(key);
+  await new Promise<void>((resolve, reject) => void takeAway(key, keptMs, resolve).catch(reject));
+  return done(
+    `it is taken away from ${holder.node}, who has ${keptMs / 1000} s to stop: keep this page's node running`,
+  );
 }
 
 async function move(self: Self, id: string): Promise<ActionAnswer> {

@@ -2,6 +2,7 @@
  * A caller's change function on a cell. It gets a value of its own, and what it gives back is encoded at once, so that
  * it can change neither the cell nor what becomes of it. A value that comes back as it was writes nothing.
  */
+import { AsyncResource } from 'node:async_hooks';
 import { StoreError, writeOnce } from '../errors.ts';
 import { fenced } from './holding.ts';
 import { decodeValue, encodeValue } from '../key.ts';
@@ -69,8 +70,10 @@ export function applyChange(change: ChangeFunction, cell: Cell | null): Applied 
 
 /** For the proposer's step. What was applied is the result; a draft is there only for what is to be written. */
 export function changeOf(change: ChangeFunction, lifetime: Lifetime | null | 'kept', guard: Guard | null): Change {
+  // As its caller, also in a later round: what it begins as the proposer, a task that fails for one, would end that.
+  const caller = new AsyncResource('quorate.change');
   return (cell, b) => {
-    const applied = applyChange(change, cell);
+    const applied = caller.runInAsyncScope(applyChange, null, change, cell);
     if (applied.kind !== 'write') return { draft: null, result: applied };
     const { draft, result } = guarded(writeChange('any', applied.value, lifetime), guard)(cell, b);
     return { draft, result: result === 'fenced' ? refusedBy(cell, guard) : applied };

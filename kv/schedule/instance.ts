@@ -91,6 +91,7 @@ export class Instance {
   #claims = 0;
   #timer: TimerHandle | null = null;
   #isAsking = false;
+  #gaps = 0;
 
   constructor(self: Self, at: Scheduler, wanted: Wanted) {
     this.#self = self;
@@ -137,7 +138,7 @@ export class Instance {
           if (record !== null) this.#onRecord(record);
           // all members had lost it, or somebody removed or overwrote it
           else if (event.kind === 'erased' || event.kind === 'value') await this.#agree(own);
-          else this.#beside(this.#restore(own).catch(unlessOfStore));
+          else this.#beside(this.#restore(own, ++this.#gaps));
         }
       } catch (error) {
         unlessOfStore(error);
@@ -163,12 +164,19 @@ export class Instance {
     });
   }
 
-  /** In a gap the record may have fallen back behind its copy. */
-  async #restore(own: Self): Promise<void> {
+  /** In a gap the record may have fallen back behind its copy, whose bucket may be starting again. Until the next gap. */
+  async #restore(own: Self, gap: number): Promise<void> {
     const { name } = this.#wanted;
-    const { plan } = this.#record ?? this.#wanted;
-    const copy = await findCopy(own, name, plan);
-    if (copy !== null) await changeRecord(own, name, (present) => present && newerOf(present, copy));
+    while (gap === this.#gaps && !own.signal.aborted) {
+      try {
+        const copy = await findCopy(own, name, (this.#record ?? this.#wanted).plan);
+        if (copy !== null) await changeRecord(own, name, (present) => present && newerOf(present, copy));
+        return;
+      } catch (error) {
+        unlessOfStore(error);
+        await pause(this.#at.env, AGAIN_MS, own.signal);
+      }
+    }
   }
 
   /** What goes wrong in work that nobody awaits is a crash of a process of this instance, not of the program. */

@@ -7,6 +7,7 @@ import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { withScheduler } from '../../runtime/node/default.ts';
+import { onAbort } from '../../runtime/on-abort.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
 import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -16,6 +17,7 @@ import { runProcess } from '../../runtime/process/run.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { ProcessFunction, Self, SpawnOptions } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { assertSendable } from '../../runtime/term/sendable.ts';
 import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
@@ -89,6 +91,15 @@ export function spawnShut(
 /** As `runProcess`, in such a helper. */
 export function runShielded<T>(at: Scheduler, fn: (self: Self) => T | Promise<T>): Promise<T> {
   return runProcess({ spawn: (run) => spawnShut(at, run) }, shielded(fn));
+}
+
+/** For a function of the application, which may end its process, as by a task that fails. That ends with `self`. */
+export function runApart<T>(self: Self, fn: (own: Self) => T | Promise<T>): Promise<T> {
+  return runShielded(innerOf(self).scheduler, (own) => {
+    const unlisten = onAbort(self.signal, () => own.exit(own.pid, Exit.kill));
+    onAbort(own.signal, unlisten);
+    return fn(own);
+  });
 }
 
 /**

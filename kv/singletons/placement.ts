@@ -1,17 +1,15 @@
 /** On which node a singleton is started: one that can run it, and has little to do, unless the program says which. */
 import { hasCode, messageOf } from '../../runtime/errors.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
 import { multiCallFrom } from '../../supervisors/index.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import { hashText } from '../paxos/hash.ts';
-import { runShielded } from '../server/gate.ts';
+import { runApart } from '../server/gate.ts';
 import { NAMES_SERVER, type OfferRequest, type SentStart } from './messages.ts';
 import type { Job } from './spec.ts';
 
@@ -51,13 +49,8 @@ export async function placeFor(
   throw new StoreError('invalid_value', 'not-applied', text);
 }
 
-/** The application's function may end the process that calls it, as by a task that fails. */
 function askApart(self: Self, choose: () => string | Promise<string>): Promise<string> {
-  return runShielded(innerOf(self).scheduler, (own) => {
-    const unlisten = onAbort(self.signal, () => own.exit(own.pid, Exit.kill));
-    onAbort(own.signal, unlisten);
-    return choose();
-  }).catch((cause: unknown) => {
+  return runApart(self, choose).catch((cause: unknown) => {
     if (!hasCode(cause, 'exited') || self.signal.aborted) throw cause;
     throw new StoreError('invalid_value', 'not-applied', `the placement gave no node: ${messageOf(cause)}`, { cause });
   });

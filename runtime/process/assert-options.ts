@@ -21,7 +21,8 @@ export function hasFields(value: unknown): value is object {
 /** @throws `badarg` unless it is an object (undefined stands for none) */
 export function assertOptions(options: unknown, what: string): void {
   if (options === undefined || hasFields(options)) return;
-  throw new BadArgumentError(`${what}: options must be an object, not ${options === null ? 'null' : typeof options}`);
+  const given = typeof options === 'object' && options !== null ? 'a list or a binary' : typeof options;
+  throw new BadArgumentError(`${what}: options must be an object, not ${options === null ? 'null' : given}`);
 }
 
 /**

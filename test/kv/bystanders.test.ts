@@ -1,7 +1,9 @@
 /** The trouble of one holder, job or singleton costs no other anything. */
 import assert from 'node:assert/strict';
+import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
-import { PaxosKV, Paxtor, Register, Schedule } from '../../kv/index.ts';
+import { Leader, PaxosKV, Paxtor, Register, Schedule } from '../../kv/index.ts';
+import { lockKeyOf } from '../../kv/leader/proclaimed.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { findStart } from '../../kv/singletons/spec.ts';
 import { simulate } from '../../kv/testing/index.ts';
@@ -26,6 +28,16 @@ test('a listener of one hold does not cost the other locks of its thread', () =>
     await cluster.advance(2000);
     assert.deepEqual(over, ['stolen']);
   }));
+
+test('a leadership that is lost leaves no listener at its process', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async (self) => {
+      const before = getEventListeners(self.signal, 'abort').length;
+      const { hold } = await Leader.campaign('chief', 1);
+      await Paxtor.withLock(lockKeyOf('chief'), { steal: true }, () => undefined);
+      assert.deepEqual([hold.state, getEventListeners(self.signal, 'abort').length], ['lost', before]);
+    }),
+  ));
 
 const FIRST_RUNS = {
   'has a listener that fails': cleanUpBadly,
@@ -77,6 +89,20 @@ test('nodes are looked for again after a task of the lookup has failed, which is
     assert.match(seen.join(), /^look,[^]*in a task[^]*,look,look$/);
   }));
 
+test('who calls the lookup ends with who keeps looking', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    let looks = 0;
+    const find = async (): Promise<string[]> => ((looks += 1), []);
+    const [n1] = cluster.nodes;
+    const keeper = await n1.run((self) =>
+      self.spawn((own) => keepLooking(own, innerOf(own).scheduler.env, find, assert.fail)),
+    );
+    await cluster.advance(1000);
+    await n1.run((self) => self.exit(keeper, Exit.kill));
+    await cluster.advance(12_000);
+    assert.equal(looks, 1);
+  }));
+
 export class Placed extends GenServer {
   static readonly module: string = import.meta.url;
 }
@@ -102,6 +128,11 @@ test('an async change function is not run, and one that aborts itself is not tol
       await assert.rejects(changed, { code: 'aborted', outcome: 'unknown' });
       assert.equal(calls, 0);
     }),
+  ));
+
+test('a change function runs as its caller, so that nothing it begins can end the proposer', () =>
+  simulate({}, ({ nodes: [n1] }) =>
+    n1.run(async (self) => assert.equal(await Register.change('key', () => currentSelf() === self), true)),
   ));
 
 test('scan refuses a time that it would not keep', () => {

@@ -165,7 +165,7 @@ test('a folder is given free also when its lock cannot be removed', async (t) =>
   await (await lockFolder(aside)).release();
 });
 
-test('the name of each folder that is made is synced', async (t) => {
+test('the name of each folder that is made is synced, also after that has failed once', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-made-'));
   t.after(() => rm(folder, { recursive: true }));
   const handle = await open(folder);
@@ -173,4 +173,8 @@ test('the name of each folder that is made is synced', async (t) => {
   await handle.close();
   await makeFolder(join(folder, 'buckets', 'one'));
   assert.equal(sync.mock.callCount(), 2);
+  sync.mock.mockImplementationOnce(() => Promise.reject(new Error('EIO')));
+  await assert.rejects(makeFolder(join(folder, 'two')), /EIO/);
+  await makeFolder(join(folder, 'two'));
+  assert.equal(sync.mock.callCount(), 4);
 });

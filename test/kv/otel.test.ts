@@ -125,3 +125,14 @@ test('the gauges of a peer that is silent, or has gone, do not stay as they were
       );
     }
   }));
+
+test('a context that the propagator cannot read ends no server', (t) =>
+  withInside(async (cluster) => {
+    await cluster.startSettled(1, 2);
+    collectSpans();
+    t.after(traceCalls(api));
+    const extract = t.mock.method(api.propagation, 'extract', () => assert.fail('unreadable'));
+    const server = await Echo.start();
+    assert.equal(await inSpan('request', () => GenServer.call(server, 1)), 1);
+    assert.ok(extract.mock.callCount() > 0);
+  }));

@@ -115,6 +115,25 @@ test('nor is a pause forgotten then', () => {
   });
 });
 
+test('also when the bucket of the copy comes back later', () =>
+  simulate({ seeds: times(3) }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    const startBuckets = () => Promise.all(cluster.nodes.map((node) => node.run(() => Bucket.startLink(onDisk))));
+    const start = (): void => void Schedule.start('report', '@daily', () => 0, { keptIn: bucket });
+    const [first] = await startBuckets();
+    assert.ok(first);
+    for (const node of [n1, n2]) await node.run(start);
+    await cluster.advance(7000);
+    cluster.cut(n1);
+    await n2.run(() => Schedule.pause('report'));
+    await n1.run(() => Supervisor.stop(first));
+    await fallBack(cluster);
+    await cluster.advance(40_000);
+    await startBuckets();
+    await cluster.advance(20_000);
+    assert.equal((await n1.run(() => Schedule.list()))[0]?.isPaused, true);
+  }));
+
 test('nor a run that is asked for afterwards', () =>
   simulate({ seeds: 1, buckets: [onDisk] }, async (cluster) => {
     const [n1, n2] = cluster.nodes;

@@ -33,6 +33,16 @@ test('causes go along, and the errors of one that has several', async (t) => {
   assert.match(inspect(error, { depth: 6 }), /AggregateError.?: all[^]*Error: refused/);
 });
 
+test('an error whose cause cannot be sent keeps its code as a reason', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    const error = Object.assign(new Error('failed', { cause: new WeakMap() }), { code: 'ECONNRESET' });
+    const ref = self.monitor(self.spawn(() => Promise.reject(error)));
+    assert.match(inspect((await self.receive(isDown(ref))).reason), /code: 'ECONNRESET'/);
+  });
+});
+
 test('a handler that takes the error gets all of it, and its thread goes on', async (t) => {
   const node = await LocalNode.start({ threads: 1, logger: false });
   t.after(() => node.stop());

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { atom, tuple, type Self } from '../../runtime/index.ts';
 import { startRex } from '../../runtime/node/rpc.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { ImproperList } from '../../runtime/term/opaque.ts';
 import { GenServer } from '../../supervisors/index.ts';
 import { inProcess } from '../kit/scheduler.ts';
 import { until } from '../kit/wait.ts';
@@ -42,5 +43,18 @@ test(
         tuple(atom('badrpc'), tuple(atom('EXIT'), 'boom')),
       );
     }
+  }),
+);
+
+test(
+  'a call is answered to its alias, also where that is the first of a list',
+  inProcess(async (self) => {
+    startRex(innerOf(self).scheduler, { host: { work: () => 7 } });
+    await until(() => self.whereis('rex') !== undefined);
+    const tag = [new ImproperList([atom('alias')], self.alias()), 'label'];
+    const nobody = self.spawn(() => undefined);
+    const request = tuple(atom('call'), atom('host'), atom('work'), [], self.pid);
+    self.send('rex', tuple(atom('$gen_call'), tuple(nobody, tag), request));
+    assert.deepEqual(await self.receive({ timeoutMs: 10_000 }), tuple(tag, 7));
   }),
 );

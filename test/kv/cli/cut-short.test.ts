@@ -17,6 +17,16 @@ test('given code ends with a signal, whatever timers it has, and the exit code s
   assert.equal((await beforeTimer(30_000, node.ended)).status, 143);
 });
 
+test('so does a piped line, while a node that waits for the next one has done its work', async (context) => {
+  const machine = await Machine.create(context);
+  for (const [line, status] of Object.entries({ 'await new Promise(() => console.log("works"))': 143, '"works"': 0 })) {
+    const node = machine.start(ALONE);
+    await node.type(line, /works/);
+    node.kill('SIGTERM');
+    assert.equal((await node.ended).status, status);
+  }
+});
+
 test('a name is not dropped for the next free number', async (context) => {
   const machine = await Machine.create(context);
   assert.equal((await machine.run(['node', '_', '--name', 'web@127.0.0.1'])).status, EXIT_CODES.usage.code);

@@ -67,3 +67,11 @@ test('info(pid) has the links, the messages, the thread and the state of a serve
   assert.deepEqual([far?.thread, far?.state, far?.initialCall], [1, 5, 'PlacedCounter']);
   await assert.rejects(async () => looking.info('nobody'), { code: 'badarg' });
 });
+
+test('a name does not bring control characters to the terminal', async () => {
+  const text = await node.run(async (self) => {
+    self.register('red\u001b[31m');
+    return String(await looking.ps());
+  });
+  assert.ok(text.includes('[31m') && !text.includes('\u001b'), text);
+});

@@ -255,6 +255,16 @@ test('a lock that is taken away is kept for as long as its holder may work witho
   assert.ok(performance.now() - sinceMs > 4000);
 });
 
+test('that time holds when the command that takes it away is killed', async () => {
+  await lockShell(shared, 'echo has it; sleep 1000', '--takeover', '10000').until(/has it/);
+  const sinceMs = performance.now();
+  const release = shared.start(['locks', '--release', 'job', '--force']);
+  await release.until(/keeping job/);
+  release.kill('SIGKILL');
+  assert.equal((await lockShell(shared, 'true', ...PATIENT, '--wait', '60000').ended).status, 0);
+  assert.ok(performance.now() - sinceMs > 10_000);
+});
+
 test("a variable that names an empty folder does not lead to the user's cluster", async () => {
   const line = `QUORATE_STATE_DIR='${shared.folder}/typo' '${process.execPath}' '${COMMAND}' lock job -- true`;
   assert.equal((await shared.startShell(line).ended).status, EXIT_CODES.unreachable.code);

@@ -170,6 +170,16 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     replacements: [{ module: 'kv/cluster/heirs', from: 'HAND_OVER_MS, noticedMs,', to: 'HAND_OVER_MS,' }],
   },
   {
+    name: 'shrinks-by-needed',
+    rule: 'a shrink keeps the member without which those who are away could not get the values back',
+    scenario: 'cluster/flux',
+    seedFrom: 791_000_040,
+    seedsMax: 1,
+    replacements: [
+      { module: 'kv/cluster/bucket-plan', from: '=> isNeededByAway(state, bucket, newest, name)', to: '=> false' },
+    ],
+  },
+  {
     name: 'idle-members-list',
     rule: 'only a member that votes tells its keys',
     scenario: 'cluster/onlookers',
