@@ -37,10 +37,14 @@ function isBlank(state: ClusterState, name: NodeName): boolean {
 }
 
 /** Those of them that run are named elsewhere: by `explainUnreachable`, `explainNoQuorum`, or as refused. */
-export function startText(state: ClusterState, missing: readonly NodeName[]): string {
-  const absent = missing.filter(
+export function toStart(state: ClusterState, missing: readonly NodeName[]): readonly NodeName[] {
+  return missing.filter(
     (name) => (unreachableText(state, name) ?? state.peers.get(name)?.refusal) == null && !isBlank(state, name),
   );
+}
+
+export function startText(state: ClusterState, missing: readonly NodeName[]): string {
+  const absent = toStart(state, missing);
   return absent.length === 0 ? '' : `; start ${list(absent)}${obstaclesText(state, absent)}`;
 }
 

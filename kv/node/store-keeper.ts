@@ -135,7 +135,7 @@ export class StoreKeeper {
     this.#isStopping = true;
     this.#unsubscribe?.();
     const root = this.#root;
-    if (root === null) return;
+    if (root === null || this.#isStopped) return;
     if (!this.#node.isStopping) spawnShut(this.#node, standIn, { name: STOPPING });
     const look = repeat(AGAIN_MS, () => this.#endIfStuck());
     try {

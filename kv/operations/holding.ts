@@ -41,7 +41,8 @@ export interface UnderLock {
    *   was begun before goes on, with `noQuorum: 'retry'` for as long as it takes: only the key can refuse that.
    * - A write without `holding` is made as ever, and leaves the guard as it is. What has nothing to write is
    *   not refused, and raises no token.
-   * - A key that ended remembers its guard for 24 hours, by the clocks of the members. After that it knows nothing.
+   * - A key that ended remembers its guard for 24 hours, as by an `until` of who ended it; so does one that is fenced
+   *   without a value. Only this rests on clocks: one that is wrong by hours can make it that much shorter.
    * - A key has one guard: another lock is refused, until its holder takes the key over with `hold.fence(key)`.
    *
    * The key only knows what it was told: each key is an agreement of its own, and a write cannot look into the lock.

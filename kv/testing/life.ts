@@ -144,6 +144,7 @@ export class Life {
       defer: (fn) => queueMicrotask(() => this.isOver || fn()),
       endOfTurn: (fn) => clockwork.endOfTurn(inContext(() => this.isOver || fn())),
       folder: (path) => this.#folder(path),
+      atEnd: (fn) => this.atEnd(fn),
       processors: 4,
     };
   }

@@ -26,9 +26,9 @@ import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
  *
  * It waits for a quorum when there is none; without one nothing is told. A change is told some milliseconds after it
  * was chosen; when the hint of that was lost, seconds after it. It ends (`done`) with `return()`, a `break` out of the
- * loop, `signal`, or the end of the calling process or of the bucket on this node; begun and left alone, it goes on. A
- * reader that does not keep up finds a gap (`overflow`) after `eventsMax` events or 64 MiB, and costs no more memory
- * than twice that.
+ * loop, `signal`, or the end of the calling process or of the bucket on this node; begun and left alone, it goes on. It
+ * may outlast a bucket that is back within seconds, with a gap: watch again only when it has ended. A reader that does
+ * not keep up finds a gap (`overflow`) after `eventsMax` events or 64 MiB, and costs no more memory than twice that.
  *
  * The first `next()` rejects with `invalid_value` or `no_node`; with `no_bucket` when this node does not run the
  * bucket. A function in the place of the options throws at once.

@@ -104,6 +104,7 @@ export class LocalNode {
     });
     const logger = options.logger ?? createTextLogger(writeOrLose, () => env.systemTime());
     this.#stopLogging = logger === false ? () => undefined : logReports(name, creation, logger, () => env.now());
+    env.atEnd?.(this.#stopLogging);
     this.#threads = open === null ? null : this.#createThreads(threads, implicitSelf, open);
     this.#thread = new NodeThread({
       nodeName: name,

@@ -72,8 +72,9 @@ export function logReports(node: Atom, creation: number, logger: Logger, now: ()
   const onDist = (report: DistReport): void => {
     const { code, peer } = report;
     if (report.node !== node.name) return;
-    // The port of who dials is another one each time.
-    const isNew = lines.admits(`${code} ${peer.replace(/:\d+$/, '')}`);
+    // The port of who dials is another one each time. Each fault of the node's own certificates is told only once.
+    const about = peer === node.name && code.startsWith('tls_') ? report.message : peer.replace(/:\d+$/, '');
+    const isNew = lines.admits(`${code} ${about}`);
     if (codes.admits(code) || isNew) log('warn', report, `${code}: ${report.message}`);
   };
   const stops = [

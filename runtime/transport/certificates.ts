@@ -73,14 +73,17 @@ export function contextOf({ cert, key, ca, passphrase }: Pems): SecureContextOpt
 
 /** By itself Node takes a key of another type than the certificate's, and passes over authorities it cannot read. */
 function usable(pems: Pems): Pems {
-  const { cert, key, ca, passphrase } = pems;
+  const { cert, key, passphrase } = pems;
   let what = 'the certificate and key of tls';
   try {
     createSecureContext(contextOf(pems));
     if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase })))
       throw new Error('the key is not that of the certificate');
-    what = 'tls.ca';
-    for (const one of ca.match(CERTIFICATES) ?? [ca]) void new X509Certificate(one);
+    for (const part of ['cert', 'ca'] as const) {
+      what = `tls.${part}`;
+      if (/^[ \t]+-----BEGIN CERTIFICATE/m.test(pems[part])) throw new Error('a certificate in it is indented');
+      certificatesIn(pems[part]);
+    }
     return pems;
   } catch (cause) {
     const hint = PARTS.some((part) => pems[part].includes('-----\\n')) ? '; it has \\n where lines should end' : '';
@@ -93,36 +96,70 @@ const PURPOSES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3
 const isFor = (cert: string, oid: string): boolean =>
   (new X509Certificate(cert).keyUsage as string[] | undefined)?.includes(oid) ?? true;
 
-function assertRenews(former: string, cert: string): void {
-  for (const [purpose, oid] of Object.entries(PURPOSES))
-    if (isFor(former, oid) && !isFor(cert, oid))
-      throw new QuorateError('bad_certificate', `the new one is not for ${purpose}`);
-  const { validFrom, validTo } = new X509Certificate(cert);
+function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
   const nowMs = realEnv.systemTime();
-  if (nowMs < Date.parse(validFrom) || nowMs > Date.parse(validTo))
-    throw new QuorateError('bad_certificate', `the new one is valid only from ${validFrom} to ${validTo}`);
+  return nowMs >= Date.parse(validFrom) && nowMs <= Date.parse(validTo);
+}
+
+const certificatesIn = (text: string): X509Certificate[] =>
+  (text.match(CERTIFICATES) ?? [text]).map((one) => new X509Certificate(one));
+const byEnd = (a: X509Certificate, b: X509Certificate): number => Date.parse(a.validTo) - Date.parse(b.validTo);
+
+/** The node's certificate and those that it rests on, trusted ones first as in OpenSSL. A bundle may have others. */
+function chainOf({ cert, ca }: Pems): readonly X509Certificate[] {
+  const known = [ca, cert].flatMap((text) => certificatesIn(text).sort(byEnd).reverse());
+  const chain = [new X509Certificate(cert)];
+  for (const last of chain) {
+    if (last.verify(last.publicKey)) break;
+    const issuers = known.filter((one) => !chain.includes(one) && last.checkIssued(one) && last.verify(one.publicKey));
+    const issuer = issuers.find(isValidNow) ?? issuers[0];
+    if (issuer !== undefined) chain.push(issuer);
+  }
+  return chain;
+}
+
+/** Of one in the chain of `own`. */
+function nameIn(chain: readonly X509Certificate[], one: X509Certificate, own: string): string {
+  return one === chain[0] ? own : `the authority ${String(one.subject).replaceAll('\n', ', ')} behind ${own}`;
+}
+
+function assertRenews(former: Pems, next: Pems): void {
+  for (const [purpose, oid] of Object.entries(PURPOSES))
+    if (isFor(former.cert, oid) && !isFor(next.cert, oid))
+      throw new QuorateError('bad_certificate', `the new one is not for ${purpose}`);
+  const chain = chainOf(next);
+  const invalid = chain.find((one) => !isValidNow(one));
+  if (invalid === undefined) return;
+  const text = `${nameIn(chain, invalid, 'the new one')} is valid only from ${invalid.validFrom} to ${invalid.validTo}`;
+  throw new QuorateError('bad_certificate', text);
+}
+
+function endsSoon({ validFrom, validTo }: X509Certificate): boolean {
+  const endMs = Date.parse(validTo);
+  return endMs - realEnv.systemTime() <= Math.min(WEEK_MS, (endMs - Date.parse(validFrom)) / 10);
 }
 
 /** Connections outlive their certificates: without a word it would show only when the next one is needed. */
-function expiryOf({ cert, files }: Pems): Parameters<Report> | null {
-  const { validFrom, validTo } = new X509Certificate(cert);
-  const endMs = Date.parse(validTo);
-  const leftMs = endMs - realEnv.systemTime();
-  if (leftMs > Math.min(WEEK_MS, (endMs - Date.parse(validFrom)) / 10)) return null;
-  const remedy = files.cert === undefined ? 'start this node with a new one' : `renew ${files.cert}`;
-  return leftMs > 0
-    ? ['tls_expires', `the certificate of this node expires on ${validTo}: ${remedy}`]
-    : ['tls_expired', `the certificate of this node expired on ${validTo}, no connection can be made: ${remedy}`];
+function expiryOf(chain: readonly X509Certificate[], { files }: Pems): Parameters<Report> | null {
+  const [first] = chain.filter(endsSoon).sort(byEnd);
+  if (first === undefined) return null;
+  const which = nameIn(chain, first, 'the certificate of this node');
+  const ofOwn = files.cert === undefined ? 'start this node with a new one' : `renew ${files.cert}`;
+  const remedy = first === chain[0] ? ofOwn : 'renew it in tls.cert or tls.ca, on all nodes';
+  return Date.parse(first.validTo) > realEnv.systemTime()
+    ? ['tls_expires', `${which} expires on ${first.validTo}: ${remedy}`]
+    : ['tls_expired', `${which} expired on ${first.validTo}, no connection can be made: ${remedy}`];
 }
 
 /** Until it is cancelled. Files that cannot be used change nothing. */
 export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: Report): TimerHandle {
   let pems = first;
-  let failures = 0;
+  let chain = chainOf(first);
+  let failure = { why: '', count: 0 };
   let isReading = false;
   let told: string | undefined;
   const tellExpiry = (): void => {
-    const expiry = expiryOf(pems);
+    const expiry = expiryOf(chain, pems);
     if (expiry !== null && expiry[1] !== told) report(...expiry);
     told = expiry?.[1];
   };
@@ -130,13 +167,18 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
     isReading = true;
     try {
       const read = await readParts({ ...pems, ...pems.files });
-      if (read.cert !== pems.cert) assertRenews(pems.cert, read.cert);
-      if (PARTS.some((part) => read[part] !== pems[part])) onRenewed((pems = usable({ ...pems, ...read })));
-      failures = 0;
+      if (PARTS.some((part) => read[part] !== pems[part])) {
+        const next = usable({ ...pems, ...read });
+        if (next.cert !== pems.cert) assertRenews(pems, next);
+        chain = chainOf(next);
+        onRenewed((pems = next));
+      }
+      failure.count = 0;
     } catch (error) {
+      const why = messageOf(error);
+      if (why !== failure.why) failure = { why, count: 0 };
       // once it may be a renewal that is half done
-      if (++failures === 2)
-        report('tls_unreadable', `the certificates that were read before are used: ${messageOf(error)}`);
+      if (++failure.count === 2) report('tls_unreadable', `the certificates that were read before are used: ${why}`);
     }
     isReading = false;
     tellExpiry();

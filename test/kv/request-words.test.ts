@@ -22,6 +22,15 @@ test('not to start a member that runs with another cookie, nor to reset by force
     assert.doesNotMatch(String(told), /start n2|force-reset/);
   }));
 
+test('nor where a bucket waits for that member and for one that is down', () =>
+  withInside(async (cluster) => {
+    for (const one of await cluster.startSettled(1, 2, 3)) await cluster.crash(one);
+    const first = await cluster.start(1);
+    await cluster.start(2, { cookie: 'another' });
+    await until(() => String(first.status?.waits).includes('another cookie'));
+    assert.match(String(first.status?.waits), /start n3@\S+ if not done yet/);
+  }));
+
 test('that a newcomer runs with another cookie, although no list has its name', () =>
   withInside(async (cluster) => {
     const [first] = await cluster.startSettledWith({ clusterSize: 2 }, 1, 2);

@@ -1,6 +1,7 @@
 /** Certificates that expire, are renewed, or were never of use. */
 import assert from 'node:assert/strict';
 import { generateKeyPairSync } from 'node:crypto';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { describe, test, type TestContext } from 'node:test';
 import { LocalNode, type TlsOptions } from '../../runtime/index.ts';
 import { makeCertificate, makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
@@ -8,6 +9,13 @@ import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
 
 const HERE = 'IP:127.0.0.1';
+
+/** The node's certificate by that issuer, with an authority behind it that has expired. */
+function makeChained(folder: string, issuer: 'expired' | 'authority'): void {
+  makeCertificate(folder, 'expired', 'authority', HERE, { days: 0, more: 'basicConstraints=CA:TRUE' });
+  makeCertificate(folder, 'node', issuer, HERE);
+  appendFileSync(`${folder}/node.pem`, readFileSync(`${folder}/expired.pem`));
+}
 
 async function startTwo(
   t: TestContext,
@@ -41,12 +49,23 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => b.connect(a.name), log);
   });
 
-  test('a renewed one that is good for less is not taken', async (t) => {
+  test('a renewed one that is good for less is not taken, nor one of an authority that has expired: each is said', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
     await until(() => log().includes('the new one is not for clientAuth'), log);
+    makeChained(folder, 'expired');
+    await until(() => log().includes('CN=expired behind the new one is valid only'), log);
     assert.equal(await a.connect(b.name), true);
+  });
+
+  test('an expired authority is named, and does no harm where nothing rests on it', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeChained(folder, 'expired');
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    await until(() => log().includes('tls_expired: the authority CN=expired'), log);
+    makeChained(folder, 'authority');
+    await until(() => b.connect(a.name), log);
   });
 
   test('slips in the options are named, and switch nothing off', async (t) => {
@@ -55,6 +74,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
       [{ verifyHost: '' }, /verifyHost must be true or false/],
       [{ passphrase: 987654 }, /passphrase must be a string$/],
       [{ ca: undefined }, /ca is missing/],
+      [{ ca: `${node.ca}  ${node.ca}` }, /tls.ca: a certificate in it is indented/],
       [{ ca: [node.ca] }, /not a list/],
       [{ key: node.key.replaceAll('\n', '\\n') }, /where lines should end/],
     ];

@@ -33,6 +33,9 @@ const isAnyDown = isDown();
  */
 const SLOTS_MS: readonly number[] = [2 ** 20, 2 ** 11];
 
+/** Timers go by elapsed time: they are set anew when the system's clock has got ahead of that by so much. */
+const AHEAD_MS_MAX = 500;
+
 /** When a key of that time is looked at, the earliest first. */
 function momentsOf(until: number): number[] {
   return [...SLOTS_MS.map((widthMs) => (Math.floor(until / widthMs) - 1 / 4) * widthMs), until];
@@ -40,7 +43,7 @@ function momentsOf(until: number): number[] {
 
 /** What keys are bound to, of one kind: each is watched once, for as long as it has any. */
 class Causes<Id, Watch> {
-  readonly all: SteadyMap<Id, { readonly keys: BoundKeys; readonly watch: Watch }> = new SteadyMap();
+  readonly all: SteadyMap<Id, { readonly keys: BoundKeys; watch: Watch }> = new SteadyMap();
   readonly #unwatch: (watch: Watch) => void;
 
   constructor(unwatch: (watch: Watch) => void) {
@@ -87,6 +90,8 @@ export class LifetimeWatch {
   readonly #over: Overdue = new Overdue();
   readonly #far: FarKeys;
   readonly #masses: MassEnds;
+  /** System time less elapsed time: the least at which a timer was set. */
+  #offsetMs = Infinity;
 
   constructor(
     shared: Needs<'bucket' | 'partition' | 'partitions' | 'env'>,
@@ -155,6 +160,7 @@ export class LifetimeWatch {
     });
     turns.sweep(this.#others, this.#others.keys(), (other) => this.#lookAtOther(other));
     this.#far.sweep(turns);
+    this.#followClock();
   }
 
   /** The table was emptied. */
@@ -226,7 +232,23 @@ export class LifetimeWatch {
   #watchTime(key: Key, life: Ballot, until: number): void {
     const nowMs = this.#env.systemTime();
     const atMs = momentsOf(until).find((moment) => moment > nowMs) ?? nowMs;
-    this.#times.keysOf(atMs, () => this.#env.setTimer(atMs - nowMs, () => this.#onTime(atMs), true)).add(key, life);
+    this.#times.keysOf(atMs, () => this.#timerFor(atMs, nowMs)).add(key, life);
+  }
+
+  #timerFor(atMs: number, nowMs: number): TimerHandle {
+    this.#offsetMs = Math.min(this.#offsetMs, nowMs - this.#env.now());
+    return this.#env.setTimer(Math.max(0, atMs - nowMs), () => this.#onTime(atMs), true);
+  }
+
+  /** The clock may have been set ahead, or the machine has slept. */
+  #followClock(): void {
+    if (this.#env.systemTime() - this.#env.now() - this.#offsetMs < AHEAD_MS_MAX) return;
+    this.#offsetMs = Infinity;
+    this.#witness.turns.each([...this.#times.all], ([atMs, cause]) => {
+      if (cause !== this.#times.all.get(atMs)) return;
+      cause.watch.cancel();
+      cause.watch = this.#timerFor(atMs, this.#env.systemTime());
+    });
   }
 
   #onTime(atMs: number): void {

@@ -31,7 +31,7 @@ import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.
 import { remembered, rememberedByBucket } from '../remembered.ts';
 import { explainRequest } from '../requests.ts';
 import type { ClusterState } from '../state.ts';
-import { aloneText, explainNoQuorum, obstaclesText, startText } from '../absent.ts';
+import { aloneText, explainNoQuorum, obstaclesText, startText, toStart } from '../absent.ts';
 
 export interface ClusterCounts {
   readonly hasQuorum: boolean;
@@ -265,9 +265,10 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
   const lost = `${list(forgot)} lost bucket ${bucket} (restarted, or was away for too long)`;
   if (away.length > 0) {
     const waits = `${lost}: it waits for ${list(away)}, which may hold values decided before the restart`;
-    if (startText(state, away) === '') return waits;
-    const isUp = away.every((name) => reachableMembers(state, own).includes(name));
-    const start = isUp ? `the bucket on ${list(away)}${UNLESS_READING}` : `${list(away)} if not done yet`;
+    const idle = toStart(state, away);
+    if (idle.length === 0) return waits;
+    const down = idle.filter((name) => !reachableMembers(state, own).includes(name));
+    const start = down.length === 0 ? `the bucket on ${list(idle)}${UNLESS_READING}` : `${list(down)} if not done yet`;
     return `${waits}: start ${start}. Only if lost for good: go on without what was there (quorate force-reset)`;
   }
   // or there are enough of them, who have yet to merge from a larger configuration

@@ -1,0 +1,27 @@
+/** `until` is a time of the system's clock, also when that is set, or the machine has slept. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { PaxosKV } from '../../kv/index.ts';
+import { SlowWorld } from './kit/slow-world.ts';
+
+const HOUR_MS = 3_600_000;
+
+for (const [when, beforeMs] of Object.entries({ 'set ahead': 0, 'set right again': -2 * HOUR_MS }))
+  test(`a key ends when the clocks are ${when}, past its time, and a later one stays`, async (t) => {
+    const world = new SlowWorld(1, 1, 3, {});
+    t.after(() => world.end());
+    await world.slowDownTo(1);
+    const run = <T>(fn: () => Promise<T>) => world.settled(world.sites[0]?.quorate?.node.run(fn));
+    const put = (key: string, hours: number) =>
+      run(() => PaxosKV.put(key, 1, { until: PaxosKV.now() + hours * HOUR_MS }));
+    await put('later', 3);
+    for (const site of world.sites) site.skewMs += beforeMs;
+    await put('sooner', 1);
+    const keysAfter = async (stepMs: number): Promise<unknown> => {
+      for (const site of world.sites) site.skewMs += stepMs;
+      await world.run(world.nowMs + 5000);
+      return (await run(() => PaxosKV.keys()))?.toSorted();
+    };
+    assert.deepEqual(await keysAfter(0), ['later', 'sooner']);
+    assert.deepEqual(await keysAfter(2 * HOUR_MS), ['later']);
+  });
