@@ -50,7 +50,7 @@ function nameOf(key: unknown): string {
   return /^[[{"]|^(-?\d+(\.\d+)?|true|false|null|undefined)$/.test(key) ? JSON.stringify(key) : key;
 }
 
-/** As a guest with the takeover time of the holder: so the members keep the lock that long, whatever becomes of this. */
+/** As a guest with the holder's takeover time: so the members keep the lock that long, whatever becomes of this. */
 async function release(command: ListCommand, ownMs: number): Promise<void> {
   const neededMs = await withRows(command, ownMs, async (rows) => {
     const row = rowToRelease(command, rows);

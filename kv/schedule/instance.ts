@@ -164,7 +164,7 @@ export class Instance {
     });
   }
 
-  /** In a gap the record may have fallen back behind its copy, whose bucket may be starting again. Until the next gap. */
+  /** In a gap the record may have fallen back behind its copy, whose bucket may be away. Tries until the next gap. */
   async #restore(own: Self, gap: number): Promise<void> {
     const { name } = this.#wanted;
     while (gap === this.#gaps && !own.signal.aborted) {
