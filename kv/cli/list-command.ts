@@ -51,14 +51,16 @@ function nameOf(key: unknown): string {
 }
 
 /** As a guest with the holder's takeover time: so the members keep the lock that long, whatever becomes of this. */
-async function release(command: ListCommand, ownMs: number): Promise<void> {
-  const neededMs = await withRows(command, ownMs, async (rows) => {
+async function release(command: ListCommand, ownMs: number, seen?: Row): Promise<void> {
+  const found = await withRows(command, ownMs, async (rows) => {
     const row = rowToRelease(command, rows);
+    if (seen?.holders.some(({ token }) => row.holders.some((one) => one.token === token)) === false)
+      throw new CommandError('refused', `${row.name} was given back meanwhile, and ${holdersIn(row)} has it now`);
     const holderMs = await takeoverMsOf(row.key);
     if (holderMs <= ownMs) await releaseRow(command, row, ownMs);
-    return holderMs;
+    return { row, holderMs };
   });
-  if (neededMs > ownMs) await release(command, neededMs);
+  if (found.holderMs > ownMs) await release(command, found.holderMs, found.row);
 }
 
 const holdersIn = ({ holders }: Row): string => holders.map(({ node }) => node).join(', ');

@@ -47,7 +47,7 @@ function describe({ name, when, timeZone, isPaused, next, due, running, past }: 
   const isOverdue = running.length === 0 && next !== null && next.getTime() < realEnv.systemTime() - UNTAKEN_MS;
   return [
     `${name}: ${times}, ${nextText}`,
-    ...(isOverdue ? [`  overdue: ${explainUntaken(name)}`] : []),
+    ...(isOverdue ? [`  overdue by this machine's clock: ${explainUntaken(name)}`] : []),
     ...past.slice(-PAST_SHOWN).map(({ tick, outcome, node, error }) => {
       const where = node === null ? '' : ` on ${node}`;
       return `  ${outcome}${where}: ${tick}${error === null ? '' : `: ${error}`}`;

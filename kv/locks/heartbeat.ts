@@ -19,7 +19,7 @@ import { sameIncarnation } from '../paxos/quorum.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { ALL, holdTerm, LOCK_SERVER } from './messages.ts';
 import { Pulse, type Beating } from './pulse.ts';
-import { doubtAfterMs, isLittleLeft, type LockTimes } from './times.ts';
+import { doubtAfterMs, isLittleLeft, leastLeftMs, type LockTimes } from './times.ts';
 
 /** The two clocks differ by more only after the machine was asleep, or its time was set. */
 const SLEPT_MS_MIN = 50;
@@ -114,6 +114,9 @@ export class Heartbeat {
     const leftMs = this.#fenceMs - this.now();
     this.#fenceMs = Infinity;
     this.#arm(leftMs);
+    if (sleptMs < leastLeftMs(this.#times)) return;
+    const text = `this machine slept for ${Math.round(sleptMs)} ms, or its clock was set ahead: that can cost its locks`;
+    castTo(this.#self, CLUSTER, { kind: 'said', level: 'info', text });
   }
 
   /** What seemed a sleep may have been a clock that was set: so long holders count on what they were told before. */

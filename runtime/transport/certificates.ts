@@ -33,7 +33,7 @@ export type Report = (code: ReportCode, message: string) => void;
 
 const PEM = '-----BEGIN ';
 /** Each up to the next, whole or not. */
-const CERTIFICATES = /^-----BEGIN CERTIFICATE(?:(?!-----BEGIN )[^])*/gm;
+const CERTIFICATES = /(?<=^\uFEFF?)-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE(?! REQUEST)(?:(?!-----BEGIN )[^])*/gm;
 const LOOK_MS = 5000;
 const WEEK_MS = 7 * 24 * 3600 * 1000;
 
@@ -81,7 +81,7 @@ function usable(pems: Pems): Pems {
       throw new Error('the key is not that of the certificate');
     for (const part of ['cert', 'ca'] as const) {
       what = `tls.${part}`;
-      if (/^[ \t]+-----BEGIN CERTIFICATE/m.test(pems[part])) throw new Error('a certificate in it is indented');
+      if (/^[ \t]+-----BEGIN CERTIFICATE-/m.test(pems[part])) throw new Error('a certificate in it is indented');
       certificatesIn(pems[part]);
     }
     return pems;
@@ -103,15 +103,18 @@ function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
 
 const certificatesIn = (text: string): X509Certificate[] =>
   (text.match(CERTIFICATES) ?? [text]).map((one) => new X509Certificate(one));
+const isRoot = (one: X509Certificate): boolean => one.verify(one.publicKey);
 const byEnd = (a: X509Certificate, b: X509Certificate): number => Date.parse(a.validTo) - Date.parse(b.validTo);
 
 /** The node's certificate and those that it rests on, trusted ones first as in OpenSSL. A bundle may have others. */
 function chainOf({ cert, ca }: Pems): readonly X509Certificate[] {
-  const known = [ca, cert].flatMap((text) => certificatesIn(text).sort(byEnd).reverse());
+  const known = [ca, cert].map((text) => certificatesIn(text).sort(byEnd).reverse());
   const chain = [new X509Certificate(cert)];
   for (const last of chain) {
-    if (last.verify(last.publicKey)) break;
-    const issuers = known.filter((one) => !chain.includes(one) && last.checkIssued(one) && last.verify(one.publicKey));
+    if (isRoot(last)) break;
+    const isIssuer = (one: X509Certificate): boolean =>
+      !chain.includes(one) && last.checkIssued(one) && last.verify(one.publicKey);
+    const issuers = known.find((bundle) => bundle.some(isIssuer))?.filter(isIssuer) ?? [];
     const issuer = issuers.find(isValidNow) ?? issuers[0];
     if (issuer !== undefined) chain.push(issuer);
   }
@@ -128,6 +131,8 @@ function assertRenews(former: Pems, next: Pems): void {
     if (isFor(former.cert, oid) && !isFor(next.cert, oid))
       throw new QuorateError('bad_certificate', `the new one is not for ${purpose}`);
   const chain = chainOf(next);
+  if (chainOf(former).some(isRoot) && !chain.some(isRoot))
+    throw new QuorateError('bad_certificate', 'the new one leads to no root: tls.cert or tls.ca lacks an authority');
   const invalid = chain.find((one) => !isValidNow(one));
   if (invalid === undefined) return;
   const text = `${nameIn(chain, invalid, 'the new one')} is valid only from ${invalid.validFrom} to ${invalid.validTo}`;

@@ -1,7 +1,7 @@
-/** `until` is a time of the system's clock, also when that is set, or the machine has slept. */
+/** The system's clock is set, or the machine has slept: timers know nothing of that. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PaxosKV } from '../../kv/index.ts';
+import { PaxosKV, Paxtor } from '../../kv/index.ts';
 import { SlowWorld } from './kit/slow-world.ts';
 
 const HOUR_MS = 3_600_000;
@@ -25,3 +25,15 @@ for (const [when, beforeMs] of Object.entries({ 'set ahead': 0, 'set right again
     assert.deepEqual(await keysAfter(0), ['later', 'sooner']);
     assert.deepEqual(await keysAfter(2 * HOUR_MS), ['later']);
   });
+
+test('the log of a holder names the clock', async (t) => {
+  const log: string[] = [];
+  const world = new SlowWorld(1, 1, 3, { logger: (_level, text) => log.push(text) });
+  t.after(() => world.end());
+  await world.slowDownTo(1);
+  world.sites[0]?.quorate?.node.spawn((self) => Paxtor.lock('job').then(() => self.receive()));
+  await world.run(world.nowMs + 1000);
+  for (const site of world.sites) site.skewMs += 5500;
+  await world.run(world.nowMs + 1000);
+  assert.equal(log.filter((line) => /slept for 5\d+ ms, or its clock was set ahead/.test(line)).length, 1);
+});

@@ -49,13 +49,15 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => b.connect(a.name), log);
   });
 
-  test('a renewed one that is good for less is not taken, nor one of an authority that has expired: each is said', async (t) => {
+  test('a renewed one that is good for less is not taken, nor one whose authority has expired or is missing: each is said', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
     await until(() => log().includes('the new one is not for clientAuth'), log);
     makeChained(folder, 'expired');
     await until(() => log().includes('CN=expired behind the new one is valid only'), log);
+    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    await until(() => log().includes('the new one leads to no root'), log);
     assert.equal(await a.connect(b.name), true);
   });
 
@@ -65,6 +67,17 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const [a, b, log] = await startTwo(t, nodePaths, node);
     await until(() => log().includes('tls_expired: the authority CN=expired'), log);
     makeChained(folder, 'authority');
+    await until(() => b.connect(a.name), log);
+  });
+
+  test('what OpenSSL reads beside plain certificates is no fault, also at a renewal', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    appendFileSync(nodePaths.cert, readFileSync(`${folder}/node.csr`));
+    const marked = `\uFEFF${node.ca.replaceAll(' CERTIFICATE', ' TRUSTED CERTIFICATE')}`;
+    const ca = marked + readFileSync(`${folder}/stranger-authority.pem`, 'utf8');
+    const [a, b, log] = await startTwo(t, { ...nodePaths, ca }, node);
+    makeCertificate(folder, 'node', 'authority', HERE);
     await until(() => b.connect(a.name), log);
   });
 

@@ -61,7 +61,10 @@ test('a schedule that no instance runs any more is shown as overdue', async (con
     `await job.stop(); await Register.change(tuple(atom('$schedule'), 'left'), ${earlier}, { bucket: 'Paxtor' }); 'gone'`,
     /gone/,
   );
-  assert.match((await machine.run(['schedules'])).stdout, /overdue: no instance seems to have started schedule left/);
+  assert.match(
+    (await machine.run(['schedules'])).stdout,
+    /overdue .*: no instance seems to have started schedule left/,
+  );
   const run = machine.start(['schedules', 'run', 'left']);
   let said = '';
   run.child.stderr?.on('data', (text) => (said += String(text)));
