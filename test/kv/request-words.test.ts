@@ -181,7 +181,7 @@ test('programs that stand still are named, and the request is granted when they 
   const [first, ...others] = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
   for (const node of [first, ...others]) await node.ask('wholeReady', 120_000);
   await until(async () => (await first.status()).connected === 3, 'all to be connected', 60_000);
-  for (const other of others) other.signal('SIGSTOP');
+  for (const other of others) await other.freeze();
   const resized = first.ask('resize', 3);
   const named = /resizing to 3 waits: .*nothing came from n[23]\S+ and n[23]/;
   await until(async () => named.test((await first.status()).waits.join()), String(named));
