@@ -17,7 +17,7 @@ export interface Env {
   now(): number;
   /** Milliseconds since 1970, as the system says. */
   systemTime(): number;
-  /** Of a simulated program, which can crash inside a real one: `fn` takes back what it has left there. */
+  /** Of a simulated program, which can crash inside a real one: `fn` takes back what it has left there. @internal */
   atEnd?(fn: () => void): void;
   /** A uniform number in [0, 1). Not for secrets. */
   random(): number;

@@ -81,6 +81,7 @@ async function releaseRow({ release: name, json }: ListCommand, row: Row, keptMs
     if (keptMs > TAKEOVER_MS) tell(`keeping ${name} for ${keptMs / 1000} s, in which ${holders} has to stop`);
   }).catch((error: unknown) => {
     if (!hasCode(error, 'lock_lost')) throw error;
+    tell(`${name} could not be kept: its next holder may begin before ${holders} has stopped`);
     // the stop of the guest would give it back
     return sleep(realEnv, Math.max(0, Math.min(keptMs, untilMs - realEnv.now())));
   });

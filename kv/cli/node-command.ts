@@ -72,8 +72,6 @@ async function serve(command: NodeCommand, session: Session, signal: AbortSignal
     return ok.code;
   }
   if (command.code === undefined && (command.repl === false || !hasPipedInput())) return aborted;
-  await Promise.race([session.waitForQuorum(command.waitMs), aborted]);
-  if (signal.aborted) return aborted;
   const given = runGiven(command, session, signal, (is) => (isAtWork = is));
   return Promise.race([given.then((isWell) => (isWell ? ok : failed).code), aborted]);
 }
@@ -92,16 +90,23 @@ async function runGiven(
     onStrayError: (error) => void stderr.write(`error in code that had returned: ${stringOf(error)}\n`),
   });
   const colors = !command.json && stdout.isTTY;
+  // the input is read meanwhile: a line that waits is work not done
+  const waited = session.waitForQuorum(command.waitMs);
   const evaluate: Evaluate = async (code) => {
     onWork(true);
+    await waited;
+    signal.throwIfAborted();
     const evaluation = await evaluator.evaluate(code);
     onWork(false);
     return describeEvaluation(evaluation, colors);
   };
   const output = command.json ? createJsonOutput(stdout) : createTextOutput(stdout, stderr);
   try {
-    if (command.code !== undefined) return await runCode(evaluate, command.code, output);
-    return await runPiped(evaluate, stdin, { output, signal, mayBeQuoted: command.json });
+    const { code, json: mayBeQuoted } = command;
+    const ran =
+      code === undefined ? runPiped(evaluate, stdin, { output, signal, mayBeQuoted }) : runCode(evaluate, code, output);
+    const [isWell] = await Promise.all([ran, waited]);
+    return isWell;
   } finally {
     evaluator.close();
   }

@@ -81,7 +81,8 @@ function usable(pems: Pems): Pems {
       throw new Error('the key is not that of the certificate');
     for (const part of ['cert', 'ca'] as const) {
       what = `tls.${part}`;
-      if (/^[ \t]+-----BEGIN CERTIFICATE-/m.test(pems[part])) throw new Error('a certificate in it is indented');
+      const indented = pems[part].split('\n').findIndex((line) => /^[ \t]+-----BEGIN CERTIFICATE-/.test(line));
+      if (indented >= 0) throw new Error(`the certificate at line ${indented + 1} is indented`);
       certificatesIn(pems[part]);
     }
     return pems;
@@ -126,13 +127,24 @@ function nameIn(chain: readonly X509Certificate[], one: X509Certificate, own: st
   return one === chain[0] ? own : `the authority ${String(one.subject).replaceAll('\n', ', ')} behind ${own}`;
 }
 
+/** A root that `cert` brings along counts for nothing. */
+function isTrusted(pems: Pems): boolean {
+  const root = chainOf(pems).find(isRoot);
+  return root !== undefined && certificatesIn(pems.ca).some(({ raw }) => raw.equals(root.raw));
+}
+
+/** Refuses what is good for less than the former. Nothing is, once that has expired. */
 function assertRenews(former: Pems, next: Pems): void {
+  if (!isValidNow(new X509Certificate(former.cert))) return;
   for (const [purpose, oid] of Object.entries(PURPOSES))
     if (isFor(former.cert, oid) && !isFor(next.cert, oid))
       throw new QuorateError('bad_certificate', `the new one is not for ${purpose}`);
+  if (isTrusted(former) && !isTrusted(next))
+    throw new QuorateError(
+      'bad_certificate',
+      'the new one leads to no root in tls.ca: that or tls.cert lacks an authority',
+    );
   const chain = chainOf(next);
-  if (chainOf(former).some(isRoot) && !chain.some(isRoot))
-    throw new QuorateError('bad_certificate', 'the new one leads to no root: tls.cert or tls.ca lacks an authority');
   const invalid = chain.find((one) => !isValidNow(one));
   if (invalid === undefined) return;
   const text = `${nameIn(chain, invalid, 'the new one')} is valid only from ${invalid.validFrom} to ${invalid.validTo}`;

@@ -4,6 +4,7 @@ import { request, Agent } from 'node:http';
 import { test, type TestContext } from 'node:test';
 import { exampleProgram } from '../kit/package.ts';
 import { freePort } from '../kit/ports.ts';
+import { freeze } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { Machine, type RunningCommand } from '../kv/cli/command.ts';
 import { unlessThorough } from '../kit/thorough.ts';
@@ -314,7 +315,7 @@ test(
     const site = await Site.create(t);
     const nodes = await Promise.all([1, 2, 3].map((number) => site.start(number, '--timeout-ms', '400')));
     await Promise.all([1, 2, 3].map((number) => site.ready(number)));
-    for (const node of nodes.slice(1)) node.child.kill('SIGSTOP');
+    for (const node of nodes.slice(1)) await freeze(node.child);
     const { status, body } = await site.put(1, '/kv/late', 'perhaps');
     assert.deepEqual([status, errorOf(body)], [504, 'unknown']);
     for (const node of nodes.slice(1)) node.child.kill('SIGKILL');

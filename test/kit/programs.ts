@@ -2,10 +2,11 @@
  * Other programs that a test starts: nodes of ours, Erlang nodes. Each is killed at the end of its test, whatever
  * happens.
  */
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { after, type TestContext } from 'node:test';
 import { skipWithoutErl } from './erl.ts';
 import { testProgram } from './package.ts';
+import { until } from './wait.ts';
 
 /** Whose end is the end of a program: a test, or `WHOLE_FILE`. */
 export interface Owner {
@@ -177,4 +178,19 @@ export async function runWithFewHandles(test: Owner, text: string): Promise<stri
   const program = startProgram(test, 'sh', ['-c', 'ulimit -n 1000 && exec "$@"', 'sh', ...node]);
   if ((await program.ended()) !== 0) throw new Error(program.output());
   return program.output();
+}
+
+function stateOf(pid: number | string | undefined): string {
+  return spawnSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).stdout;
+}
+
+/** Those that have ended may be listed until somebody asks how. */
+export function isAlive(pid: string | undefined): boolean {
+  return /^[^Z]/.test(stateOf(pid));
+}
+
+/** A SIGSTOP takes effect when one of its threads next gets a core: until then the others answer. */
+export async function freeze(child: ChildProcess): Promise<void> {
+  child.kill('SIGSTOP');
+  await until(() => stateOf(child.pid).startsWith('T'));
 }

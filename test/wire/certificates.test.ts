@@ -3,7 +3,9 @@ import assert from 'node:assert/strict';
 import { generateKeyPairSync } from 'node:crypto';
 import { appendFileSync, readFileSync } from 'node:fs';
 import { describe, test, type TestContext } from 'node:test';
+import { realEnv } from '../../runtime/env.ts';
 import { LocalNode, type TlsOptions } from '../../runtime/index.ts';
+import { readPems, watchPems } from '../../runtime/transport/certificates.ts';
 import { makeCertificate, makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
@@ -61,6 +63,47 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     assert.equal(await a.connect(b.name), true);
   });
 
+  test('nor one that brings its own root, until that is trusted', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    const root = readFileSync(`${folder}/stranger-authority.pem`, 'utf8');
+    const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
+    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    appendFileSync(nodePaths.cert, root);
+    await until(() => log().includes('the new one leads to no root in tls.ca'), log);
+    assert.equal(await b.connect(a.name), false);
+    appendFileSync(nodePaths.ca, root);
+    await until(() => b.connect(a.name), log);
+  });
+
+  test('an expired one is not kept in the place of one that others may trust', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
+    const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${folder}/stranger-authority.pem` });
+    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    await until(() => b.connect(a.name), log);
+  });
+
+  test('the end of an authority is told before it has come', async (t) => {
+    const { folder, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'between', 'authority', HERE, { days: 1, more: 'basicConstraints=CA:TRUE' });
+    makeCertificate(folder, 'node', 'between', HERE);
+    appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
+    const pems = await readPems(nodePaths);
+    const toldAfter = (hours: number): string => {
+      const told: string[] = [];
+      const clock = t.mock.method(realEnv, 'systemTime', () => Date.now() + hours * 3_600_000);
+      watchPems(
+        pems,
+        () => undefined,
+        (...report) => told.push(...report),
+      ).cancel();
+      clock.mock.restore();
+      return told.join(': ');
+    };
+    assert.equal(toldAfter(21), '');
+    assert.match(toldAfter(22), /^tls_expires: the authority CN=between /);
+  });
+
   test('an expired authority is named, and does no harm where nothing rests on it', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeChained(folder, 'expired');
@@ -87,7 +130,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
       [{ verifyHost: '' }, /verifyHost must be true or false/],
       [{ passphrase: 987654 }, /passphrase must be a string$/],
       [{ ca: undefined }, /ca is missing/],
-      [{ ca: `${node.ca}  ${node.ca}` }, /tls.ca: a certificate in it is indented/],
+      [{ ca: `\n\n  ${node.ca}${node.ca}` }, /tls.ca: the certificate at line 3 is indented/],
       [{ ca: [node.ca] }, /not a list/],
       [{ key: node.key.replaceAll('\n', '\\n') }, /where lines should end/],
     ];

@@ -27,6 +27,18 @@ test('so does a piped line, while a node that waits for the next one has done it
   }
 });
 
+test('and a line that still waits for a quorum, which is not run', async (context) => {
+  const machine = await Machine.create(context);
+  for (const [line, status] of Object.entries({ 'console.log("works")': 143, '': 0 })) {
+    const node = machine.start(['node', '1', '--wait', '60000']);
+    await node.type(line, /has started/);
+    await machine.run(['status']);
+    node.kill('SIGTERM');
+    assert.equal((await node.ended).status, status);
+    assert.doesNotMatch(node.output, /works/);
+  }
+});
+
 test('a name is not dropped for the next free number', async (context) => {
   const machine = await Machine.create(context);
   assert.equal((await machine.run(['node', '_', '--name', 'web@127.0.0.1'])).status, EXIT_CODES.usage.code);

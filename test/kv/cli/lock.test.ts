@@ -1,6 +1,5 @@
 /** `quorate lock`: a program runs while its lock is held, and never longer. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { test } from 'node:test';
 import type { ClusterStatus } from '../../../kv/index.ts';
@@ -8,7 +7,7 @@ import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import { TAKEOVER_MS } from '../../../kv/cli/guest.ts';
 import { COMMAND } from '../../kit/package.ts';
 import { freePort } from '../../kit/ports.ts';
-import { WHOLE_FILE, type Owner } from '../../kit/programs.ts';
+import { isAlive, WHOLE_FILE, type Owner } from '../../kit/programs.ts';
 import { unlessThorough } from '../../kit/thorough.ts';
 import { Machine, type RunningCommand } from './command.ts';
 
@@ -29,12 +28,6 @@ const { machine: shared } = await startMachine(WHOLE_FILE);
 
 const lockShell = (machine: Machine, code: string, ...options: string[]): RunningCommand =>
   machine.start(['lock', 'job', ...options, '--', 'sh', '-c', code]);
-
-/** Those that have ended may be listed until somebody asks how. */
-function isAlive(pid: string | undefined): boolean {
-  const { stdout } = spawnSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' });
-  return /^[^Z]/.test(stdout);
-}
 
 test('the command has the streams and the token, and its exit code is ours', async () => {
   const run = (args: readonly string[], input = ''): ReturnType<Machine['run']> =>
@@ -263,6 +256,16 @@ test('that time holds when the command that takes it away is killed', async () =
   release.kill('SIGKILL');
   assert.equal((await lockShell(shared, 'true', ...PATIENT, '--wait', '60000').ended).status, 0);
   assert.ok(performance.now() - sinceMs > 10_000);
+});
+
+test('and when it is robbed itself it says so', async (context) => {
+  const { machine } = await startMachine(context);
+  await lockShell(machine, 'echo has it; sleep 1000', '--takeover', '60000').until(/has it/);
+  const release = (): RunningCommand => machine.start(['locks', '--release', 'job', '--force']);
+  const first = release();
+  await first.until(/keeping job/);
+  release();
+  await first.until(/job could not be kept/);
 });
 
 test("a variable that names an empty folder does not lead to the user's cluster", async () => {

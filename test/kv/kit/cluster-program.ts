@@ -1,14 +1,14 @@
 /**
  * A cluster of node programs on loopback, with a folder and an EPMD port of its own; everything is gone after `end`.
  */
-import { fork, type ChildProcess, spawnSync } from 'node:child_process';
+import { fork, type ChildProcess } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ClusterStatus } from '../../../kv/index.ts';
 import { testProgram } from '../../kit/package.ts';
 import { freePort } from '../../kit/ports.ts';
-import { until } from '../../kit/wait.ts';
+import { freeze } from '../../kit/programs.ts';
 import type { Answer, Command } from './node-program.ts';
 
 const PROGRAM = testProgram('kv/kit/node-program.js');
@@ -82,10 +82,8 @@ export class NodeProgram<Op extends string = Command['op']> {
     this.#child.kill(signal);
   }
 
-  /** A SIGSTOP takes effect when one of its threads next gets a core: until then the others answer. */
-  async freeze(): Promise<void> {
-    this.signal('SIGSTOP');
-    await until(() => spawnSync('ps', ['-o', 'stat=', '-p', String(this.#child.pid)]).stdout.includes('T'));
+  freeze(): Promise<void> {
+    return freeze(this.#child);
   }
 
   async kill(): Promise<void> {
