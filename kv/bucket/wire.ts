@@ -14,6 +14,7 @@
 import type { TermWriter } from '../../runtime/codec/term-writer.ts';
 import type { Env } from '../../runtime/env.ts';
 import { WireError } from '../../runtime/errors.ts';
+import type { RemoteName } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
@@ -104,6 +105,16 @@ export function replyTerm(ticket: number, place: number, epoch: number, clock: n
 export function createTicket(env: Env): number {
   const bytes = env.randomBytes(7);
   return bytes.reduce((number, byte) => number * 256 + byte, 0) % 2 ** 53;
+}
+
+/** A member that was given a ticket. */
+export interface FarMember extends Addressee {
+  readonly to: RemoteName;
+}
+
+/** Whether an answer has the ticket, its third element, of another node than it comes from. */
+export function isBorrowed(answer: unknown, from: string | null, asked: readonly (FarMember | null)[]): boolean {
+  return isTuple(answer) && asked.some((one) => one !== null && one.ticket === answer[2] && one.to[1].name !== from);
 }
 
 export interface RequestBatch {

@@ -2,9 +2,10 @@
  * Runs code as typed into a REPL: top-level await, and declarations that last from one piece of code to the next. It is
  * the engine of Node's own REPL, whose terminal is replaced by a stream nobody types on.
  *
- * Code is run one piece after the other. An error that arrives while none runs (from a timer of earlier code) goes to
+ * Code is run one piece after the other. An error of a piece that has returned, as from its timer, goes to
  * `onStrayError`.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { PassThrough } from 'node:stream';
 import { Recoverable, start } from 'node:repl';
 import { isThenable } from '../../runtime/process/context.ts';
@@ -26,6 +27,8 @@ export interface EvaluatorOptions {
 export class Evaluator {
   readonly #server: REPLServer;
   readonly #options: EvaluatorOptions;
+  /** The `#finish` of the piece that has begun what runs now. */
+  readonly #origin: AsyncLocalStorage<unknown> = new AsyncLocalStorage();
   #finish: ((evaluation: Evaluation) => void) | null = null;
 
   constructor(options: EvaluatorOptions) {
@@ -34,7 +37,7 @@ export class Evaluator {
     // In the global context: an object from another one would not count as a plain object, and could not be sent.
     this.#server = start({ input: new PassThrough(), output, terminal: false, prompt: '', useGlobal: true });
     bindGlobals(this.#server, options.bindings);
-    runTyped(this.#server, options.runInside);
+    runTyped(this.#server, (fn) => options.runInside(() => this.#origin.run(this.#finish, fn)));
     // The engine hands some errors to its terminal instead of its caller; the last one is then in `lastError`.
     output.on('data', (chunk: Buffer) => {
       if (String(chunk).startsWith('Uncaught')) this.#onError(this.#server.lastError);
@@ -44,7 +47,7 @@ export class Evaluator {
   /** Runs a piece of code; resolves when what it awaits has settled. Never rejects. */
   evaluate(code: string): Promise<Evaluation> {
     return new Promise((resolve) => {
-      // its own: one that an error of earlier code has ended goes on, and must not answer for the next
+      // its own: one that an error of its timer has ended goes on, and must not answer for the next
       const finish = (evaluation: Evaluation): void => {
         if (this.#finish === finish) this.#finish = null;
         resolve(evaluation);
@@ -62,7 +65,8 @@ export class Evaluator {
   }
 
   #onError(error: unknown): void {
-    if (this.#finish !== null) this.#finish({ kind: 'error', error });
+    const origin = this.#origin.getStore() ?? this.#finish;
+    if (this.#finish !== null && origin === this.#finish) this.#finish({ kind: 'error', error });
     else this.#options.onStrayError(error);
   }
 }
@@ -86,7 +90,7 @@ export function runTyped(server: REPLServer, runInside: (fn: () => void) => void
       server.on('SIGINT', leave);
       value.then(
         (result: unknown) => end(null, result),
-        (thrown: Error) => end(thrown, undefined),
+        (thrown: Error | null) => end(thrown ?? new Error(`rejected with ${thrown}`), undefined),
       );
     };
     runInside(() => evaluate.call(server, code, context, file, settle));

@@ -4,6 +4,8 @@
  */
 import { once } from 'node:events';
 import { fstatSync } from 'node:fs';
+import { PassThrough, type Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { realEnv } from '../../runtime/env.ts';
 import { stringOf } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
@@ -21,6 +23,11 @@ import type { OnShow } from './terminal.ts';
 
 export type StartSession = (command: NodeCommand, events: SessionEvents) => Promise<Session>;
 
+interface Work extends NodeCommand {
+  /** The code of the arguments, or else of the standard input. */
+  readonly given: string | Readable | null;
+}
+
 /** So long the timers and loops of given code outlast a node that a signal has stopped. */
 const LEFT_BEHIND_MS = 1000;
 
@@ -33,6 +40,7 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
   };
   const onSignal = (signal: NodeJS.Signals): void => stopping.abort(signal);
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
+  const given = givenTo(command);
   let session: Session | null = null;
   try {
     session = await startSession(command, {
@@ -45,12 +53,18 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
       () => tell('ready', { name }, `${name} is ready`),
       () => undefined, // it was stopped before
     );
-    return await serve(command, session, stopping.signal, (terminal) => (show = terminal));
+    return await serve({ ...command, given }, session, stopping.signal, (terminal) => (show = terminal));
   } finally {
+    if (given instanceof PassThrough) process.stdin.destroy();
     await session?.stop();
     process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
     if (stopping.signal.aborted) realEnv.setTimer(LEFT_BEHIND_MS, exitWhenWritten, true);
   }
+}
+
+/** A pipe is read from the start, to know whether a signal leaves code undone. */
+function givenTo({ code, repl }: NodeCommand): Work['given'] {
+  return code ?? (repl === undefined && hasPipedInput() ? process.stdin.pipe(new PassThrough()) : null);
 }
 
 function exitWhenWritten(): void {
@@ -58,55 +72,62 @@ function exitWhenWritten(): void {
 }
 
 /** Resolves to the exit code. */
-async function serve(command: NodeCommand, session: Session, signal: AbortSignal, onShow: OnShow): Promise<number> {
+async function serve(command: Work, session: Session, signal: AbortSignal, onShow: OnShow): Promise<number> {
   const { stdin, stdout } = process;
   const { ok, failed } = EXIT_CODES;
   // a node that only serves has done its work; given code has not
-  let isAtWork = command.code !== undefined;
+  let isAtWork = false;
+  const { given } = command;
+  const isUndone = (): boolean => isAtWork || typeof given === 'string' || (given?.readableLength ?? 0) > 0;
   const aborted = (signal.aborted ? Promise.resolve() : once(signal, 'abort')).then(() =>
-    isAtWork ? exitCodeOf(signal.reason as NodeJS.Signals) : ok.code,
+    isUndone() ? exitCodeOf(signal.reason as NodeJS.Signals) : ok.code,
   );
   if (signal.aborted) return aborted;
   if (command.repl ?? (command.code === undefined && stdin.isTTY && stdout.isTTY)) {
     await runTerminal({ session, input: stdin, output: stdout, signal, onShow });
     return ok.code;
   }
-  if (command.code === undefined && (command.repl === false || !hasPipedInput())) return aborted;
-  const given = runGiven(command, session, signal, (is) => (isAtWork = is));
-  return Promise.race([given.then((isWell) => (isWell ? ok : failed).code), aborted]);
+  if (given === null) return aborted;
+  await Promise.race([session.waitForQuorum(command.waitMs), aborted]);
+  if (signal.aborted) return aborted;
+  const ran = runGiven({ given, json: command.json }, session, signal, (is) => (isAtWork = is));
+  return Promise.race([ran.then((isWell) => (isWell ? ok : failed).code), aborted]);
 }
 
-/** Runs the code of the arguments, or else of the standard input. True when none threw. */
+/** True when none of it threw, nor a timer of it meanwhile. */
 async function runGiven(
-  command: NodeCommand,
+  { given, json }: { given: string | Readable; json: boolean },
   session: Session,
   signal: AbortSignal,
   onWork: (isAtWork: boolean) => void,
 ): Promise<boolean> {
-  const { stdin, stdout, stderr } = process;
+  const { stdout, stderr } = process;
+  let strays = 0;
   const evaluator = new Evaluator({
     bindings: session.bindings,
     runInside: (fn) => session.runInside(fn),
-    onStrayError: (error) => void stderr.write(`error in code that had returned: ${stringOf(error)}\n`),
+    onStrayError: (error) => {
+      strays += 1;
+      stderr.write(`error in code that had returned: ${stringOf(error)}\n`);
+    },
   });
-  const colors = !command.json && stdout.isTTY;
-  // the input is read meanwhile: a line that waits is work not done
-  const waited = session.waitForQuorum(command.waitMs);
+  const colors = !json && stdout.isTTY;
   const evaluate: Evaluate = async (code) => {
     onWork(true);
-    await waited;
-    signal.throwIfAborted();
+    // a signal is heard only in a whole turn of the loop, which lines that await nothing do not leave
+    await setImmediate();
+    await setImmediate(undefined, { signal });
     const evaluation = await evaluator.evaluate(code);
     onWork(false);
     return describeEvaluation(evaluation, colors);
   };
-  const output = command.json ? createJsonOutput(stdout) : createTextOutput(stdout, stderr);
+  const output = json ? createJsonOutput(stdout) : createTextOutput(stdout, stderr);
   try {
-    const { code, json: mayBeQuoted } = command;
     const ran =
-      code === undefined ? runPiped(evaluate, stdin, { output, signal, mayBeQuoted }) : runCode(evaluate, code, output);
-    const [isWell] = await Promise.all([ran, waited]);
-    return isWell;
+      typeof given === 'string'
+        ? runCode(evaluate, given, output)
+        : runPiped(evaluate, given, { output, signal, mayBeQuoted: json });
+    return (await ran) && strays === 0;
   } finally {
     evaluator.close();
   }

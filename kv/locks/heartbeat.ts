@@ -4,7 +4,7 @@
  * alone.
  */
 import type { TimerHandle } from '../../runtime/env.ts';
-import type { RemoteName, Self } from '../../runtime/process/self.ts';
+import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
@@ -12,7 +12,7 @@ import { beatTerm, movedTerm, vouches, type Beaten, type Moved } from '../bucket
 import type { Needs } from '../bucket/partition.ts';
 import { hasMember, stepRefusal } from '../cluster/config.ts';
 import { acceptorName, type BucketView } from '../cluster/messages/view.ts';
-import { createTicket, sealOf, type Addressee } from '../bucket/wire.ts';
+import { createTicket, sealOf, type FarMember } from '../bucket/wire.ts';
 import type { Ballot, Config, Incarnation } from '../paxos/messages.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { sameIncarnation } from '../paxos/quorum.ts';
@@ -37,8 +37,7 @@ export interface Beaters {
   onOverdue(): number;
 }
 
-interface Member extends Addressee {
-  readonly to: RemoteName;
+interface Member extends FarMember {
   readonly incarnation: Incarnation;
   isPresent: boolean;
   /** How many observations it has told, and the last of them. */
@@ -92,6 +91,10 @@ export class Heartbeat {
   /** Of the members whose answers count. */
   get epoch(): number {
     return this.#pulse.config?.epoch ?? 0;
+  }
+
+  get asked(): readonly (FarMember | null)[] {
+    return this.#members;
   }
 
   now(): number {

@@ -13,6 +13,7 @@ import { Attachment } from '../bucket/attach.ts';
 import { isBeatenTerm, isMovedTerm, readBeaten, readMoved } from '../bucket/beats.ts';
 import { takeOrDrop } from '../server/cast.ts';
 import { takePart, type Partition } from '../bucket/partition.ts';
+import { isBorrowed } from '../bucket/wire.ts';
 import { isViewCast } from '../cluster/messages/call-shapes.ts';
 import type { ViewCast } from '../cluster/messages/view.ts';
 import type { Taken } from '../server/gate.ts';
@@ -41,7 +42,10 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
   protected override readonly asks: Shape = union({ drain: { isFinal: isFlag } });
   protected override readonly tells: Shape = (message) => isLockCast(message) || isViewCast(message);
   protected override readonly taken: Taken = {
-    messages: (message) => isBeatenTerm(message) || isMovedTerm(message) || isNoticeTerm(message),
+    messages: (message, from) =>
+      isBeatenTerm(message) || isMovedTerm(message)
+        ? !isBorrowed(message, from, this.#holds.heartbeat.asked)
+        : isNoticeTerm(message),
   };
   /** Processes with tickets and their clients, by pid; and what watches them. */
   readonly #watched: Map<string, Ref> = new Map();

@@ -6,6 +6,7 @@ import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { realEnv, repeat, type TimerHandle } from '../env.ts';
 import { messageOf, QuorateError } from '../errors.ts';
 import { showPath } from '../show-path.ts';
+import { explainDistrust, rehearse } from './rehearsal.ts';
 
 /**
  * Each of `cert`, `key` and `ca` is PEM, as text or bytes, or the path of a PEM file. Files are read again every five
@@ -92,11 +93,6 @@ function usable(pems: Pems): Pems {
   }
 }
 
-/** RFC 5280, 4.2.1.12: a certificate that names none is for all. */
-const PURPOSES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' };
-const isFor = (cert: string, oid: string): boolean =>
-  (new X509Certificate(cert).keyUsage as string[] | undefined)?.includes(oid) ?? true;
-
 function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
   const nowMs = realEnv.systemTime();
   return nowMs >= Date.parse(validFrom) && nowMs <= Date.parse(validTo);
@@ -107,7 +103,7 @@ const certificatesIn = (text: string): X509Certificate[] =>
 const isRoot = (one: X509Certificate): boolean => one.verify(one.publicKey);
 const byEnd = (a: X509Certificate, b: X509Certificate): number => Date.parse(a.validTo) - Date.parse(b.validTo);
 
-/** The node's certificate and those that it rests on, trusted ones first as in OpenSSL. A bundle may have others. */
+/** The node's certificate and those that it rests on. For words only: of several chains OpenSSL may take another. */
 function chainOf({ cert, ca }: Pems): readonly X509Certificate[] {
   const known = [ca, cert].map((text) => certificatesIn(text).sort(byEnd).reverse());
   const chain = [new X509Certificate(cert)];
@@ -127,28 +123,18 @@ function nameIn(chain: readonly X509Certificate[], one: X509Certificate, own: st
   return one === chain[0] ? own : `the authority ${String(one.subject).replaceAll('\n', ', ')} behind ${own}`;
 }
 
-/** A root that `cert` brings along counts for nothing. */
-function isTrusted(pems: Pems): boolean {
-  const root = chainOf(pems).find(isRoot);
-  return root !== undefined && certificatesIn(pems.ca).some(({ raw }) => raw.equals(root.raw));
-}
-
-/** Refuses what is good for less than the former. Nothing is, once that has expired. */
-function assertRenews(former: Pems, next: Pems): void {
-  if (!isValidNow(new X509Certificate(former.cert))) return;
-  for (const [purpose, oid] of Object.entries(PURPOSES))
-    if (isFor(former.cert, oid) && !isFor(next.cert, oid))
-      throw new QuorateError('bad_certificate', `the new one is not for ${purpose}`);
-  if (isTrusted(former) && !isTrusted(next))
-    throw new QuorateError(
-      'bad_certificate',
-      'the new one leads to no root in tls.ca: that or tls.cert lacks an authority',
-    );
-  const chain = chainOf(next);
-  const invalid = chain.find((one) => !isValidNow(one));
-  if (invalid === undefined) return;
-  const text = `${nameIn(chain, invalid, 'the new one')} is valid only from ${invalid.validFrom} to ${invalid.validTo}`;
-  throw new QuorateError('bad_certificate', text);
+/** Refuses what fails in a role in which the former works. */
+async function assertRenews(former: Pems, next: Pems): Promise<void> {
+  const [before, after] = await Promise.all([rehearse(contextOf(former)), rehearse(contextOf(next))]);
+  for (const role of ['server', 'client'] as const) {
+    const code = after[role];
+    if (code === null || before[role] !== null) continue;
+    const chain = chainOf(next);
+    const dates = chain
+      .filter((one) => !isValidNow(one))
+      .map((one) => `; ${nameIn(chain, one, 'it')} is valid only from ${one.validFrom} to ${one.validTo}`);
+    throw new QuorateError('bad_certificate', explainDistrust(code, `for a ${role} the new one`) + dates.join(''));
+  }
 }
 
 function endsSoon({ validFrom, validTo }: X509Certificate): boolean {
@@ -186,7 +172,7 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
       const read = await readParts({ ...pems, ...pems.files });
       if (PARTS.some((part) => read[part] !== pems[part])) {
         const next = usable({ ...pems, ...read });
-        if (next.cert !== pems.cert) assertRenews(pems, next);
+        if (next.cert !== pems.cert) await assertRenews(pems, next);
         chain = chainOf(next);
         onRenewed((pems = next));
       }

@@ -15,6 +15,7 @@ import type { SecureContextOptions, Server, TLSSocket } from 'node:tls';
 import { QuorateError } from '../errors.ts';
 import { contextOf, watchPems, type Pems, type Report } from './certificates.ts';
 import { addressOf } from './loopback.ts';
+import { explainDistrust } from './rehearsal.ts';
 import { closeReason, listenOn, SocketConnection } from './tcp.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from './transport.ts';
 
@@ -221,15 +222,6 @@ function dialFailure(
     return { reason: 'tls_bad_certificate', message: explainDistrust(code) };
   }
   return null;
-}
-
-const HINTS: Readonly<Record<string, string>> = {
-  INVALID_PURPOSE: '; it has to be for serverAuth and clientAuth',
-  UNABLE_TO_GET_ISSUER_CERT: '; ca needs the root too',
-};
-
-function explainDistrust(code: string): string {
-  return `its certificate is not one that our ca vouches for (${code})${HINTS[code] ?? ''}`;
 }
 
 function explainFailed(error: Error): string {

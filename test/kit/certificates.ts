@@ -78,6 +78,13 @@ export function makeCertificate(
   openssl(folder, ['x509', '-req', ...files, ...signer, '-days', String(days)]);
 }
 
+/** As PEM text: that authority with the signature of another, for longer than it has itself. */
+export function crossSigned(folder: string, name: string, by: string): string {
+  const signer = ['-CA', `${by}.pem`, '-CAkey', `${by}.key`];
+  openssl(folder, ['x509', '-in', `${name}.pem`, ...signer, '-days', '4000', '-out', 'cross.pem']);
+  return readFileSync(join(folder, 'cross.pem'), 'utf8');
+}
+
 function openssl(cwd: string, args: readonly string[]): void {
   execFileSync('openssl', args, { cwd, stdio: 'pipe' });
 }

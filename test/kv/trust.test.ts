@@ -6,10 +6,6 @@ import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
 import { KeyTable } from '../../kv/bucket/memory/key-table.ts';
 import { foundConfig } from '../../kv/cluster/config.ts';
 import { PROTOCOL_VERSION } from '../../kv/cluster/messages/system-messages.ts';
-import { fieldsOf } from '../../kv/bucket/fields.ts';
-import { AcceptorEngine } from '../../kv/bucket/acceptor/acceptor-engine.ts';
-import { localBucket } from '../../kv/bucket/local.ts';
-import { pushReply, replyTerm, type RequestBatch } from '../../kv/bucket/wire.ts';
 import { PaxosKV, Paxtor, Register, type Quorate } from '../../kv/index.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
 import { guard, REFUSED } from '../../kv/server/gate.ts';
@@ -189,58 +185,6 @@ test('calls and casts of an unknown shape are refused from this node too, and ca
     }
     for (const [name, { alive }] of names) assert.ok(alive, name);
     assert.deepEqual(await quorate.node.run(() => PaxosKV.get('kept')), { ok: true, value: 1 });
-  });
-});
-
-/**
- * A put of a node whose two fellow members are silent, while a stranger answers in their names. Gives what the put
- * says.
- */
-async function putAmongForgers(cluster: InsideCluster, key: string, knowsTickets: boolean): Promise<unknown> {
-  const [one, ...others] = (await cluster.startSettled(1, 2, 3)) as [Quorate, ...Quorate[]];
-  const tickets: number[] = [];
-  for (const { node } of others) {
-    const acceptor = localBucket(node.scheduler, 'PaxosKV')?.acceptor;
-    assert.ok(acceptor instanceof AcceptorEngine);
-    acceptor.onRequests = ({ ticket }: RequestBatch) => void tickets.push(ticket);
-  }
-  const stranger = await cluster.stranger('stranger@127.0.0.1');
-  const core = localBucket(one.node.scheduler, 'PaxosKV')?.proposer?.core;
-  const proposer = one.node.whereis('PaxosKV.Proposer');
-  assert.ok(core && proposer);
-  const put = one.node.run(() => PaxosKV.put(key, 1, { timeoutMs: 1500 }));
-  let isOver = false;
-  const forging = (async () => {
-    while (!isOver) {
-      for (const { ballot: b } of core.running.values()) {
-        const bytes = fieldsOf((writer) =>
-          pushReply(writer, { kind: 'taken', from: 0, epoch: b.epoch, ballot: b, clock: b.round }),
-        );
-        for (const place of [0, 1, 2]) {
-          for (const ticket of knowsTickets ? tickets : [0, 1, b.round, b.proposer])
-            stranger.send(proposer, replyTerm(ticket, place, b.epoch, b.round, bytes));
-        }
-      }
-      await new Promise((resolve) => setTimeout(resolve, 5));
-    }
-  })();
-  try {
-    return await put.catch((error: { code: string }) => error.code);
-  } finally {
-    isOver = true;
-    await forging;
-    await stranger.stop();
-  }
-}
-
-test('nobody else can answer for a member: a put without a quorum is not ok, whatever a stranger says', async () => {
-  await withInside(async (cluster) => {
-    const answer = await putAmongForgers(cluster, 'key', false);
-    assert.equal((answer as { ok?: boolean }).ok ?? false, false, JSON.stringify(answer));
-  });
-  // it would be, for one who knew what only the members are told
-  await withInside(async (cluster) => {
-    assert.deepEqual(await putAmongForgers(cluster, 'key', true), { ok: true, value: 1 });
   });
 });
 

@@ -6,7 +6,7 @@ import { describe, test, type TestContext } from 'node:test';
 import { realEnv } from '../../runtime/env.ts';
 import { LocalNode, type TlsOptions } from '../../runtime/index.ts';
 import { readPems, watchPems } from '../../runtime/transport/certificates.ts';
-import { makeCertificate, makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
+import { crossSigned, makeCertificate, makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
 
@@ -55,11 +55,11 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const { folder, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
-    await until(() => log().includes('the new one is not for clientAuth'), log);
+    await until(() => log().includes('for a client the new one is not'), log);
     makeChained(folder, 'expired');
-    await until(() => log().includes('CN=expired behind the new one is valid only'), log);
+    await until(() => log().includes('CN=expired behind it is valid only'), log);
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
-    await until(() => log().includes('the new one leads to no root'), log);
+    await until(() => log().includes('cert or ca lacks an authority'), log);
     assert.equal(await a.connect(b.name), true);
   });
 
@@ -69,10 +69,26 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
     appendFileSync(nodePaths.cert, root);
-    await until(() => log().includes('the new one leads to no root in tls.ca'), log);
+    await until(() => log().includes('its root is not in ca'), log);
     assert.equal(await b.connect(a.name), false);
     appendFileSync(nodePaths.ca, root);
     await until(() => b.connect(a.name), log);
+  });
+
+  test('nor one whose authority may not vouch for it, while an authority that a stranger has signed too is no fault', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    makeCertificate(folder, 'between', 'authority', HERE, { usage: 'serverAuth', more: 'basicConstraints=CA:TRUE' });
+    makeCertificate(folder, 'node', 'between', HERE);
+    appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
+    await until(() => log().includes('for a client the new one is not'), log);
+    appendFileSync(nodePaths.ca, crossSigned(folder, 'authority', 'stranger-authority'));
+    // by its host the new one is told from the former
+    makeCertificate(folder, 'node', 'authority', 'DNS:elsewhere.example');
+    await until(async () => {
+      await b.disconnect(a.name);
+      return !(await b.connect(a.name)) && log().includes('tls_wrong_host');
+    }, log);
   });
 
   test('an expired one is not kept in the place of one that others may trust', async (t) => {

@@ -1,7 +1,7 @@
 /** What a proposer has ready for the other members. All of them are told the same: it is encoded once. */
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import { innerOf } from '../../../runtime/process/inner.ts';
-import type { RemoteName, Self } from '../../../runtime/process/self.ts';
+import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
@@ -14,13 +14,12 @@ import {
   REQUESTS_MAX,
   requestTerm,
   sealOf,
-  type Addressee,
+  type FarMember,
   type ReplyBatch,
 } from '../wire.ts';
 
-interface Member extends Addressee {
+interface Member extends FarMember {
   readonly place: number;
-  readonly to: RemoteName;
 }
 
 /** Of one epoch. */
@@ -47,6 +46,10 @@ export class Batches {
       const to = tuple2(name, nameAtom(member.name));
       return [{ place, to, seal: sealOf(config.cluster, shared, member), ticket: createTicket(shared.env) }];
     });
+  }
+
+  get asked(): readonly FarMember[] {
+    return this.#members;
   }
 
   add(places: number, message: RegisterRequest): void {

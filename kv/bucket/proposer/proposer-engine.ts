@@ -73,7 +73,7 @@ export class ProposerEngine implements LocalProposer {
   readonly #patience: Patience = new Patience();
   #isPumping = false;
   #nowMs = 0;
-  #batches: Batches | null = null;
+  batches: Batches | null = null;
   #ownPlace = -1;
   #flushArmed = false;
   #tick: TimerHandle | null = null;
@@ -121,7 +121,7 @@ export class ProposerEngine implements LocalProposer {
   }
 
   onReplies(batch: ReplyBatch): void {
-    if (this.#batches?.isAsked(batch) !== true) return;
+    if (this.batches?.isAsked(batch) !== true) return;
     const now = this.#look();
     stepClock(this.core, batch.clock);
     const take = (reply: RegisterReply): void => {
@@ -163,7 +163,7 @@ export class ProposerEngine implements LocalProposer {
       // what may have taken effect before all was lost must not do so again (PROTOCOL.md, 7.9)
       const exposed = isAnew ? [...this.core.running.values()].filter(({ isExposed }) => isExposed) : [];
       for (const operation of exposed) cancelOperation(this.core, operation, this.#effects);
-      this.#batches = new Batches(this.#shared, this.#self, config, this.core.number);
+      this.batches = new Batches(this.#shared, this.#self, config, this.core.number);
       stepConfig(this.core, config, connected, now, this.#effects);
     } else {
       for (let place = 0; place < config.members.length; place++) {
@@ -313,7 +313,7 @@ export class ProposerEngine implements LocalProposer {
 
   #push(places: number, message: RegisterRequest): void {
     if (this.#shared.foreign !== null) this.#shared.foreign.send(places, message);
-    else this.#batches?.add(places, message);
+    else this.batches?.add(places, message);
   }
 
   #sendLocal(message: RegisterRequest): void {
@@ -363,7 +363,7 @@ export class ProposerEngine implements LocalProposer {
 
   readonly #flush = (): void => {
     this.#flushArmed = false;
-    if (!this.#isClosed) this.#batches?.post();
+    if (!this.#isClosed) this.batches?.post();
   };
 
   #armTick(afterMs: number = TICK_MS): void {

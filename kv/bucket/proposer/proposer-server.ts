@@ -29,7 +29,7 @@ import { ProposerEngine } from './proposer-engine.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
 import { isSelector, type Selector } from '../selector.ts';
 import { takePart, type Partition, type LocalProposer, type Names } from '../partition.ts';
-import { isReplyTerm, readReplyTerm } from '../wire.ts';
+import { isBorrowed, isReplyTerm, readReplyTerm } from '../wire.ts';
 
 export interface Readiness {
   /** A quorum of the bucket's members is connected, and this node's member votes, if it has one or gets one. */
@@ -69,7 +69,9 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
     agreedOn: { keys: listOf(isText), isAgain: isFlag },
   });
   protected override readonly tells: Shape = isViewCast;
-  protected override readonly taken: Taken = { messages: isReplyTerm };
+  protected override readonly taken: Taken = {
+    messages: (message, from) => isReplyTerm(message) && !isBorrowed(message, from, this.#engine.batches?.asked ?? []),
+  };
   #engine!: ProposerEngine;
   #shared!: Partition;
   #clients!: ClientService;

@@ -28,15 +28,25 @@ test('so does a piped line, while a node that waits for the next one has done it
 });
 
 test('and a line that still waits for a quorum, which is not run', async (context) => {
-  const machine = await Machine.create(context);
-  for (const [line, status] of Object.entries({ 'console.log("works")': 143, '': 0 })) {
-    const node = machine.start(['node', '1', '--wait', '60000']);
-    await node.type(line, /has started/);
-    await machine.run(['status']);
-    node.kill('SIGTERM');
-    assert.equal((await node.ended).status, status);
-    assert.doesNotMatch(node.output, /works/);
-  }
+  const node = (await Machine.create(context)).start(['node', '1', '--wait', '60000']);
+  await node.type('console.log("works")', /has started/);
+  node.kill('SIGTERM');
+  assert.equal((await node.ended).status, 143);
+  assert.doesNotMatch(node.output, /works/);
+});
+
+test('no line begins after a signal, although none awaits anything', async (context) => {
+  const { status, stdout } = await (await Machine.create(context)).run(ALONE, 'process.kill(process.pid)\n"works"\n');
+  assert.deepEqual([status, stdout], [143, 'true\n']);
+});
+
+test('an error of a timer does not end a later line, and counts', async (context) => {
+  const lines = [
+    'let go, timer = setInterval(() => { if (!go) return; clearInterval(timer); setImmediate(go, 7); throw new Error("late"); })',
+    'await new Promise((resolve) => (go = resolve))',
+  ];
+  const { status, stdout } = await (await Machine.create(context)).run(ALONE, lines.join('\n'));
+  assert.deepEqual([status, stdout], [EXIT_CODES.failed.code, '7\n']);
 });
 
 test('a name is not dropped for the next free number', async (context) => {

@@ -61,6 +61,7 @@ test('whatever way it is thrown, an error is the result, and the next code runs'
   assert.equal(await failure('await Promise.reject(new Error("rejected"))'), 'Error: rejected');
   assert.match(await failure('nothing.at.all'), /ReferenceError: nothing is not defined/);
   assert.equal(await failure('throw "text"'), 'text');
+  assert.equal(await failure('Promise.reject(null)'), 'Error: rejected with null');
   assert.equal(await value('"still here"'), 'still here');
 });
 
@@ -73,8 +74,13 @@ test('an error that arrives between two pieces of code is stray', async () => {
   assert.deepEqual(stray.map(String), ['Error: late']);
 });
 
-test('a piece that such an error has ended does not answer for the next', async () => {
-  await value('let goOn; setTimeout(() => { throw new Error("earlier"); }, 1); 0');
-  await failure('await new Promise((resolve) => (goOn = resolve))');
+test('also while a later piece runs, which goes on', async () => {
+  await value('let goOn; setTimeout(() => { setImmediate(goOn, "own"); throw new Error("earlier"); }, 1); 0');
+  assert.equal(await value('await new Promise((resolve) => (goOn = resolve))'), 'own');
+  assert.equal(String(stray.at(-1)), 'Error: earlier');
+});
+
+test('a piece that its own timer has ended does not answer for the next', async () => {
+  await failure('setTimeout(() => { throw new Error("own"); }, 1); await new Promise((resolve) => (goOn = resolve))');
   assert.equal(await value('goOn("second"); await new Promise((resolve) => setImmediate(resolve, "third"))'), 'third');
 });

@@ -128,7 +128,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     scenario: 'cluster/forging',
     seedsMax: 20,
     replacements: [
-      { module: 'kv/bucket/proposer/proposer-engine', from: 'this.#batches?.isAsked(batch) !== true', to: 'false' },
+      { module: 'kv/bucket/proposer/proposer-engine', from: 'this.batches?.isAsked(batch) !== true', to: 'false' },
     ],
   },
   {

@@ -1,0 +1,80 @@
+/** An answer counts when it has the ticket that a member was given, and comes from that member's node. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { AcceptorEngine } from '../../kv/bucket/acceptor/acceptor-engine.ts';
+import { beatenTerm, type Beat } from '../../kv/bucket/beats.ts';
+import { fieldsOf } from '../../kv/bucket/fields.ts';
+import { localBucket } from '../../kv/bucket/local.ts';
+import { pushReply, replyTerm, type RequestBatch } from '../../kv/bucket/wire.ts';
+import { PaxosKV, Paxtor, type Quorate } from '../../kv/index.ts';
+import type { Holds } from '../../kv/locks/holds.ts';
+import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
+import type { LocalNode } from '../../runtime/index.ts';
+import { eventually, withInside, type InsideCluster } from './kit/cluster-inside.ts';
+
+const FORGERIES = [
+  { by: 'a stranger', ticket: 'right', counts: false },
+  { by: 'the member', ticket: 'wrong', counts: false },
+  { by: 'the member', ticket: 'right', counts: true },
+] as const;
+
+/** Sends that in the place of the member. */
+type Answer = (question: Beat | RequestBatch, term: (ticket: number, place: number) => unknown) => void;
+
+/** Gives the first of three members. What the acceptors of the others answer is up to `replace`. */
+async function startAmongForgers(
+  t: TestContext,
+  cluster: InsideCluster,
+  { by, ticket, bucket }: (typeof FORGERIES)[number] & { bucket: string },
+  replace: (acceptor: AcceptorEngine, answer: Answer) => void,
+): Promise<LocalNode> {
+  const [one, ...others] = (await cluster.startSettled(1, 2, 3)) as [Quorate, ...Quorate[]];
+  const stranger = await cluster.stranger('stranger@127.0.0.1');
+  t.after(() => stranger.stop());
+  assert.ok(await stranger.connect(one.node.name));
+  for (const { node } of others) {
+    await node.run(() => Paxtor.withLock('first', () => undefined));
+    const acceptor = localBucket(node.scheduler, bucket)?.acceptor;
+    assert.ok(acceptor instanceof AcceptorEngine);
+    replace(acceptor, (question, term) => {
+      const shown = ticket === 'right' ? question.ticket : 1;
+      (by === 'a stranger' ? stranger : node).send(question.from, term(shown, acceptor.core.place));
+    });
+  }
+  return one.node;
+}
+
+for (const forgery of FORGERIES) {
+  const which = `from ${forgery.by} with the ${forgery.ticket} ticket ${forgery.counts ? 'counts' : 'does not count'}`;
+
+  test(`a vote ${which}`, (t) =>
+    withInside(async (cluster) => {
+      const node = await startAmongForgers(t, cluster, { ...forgery, bucket: 'PaxosKV' }, (acceptor, answer) => {
+        acceptor.onRequests = (batch) => {
+          for (const { ballot } of localBucket(node.scheduler, 'PaxosKV')?.proposer?.core.running.values() ?? []) {
+            const { epoch, round: clock } = ballot;
+            const bytes = fieldsOf((writer) => pushReply(writer, { kind: 'taken', from: 0, epoch, ballot, clock }));
+            answer(batch, (ticket, place) => replyTerm(ticket, place, epoch, clock, bytes));
+          }
+        };
+      });
+      const put = node.run(() => PaxosKV.put('key', 1, { timeoutMs: 1500 }));
+      assert.equal((await put.catch(() => ({ ok: false }))).ok, forgery.counts);
+    }));
+
+  test(`an answer to a beat ${which}`, (t) =>
+    withInside(async (cluster) => {
+      const node = await startAmongForgers(t, cluster, { ...forgery, bucket: LOCK_BUCKET }, (acceptor, answer) => {
+        acceptor.onBeat = (beat) =>
+          answer(beat, (ticket, place) => beatenTerm({ ...beat, ticket, place, count: 0, lives: [] }));
+      });
+      const isHeard = (): boolean => {
+        const { heartbeat } = localBucket(node.scheduler, LOCK_BUCKET)?.locks as Holds;
+        return heartbeat.leftMs({ sinceMs: -Infinity, doubters: null }) > 0;
+      };
+      const holding = node.run(() =>
+        Paxtor.withLock('lock', ({ signal }) => eventually(() => signal.aborted || isHeard())),
+      );
+      await (forgery.counts ? holding : assert.rejects(holding, { code: 'lock_lost' }));
+    }));
+}
