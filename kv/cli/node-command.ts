@@ -4,13 +4,12 @@
  */
 import { once } from 'node:events';
 import { fstatSync } from 'node:fs';
-import { PassThrough, type Readable } from 'node:stream';
-import { setImmediate } from 'node:timers/promises';
+import { PassThrough, pipeline, type Readable } from 'node:stream';
 import { realEnv } from '../../runtime/env.ts';
 import { stringOf } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
-import { Evaluator } from './evaluator.ts';
-import { EXIT_CODES } from './exit-codes.ts';
+import { Evaluator, type Evaluation } from './evaluator.ts';
+import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import type { NodeCommand } from './commands.ts';
 import { jsonLine } from './print.ts';
 import { exitCodeOf } from './program-group.ts';
@@ -55,8 +54,8 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
     );
     return await serve({ ...command, given }, session, stopping.signal, (terminal) => (show = terminal));
   } finally {
-    if (given instanceof PassThrough) process.stdin.destroy();
     await session?.stop();
+    if (given instanceof PassThrough) given.destroy();
     process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
     if (stopping.signal.aborted) realEnv.setTimer(LEFT_BEHIND_MS, exitWhenWritten, true);
   }
@@ -64,7 +63,8 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
 
 /** A pipe is read from the start, to know whether a signal leaves code undone. */
 function givenTo({ code, repl }: NodeCommand): Work['given'] {
-  return code ?? (repl === undefined && hasPipedInput() ? process.stdin.pipe(new PassThrough()) : null);
+  if (code !== undefined || repl !== undefined || !hasPipedInput()) return code ?? null;
+  return pipeline(process.stdin, new PassThrough(), () => undefined); // its reader finds the error
 }
 
 function exitWhenWritten(): void {
@@ -103,21 +103,25 @@ async function runGiven(
 ): Promise<boolean> {
   const { stdout, stderr } = process;
   let strays = 0;
+  let breakOff: ((error: Error) => void) | undefined;
   const evaluator = new Evaluator({
     bindings: session.bindings,
     runInside: (fn) => session.runInside(fn),
     onStrayError: (error) => {
       strays += 1;
       stderr.write(`error in code that had returned: ${stringOf(error)}\n`);
+      // a line that runs may wait for what has failed, and the next must not overtake it
+      breakOff?.(new CommandError('failed', 'the line that was running is given up, and no further one is run'));
     },
   });
   const colors = !json && stdout.isTTY;
   const evaluate: Evaluate = async (code) => {
+    signal.throwIfAborted();
     onWork(true);
-    // a signal is heard only in a whole turn of the loop, which lines that await nothing do not leave
-    await setImmediate();
-    await setImmediate(undefined, { signal });
-    const evaluation = await evaluator.evaluate(code);
+    const evaluation = await new Promise<Evaluation>((resolve, reject) => {
+      breakOff = reject;
+      void evaluator.evaluate(code).then(resolve);
+    });
     onWork(false);
     return describeEvaluation(evaluation, colors);
   };

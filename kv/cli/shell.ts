@@ -49,6 +49,7 @@ export interface PipeOptions {
  */
 export async function runPiped(evaluate: Evaluate, input: Readable, options: PipeOptions): Promise<boolean> {
   const { output, signal, mayBeQuoted } = options;
+  if (input.errored !== null) throw input.errored;
   let pending = '';
   let allWell = true;
   for await (const line of createInterface({ input, signal, crlfDelay: Infinity })) {

@@ -56,6 +56,7 @@ export function usage(): string {
     '',
     'Code can also be piped in: it is run line by line, each result is printed, and the node stops at its end:',
     `  printf 'await put("apple", 1)\\n' | quorate node 2`,
+    'A signal is heard only while the code waits for something.',
     '',
     ...LOCK,
     'Exit codes:',

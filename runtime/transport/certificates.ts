@@ -103,7 +103,7 @@ const certificatesIn = (text: string): X509Certificate[] =>
 const isRoot = (one: X509Certificate): boolean => one.verify(one.publicKey);
 const byEnd = (a: X509Certificate, b: X509Certificate): number => Date.parse(a.validTo) - Date.parse(b.validTo);
 
-/** The node's certificate and those that it rests on. For words only: of several chains OpenSSL may take another. */
+/** The node's certificate and those that it rests on. Of several chains OpenSSL may take another. */
 function chainOf({ cert, ca }: Pems): readonly X509Certificate[] {
   const known = [ca, cert].map((text) => certificatesIn(text).sort(byEnd).reverse());
   const chain = [new X509Certificate(cert)];
@@ -123,16 +123,16 @@ function nameIn(chain: readonly X509Certificate[], one: X509Certificate, own: st
   return one === chain[0] ? own : `the authority ${String(one.subject).replaceAll('\n', ', ')} behind ${own}`;
 }
 
-/** Refuses what fails in a role in which the former works. */
+/** Refuses what fails by its dates, or in a role in which the former works: others may trust what this node does not. */
 async function assertRenews(former: Pems, next: Pems): Promise<void> {
   const [before, after] = await Promise.all([rehearse(contextOf(former)), rehearse(contextOf(next))]);
+  const chain = chainOf(next);
+  const dates = chain
+    .filter((one) => !isValidNow(one))
+    .map((one) => `; ${nameIn(chain, one, 'it')} is valid only from ${one.validFrom} to ${one.validTo}`);
   for (const role of ['server', 'client'] as const) {
     const code = after[role];
-    if (code === null || before[role] !== null) continue;
-    const chain = chainOf(next);
-    const dates = chain
-      .filter((one) => !isValidNow(one))
-      .map((one) => `; ${nameIn(chain, one, 'it')} is valid only from ${one.validFrom} to ${one.validTo}`);
+    if (code === null || (before[role] !== null && dates.length === 0)) continue;
     throw new QuorateError('bad_certificate', explainDistrust(code, `for a ${role} the new one`) + dates.join(''));
   }
 }

@@ -10,7 +10,7 @@ import { PaxosKV, Paxtor, type Quorate } from '../../kv/index.ts';
 import type { Holds } from '../../kv/locks/holds.ts';
 import { LOCK_BUCKET } from '../../kv/locks/messages.ts';
 import type { LocalNode } from '../../runtime/index.ts';
-import { eventually, withInside, type InsideCluster } from './kit/cluster-inside.ts';
+import { eventually, PATIENT, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 
 const FORGERIES = [
   { by: 'a stranger', ticket: 'right', counts: false },
@@ -25,15 +25,15 @@ type Answer = (question: Beat | RequestBatch, term: (ticket: number, place: numb
 async function startAmongForgers(
   t: TestContext,
   cluster: InsideCluster,
-  { by, ticket, bucket }: (typeof FORGERIES)[number] & { bucket: string },
+  { by, ticket, counts, bucket }: (typeof FORGERIES)[number] & { bucket: string },
   replace: (acceptor: AcceptorEngine, answer: Answer) => void,
 ): Promise<LocalNode> {
-  const [one, ...others] = (await cluster.startSettled(1, 2, 3)) as [Quorate, ...Quorate[]];
+  const [one, ...others] = (await cluster.startSettledWith(counts ? PATIENT : {}, 1, 2, 3)) as [Quorate, ...Quorate[]];
   const stranger = await cluster.stranger('stranger@127.0.0.1');
   t.after(() => stranger.stop());
   assert.ok(await stranger.connect(one.node.name));
   for (const { node } of others) {
-    await node.run(() => Paxtor.withLock('first', () => undefined));
+    await node.run(() => Paxtor.query());
     const acceptor = localBucket(node.scheduler, bucket)?.acceptor;
     assert.ok(acceptor instanceof AcceptorEngine);
     replace(acceptor, (question, term) => {
@@ -58,7 +58,7 @@ for (const forgery of FORGERIES) {
           }
         };
       });
-      const put = node.run(() => PaxosKV.put('key', 1, { timeoutMs: 1500 }));
+      const put = node.run(() => PaxosKV.put('key', 1, { timeoutMs: forgery.counts ? 30_000 : 1500 }));
       assert.equal((await put.catch(() => ({ ok: false }))).ok, forgery.counts);
     }));
 
@@ -69,8 +69,8 @@ for (const forgery of FORGERIES) {
           answer(beat, (ticket, place) => beatenTerm({ ...beat, ticket, place, count: 0, lives: [] }));
       });
       const isHeard = (): boolean => {
-        const { heartbeat } = localBucket(node.scheduler, LOCK_BUCKET)?.locks as Holds;
-        return heartbeat.leftMs({ sinceMs: -Infinity, doubters: null }) > 0;
+        const holds = localBucket(node.scheduler, LOCK_BUCKET)?.locks as Holds;
+        return holds.heartbeat.leftMs({ sinceMs: -Infinity, doubters: null }) > 0;
       };
       const holding = node.run(() =>
         Paxtor.withLock('lock', ({ signal }) => eventually(() => signal.aborted || isHeard())),

@@ -91,12 +91,14 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     }, log);
   });
 
-  test('an expired one is not kept in the place of one that others may trust', async (t) => {
+  test('an expired one is neither kept nor taken in the place of one that only others trust', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${folder}/stranger-authority.pem` });
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
     await until(() => b.connect(a.name), log);
+    makeCertificate(folder, 'node', 'stranger-authority', HERE, { days: 0 });
+    await until(() => log().includes('it is valid only from'), log);
   });
 
   test('the end of an authority is told before it has come', async (t) => {

@@ -4,6 +4,7 @@ import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
+import { COMMAND } from '../../kit/package.ts';
 import { beforeTimer } from '../../kit/wait.ts';
 import { Machine } from './command.ts';
 
@@ -35,18 +36,17 @@ test('and a line that still waits for a quorum, which is not run', async (contex
   assert.doesNotMatch(node.output, /works/);
 });
 
-test('no line begins after a signal, although none awaits anything', async (context) => {
-  const { status, stdout } = await (await Machine.create(context)).run(ALONE, 'process.kill(process.pid)\n"works"\n');
-  assert.deepEqual([status, stdout], [143, 'true\n']);
+test("after an error of an earlier line's timer nothing hangs, and no line overtakes the one that runs", async (context) => {
+  const lines = ['let failing = new Promise(() => setTimeout(JSON.parse, 1, "{"))', 'await failing', '"works"', ''];
+  const { status, stdout, stderr } = await (await Machine.create(context)).run(ALONE, lines.join('\n'));
+  assert.deepEqual([status, stdout], [EXIT_CODES.failed.code, '']);
+  assert.match(stderr, /code that had returned: SyntaxError[^]*no further one is run/);
 });
 
-test('an error of a timer does not end a later line, and counts', async (context) => {
-  const lines = [
-    'let go, timer = setInterval(() => { if (!go) return; clearInterval(timer); setImmediate(go, 7); throw new Error("late"); })',
-    'await new Promise((resolve) => (go = resolve))',
-  ];
-  const { status, stdout } = await (await Machine.create(context)).run(ALONE, lines.join('\n'));
-  assert.deepEqual([status, stdout], [EXIT_CODES.failed.code, '7\n']);
+test('an input that cannot be read is told', async (context) => {
+  const machine = await Machine.create(context);
+  const node = machine.startShell(`'${process.execPath}' '${COMMAND}' ${ALONE.join(' ')} 0>'${machine.folder}/input'`);
+  assert.match((await node.ended).stderr, /quorate: .*EBADF/);
 });
 
 test('a name is not dropped for the next free number', async (context) => {
