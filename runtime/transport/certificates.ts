@@ -123,7 +123,7 @@ function nameIn(chain: readonly X509Certificate[], one: X509Certificate, own: st
   return one === chain[0] ? own : `the authority ${String(one.subject).replaceAll('\n', ', ')} behind ${own}`;
 }
 
-/** Refuses what fails by its dates, or in a role in which the former works: others may trust what this node does not. */
+/** Refuses what fails by its dates, or in a role where the former works: others may trust what this node does not. */
 async function assertRenews(former: Pems, next: Pems): Promise<void> {
   const [before, after] = await Promise.all([rehearse(contextOf(former)), rehearse(contextOf(next))]);
   const chain = chainOf(next);

@@ -260,7 +260,7 @@ test('that time holds when the command that takes it away is killed', async () =
 
 test('and when it is robbed itself it says so', async (context) => {
   const { machine } = await startMachine(context);
-  await lockShell(machine, 'echo has it; sleep 1000', '--takeover', '60000').until(/has it/);
+  await lockShell(machine, 'echo has it; sleep 1000', '--takeover', '30000').until(/has it/);
   const release = (): RunningCommand => machine.start(['locks', '--release', 'job', '--force']);
   const first = release();
   await first.until(/keeping job/);
