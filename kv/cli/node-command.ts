@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { fstatSync } from 'node:fs';
-import { PassThrough, pipeline, type Readable } from 'node:stream';
+import { PassThrough, type Readable } from 'node:stream';
 import { realEnv } from '../../runtime/env.ts';
 import { stringOf } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
@@ -55,7 +55,7 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
     return await serve({ ...command, given }, session, stopping.signal, (terminal) => (show = terminal));
   } finally {
     await session?.stop();
-    if (given instanceof PassThrough) given.destroy();
+    if (given instanceof PassThrough) process.stdin.unpipe(given).pause();
     process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
     if (stopping.signal.aborted) realEnv.setTimer(LEFT_BEHIND_MS, exitWhenWritten, true);
   }
@@ -64,7 +64,9 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
 /** A pipe is read from the start, to know whether a signal leaves code undone. */
 function givenTo({ code, repl }: NodeCommand): Work['given'] {
   if (code !== undefined || repl !== undefined || !hasPipedInput()) return code ?? null;
-  return pipeline(process.stdin, new PassThrough(), () => undefined); // its reader finds the error
+  const input = new PassThrough().on('error', () => undefined); // its reader finds it
+  // not `pipeline`: that would close descriptor 0, and libuv aborts when it has been given that number
+  return process.stdin.on('error', (error) => input.destroy(error)).pipe(input);
 }
 
 function exitWhenWritten(): void {

@@ -43,10 +43,12 @@ test("after an error of an earlier line's timer nothing hangs, and no line overt
   assert.match(stderr, /code that had returned: SyntaxError[^]*no further one is run/);
 });
 
-test('an input that cannot be read is told', async (context) => {
+test('a file as input is run, and one that cannot be read is told', async (context) => {
   const machine = await Machine.create(context);
-  const node = machine.startShell(`'${process.execPath}' '${COMMAND}' ${ALONE.join(' ')} 0>'${machine.folder}/input'`);
-  assert.match((await node.ended).stderr, /quorate: .*EBADF/);
+  const line = `cd '${machine.folder}'; echo 3+4 >input; '${process.execPath}' '${COMMAND}' ${ALONE.join(' ')}`;
+  const { status, stdout } = await machine.startShell(`${line} <input`).ended;
+  assert.deepEqual([status, stdout], [0, '7\n']);
+  assert.match((await machine.startShell(`${line} 0>input`).ended).stderr, /quorate: .*EBADF/);
 });
 
 test('a name is not dropped for the next free number', async (context) => {
