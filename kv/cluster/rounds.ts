@@ -17,6 +17,8 @@ import type { VotedMessage, VoteMessage } from './messages/system-messages.ts';
 const TURN_MS = 150;
 const GRACE_MS = 100;
 const ASK_AGAIN_MS = 1500;
+/** A plan that comes later by less has only got another turn among the members. */
+const PUT_OFF_MS = 1500;
 /** After a refusal: up to so many turns, each as long as that attempt took. One that took longer than this had hung. */
 const BACK_OFF_TURNS_MAX = 12;
 const TURN_MS_MAX = 3000;
@@ -53,10 +55,15 @@ function dropPointless(state: ClusterState, plans: readonly Plan[], context: Ste
     const stale =
       epochOf(chainOf(state.record, chain)) !== round.epoch || epochOf(state.record.system) !== round.ballot.epoch;
     const planned = plans.find((plan) => plan.chain === chain);
-    if (stale || planned === undefined) state.rounds.delete(chain);
+    if (stale || planned === undefined || isPutOff(state, round, planned, context)) state.rounds.delete(chain);
     else if (context.now >= round.askAgainAt && !mayStillWin(state, round, planned))
       retryLater(state, round, context, TURN_MS);
   }
+}
+
+/** Since the round began there is a reason to wait, as a member that has gone away; and nothing is proposed yet. */
+function isPutOff(state: ClusterState, round: Round, plan: Plan, context: StepContext): boolean {
+  return round.value === null && plannedAt(state, plan, context) > context.now + PUT_OFF_MS;
 }
 
 /**
@@ -86,8 +93,7 @@ export function dropRound(state: ClusterState, round: Round): void {
 function startWhenDue(state: ClusterState, plan: Plan, context: StepContext, effects: ClusterEffect[]): void {
   const pending = pendingFor(state, plan, context);
   const epoch = epochOf(chainOf(state.record, plan.chain));
-  const since = plan.awaitsHeir === true ? (pending.heirSince ??= context.now) : pending.since;
-  const dueAt = Math.max(since + plan.delayMs, pending.failedIn === epoch ? pending.retryAt : 0);
+  const dueAt = Math.max(plannedAt(state, plan, context), pending.failedIn === epoch ? pending.retryAt : 0);
   if (state.rounds.has(plan.chain) || context.now < dueAt) return;
   const { voters, quorum } = electorate(state, plan);
   if (voters.length < quorum) return;
@@ -109,6 +115,11 @@ function startWhenDue(state: ClusterState, plan: Plan, context: StepContext, eff
   };
   state.rounds.set(plan.chain, round);
   sendVotes(state, round, effects);
+}
+
+function plannedAt(state: ClusterState, plan: Plan, context: StepContext): number {
+  const pending = pendingFor(state, plan, context);
+  return (plan.awaitsHeir === true ? (pending.heirSince ??= context.now) : pending.since) + plan.delayMs;
 }
 
 function pendingFor(state: ClusterState, plan: Plan, context: StepContext): Pending {

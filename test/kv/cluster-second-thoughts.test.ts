@@ -1,0 +1,48 @@
+/** Between Prepare and Accept a proposer may learn why its step has to wait. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { BACK_SOON_MS } from '../../kv/cluster/bucket-plan.ts';
+import { BUCKET, MemberWorld } from './kit/member-world.ts';
+
+const MEMBERS = ['n1', 'n2', 'n3', 'n4', 'n5'];
+
+const hasSeat = (world: MemberWorld, name: string, chain?: string): boolean =>
+  world.config('n2', chain)?.members.some((member) => member.name === name) === true;
+
+function runUntil(world: MemberWorld, isThere: () => boolean): void {
+  for (const endMs = world.now + 10_000; !isThere(); world.run(10)) assert.ok(world.now < endMs, String(isThere));
+}
+
+/** The heir of n3 is gone before it had a seat in the bucket, and n1 has just begun to vacate that of n3. */
+function vacating(): MemberWorld {
+  const world = new MemberWorld({ seed: 1, clusterSize: 5, isOrdered: true });
+  for (const name of MEMBERS) world.startNode(name);
+  world.run(5000);
+  world.start('n6');
+  world.ask('n2', { kind: 'replaceMember', leaving: 'n3', joining: 'n6' });
+  runUntil(world, () => hasSeat(world, 'n6'));
+  world.crash('n6');
+  runUntil(world, () => world.nodes.get('n1')?.state?.rounds.has(BUCKET) === true);
+  return world;
+}
+
+test('a replaced member whose heir is gone gives up its seat', () => {
+  const world = vacating();
+  world.run(500);
+  assert.equal(hasSeat(world, 'n3', BUCKET), false);
+});
+
+const LOSSES: Readonly<Record<string, (world: MemberWorld) => void>> = {
+  'another member crashes': (world) => world.crash('n4'),
+  'the proposer stops': (world) => world.ask('n1', { kind: 'leave', bucket: null }),
+};
+
+for (const [loss, suffer] of Object.entries(LOSSES))
+  test(`it keeps it for a while when ${loss} during that round`, () => {
+    const world = vacating();
+    suffer(world);
+    world.run(BACK_SOON_MS / 2);
+    assert.equal(hasSeat(world, 'n3', BUCKET), true);
+    world.run(BACK_SOON_MS * 2);
+    assert.equal(hasSeat(world, 'n3', BUCKET), hasSeat(world, 'n3'), 'the bucket follows the cluster in the end');
+  });
