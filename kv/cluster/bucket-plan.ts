@@ -246,16 +246,10 @@ function hasNamesake(state: ClusterState, own: Config, newest: Config, name: Nod
   return seated !== undefined && !hasRecord(newest, seated) && canTakeOver(helloOf(state, name));
 }
 
-/** The members that are away as the others see it: this one too, when it leaves. */
-function soonAway(state: ClusterState, bucket: string, newest: Config): readonly NodeName[] {
-  const { name } = state.record;
-  const away = awayMembers(state, bucket, newest).map((m) => m.name);
-  return isLeaving(state, bucket) && memberNamed(newest, name) !== undefined ? [...away, name] : away;
-}
-
 /** Without its seat those who stay would be too few to give the values back to those who are away, or about to be. */
 function isNeededByAway(state: ClusterState, bucket: string, newest: Config, name: NodeName | null): boolean {
-  const away = soonAway(state, bucket, newest);
+  const away = awayMembers(state, bucket, newest).map((m) => m.name);
+  if (isLeaving(state, bucket)) away.push(state.record.name);
   if (name === null || isKept(state, bucket) || away.includes(name)) return false;
   const staying = newest.members.filter((m) => m.name !== name && !away.includes(m.name));
   // those who only stop are still there to hand all over, if anybody stays
@@ -282,11 +276,14 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
   for (const name of departed) {
     if (awaitsJoiner(state, own, bucket, newest, name)) continue;
     // what it holds may be needed by those that are away, when they come back
-    const away = soonAway(state, bucket, newest);
-    const others = away.filter((one) => one !== name);
+    const away = awayMembers(state, bucket, newest);
+    const others = away.filter((m) => m.name !== name);
     // one that is away itself may be back in a moment: that counts where those who stay are too few without it
     const isShort = newest.members.length - 1 - others.length < newest.mergeSize;
-    const isNeeded = others.length > 0 && (others.length === away.length || isShort);
+    const isThere = others.length === away.length;
+    // this node is about to be away too; but while it stays for an heir it has only the time of a hand-over
+    const isNeededHere = isThere && name !== state.record.name && state.isStopping && !hasHeir(state, own, newest);
+    const isNeeded = isNeededHere || (others.length > 0 && (isThere || isShort));
     wished.push({ step: { kind: 'vacate', name }, ...(isNeeded ? { afterMs: BACK_SOON_MS } : soon(name)) });
   }
   const keepsSeats = isKept(state, bucket);

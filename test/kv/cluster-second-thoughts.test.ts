@@ -46,3 +46,15 @@ for (const [loss, suffer] of Object.entries(LOSSES))
     world.run(BACK_SOON_MS * 2);
     assert.equal(hasSeat(world, 'n3', BUCKET), hasSeat(world, 'n3'), 'the bucket follows the cluster in the end');
   });
+
+test('two that stop do not wait for each other, when the heir of one does not run the bucket', () => {
+  const world = new MemberWorld({ seed: 1, isOrdered: true });
+  for (const name of MEMBERS.slice(0, 3)) world.startNode(name);
+  world.start('n4');
+  world.run(5000);
+  for (const name of ['n2', 'n3']) {
+    world.ask(name, { kind: 'leave', bucket: null });
+    world.run(40);
+  }
+  runUntil(world, () => world.config('n1', BUCKET)?.mergeSize === 1);
+});
