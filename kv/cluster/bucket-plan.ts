@@ -247,15 +247,29 @@ function hasNamesake(state: ClusterState, own: Config, newest: Config, name: Nod
 }
 
 /** Without its seat those who stay would be too few to give the values back to those who are away, or about to be. */
-function isNeededByAway(state: ClusterState, bucket: string, newest: Config, name: NodeName | null): boolean {
+function holdsUpShrink(state: ClusterState, bucket: string, newest: Config, name: NodeName | null): boolean {
   const away = awayMembers(state, bucket, newest).map((m) => m.name);
   if (isLeaving(state, bucket)) away.push(state.record.name);
-  if (name === null || isKept(state, bucket) || away.includes(name)) return false;
+  if (name === null || isKept(state, bucket) || (away.includes(name) && !isOnlyUnheard(state, name))) return false;
   const staying = newest.members.filter((m) => m.name !== name && !away.includes(m.name));
   // those who only stop are still there to hand all over, if anybody stays
   if (staying.length > 0 && presentMembers(state, bucket, newest).length === newest.members.length) return false;
   const seats = newest.seats - 1;
   return staying.length <= seats - quorumSize(seats);
+}
+
+/** It went without a word, and may be back in a moment with all that it held. */
+function isOnlyUnheard(state: ClusterState, name: NodeName): boolean {
+  return name !== state.record.name && helloOf(state, name) === null && state.peers.get(name)?.hasLeft !== true;
+}
+
+/** Unlike a shrink, a vacate leaves as many to be needed as before: so one member that is away is reason enough. */
+function holdsUpVacate(state: ClusterState, own: Config, bucket: string, newest: Config, name: NodeName): boolean {
+  const away = awayMembers(state, bucket, newest).map((m) => m.name);
+  // one that is away itself may be back in a moment: that counts where those who stay are too few without it
+  if (away.includes(name)) return away.length > 1 && newest.members.length - away.length < newest.mergeSize;
+  // this node is about to be away too; but while it stays for an heir it has only the time of a hand-over
+  return away.length > 0 || (name !== state.record.name && state.isStopping && !hasHeir(state, own, newest));
 }
 
 /** What any member may propose: the bucket follows the cluster, and gives up seats of those that do not need them. */
@@ -264,7 +278,7 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
   const departed = newest.members.filter((m) => !hasRecord(own, m)).map((m) => m.name);
   if (newest.seats > own.seats) {
     const names: readonly (NodeName | null)[] = vacantSeats(newest) > 0 ? [null] : departed;
-    const isNeeded = (name: NodeName | null): boolean => isNeededByAway(state, bucket, newest, name);
+    const isNeeded = (name: NodeName | null): boolean => holdsUpShrink(state, bucket, newest, name);
     for (const name of names.toSorted((a, b) => Number(isNeeded(a)) - Number(isNeeded(b))))
       wished.push({ step: { kind: 'shrink', name }, afterMs: isNeeded(name) ? BACK_SOON_MS : TURN_MS });
   }
@@ -275,15 +289,7 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
       : { afterMs: OTHERS_MS };
   for (const name of departed) {
     if (awaitsJoiner(state, own, bucket, newest, name)) continue;
-    // what it holds may be needed by those that are away, when they come back
-    const away = awayMembers(state, bucket, newest);
-    const others = away.filter((m) => m.name !== name);
-    // one that is away itself may be back in a moment: that counts where those who stay are too few without it
-    const isShort = newest.members.length - 1 - others.length < newest.mergeSize;
-    const isThere = others.length === away.length;
-    // this node is about to be away too; but while it stays for an heir it has only the time of a hand-over
-    const isNeededHere = isThere && name !== state.record.name && state.isStopping && !hasHeir(state, own, newest);
-    const isNeeded = isNeededHere || (others.length > 0 && (isThere || isShort));
+    const isNeeded = holdsUpVacate(state, own, bucket, newest, name);
     wished.push({ step: { kind: 'vacate', name }, ...(isNeeded ? { afterMs: BACK_SOON_MS } : soon(name)) });
   }
   const keepsSeats = isKept(state, bucket);

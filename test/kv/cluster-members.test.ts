@@ -143,7 +143,7 @@ test('a resize goes on when the node that was asked for it dies', () => {
     for (const name of NAMES) world.startNode(name);
     world.run(3000);
     world.ask('n1', { kind: 'resize', clusterSize: 5 });
-    while (world.config('n2')?.seats !== 4) world.run(5);
+    world.runUntil(() => world.config('n2')?.seats === 4);
     world.crash('n1');
     world.run(5000);
     assert.equal(world.config('n2')?.seats, 5, `seed ${seed}`);
@@ -167,7 +167,7 @@ test('a step that somebody began and cannot finish is finished by those who vote
         world.crash('n2');
         world.startNode('n2');
       }
-      while (!isOpen(world, 'n3')) world.run(1);
+      world.runUntil(() => isOpen(world, 'n3'));
       world.crash('n2');
       world.run(7000);
       assert.deepEqual([isOpen(world, 'n1'), isOpen(world, 'n3')], [false, false], `seed ${seed}, ${isOfBucket}`);
@@ -183,7 +183,7 @@ test('a member is replaced only when the new one votes', () => {
     for (const name of ['n1', 'n2', 'n3', 'n4']) world.startNode(name);
     world.run(3000);
     world.ask('n2', { kind: 'replaceMember', leaving: 'n1', joining: 'n4' });
-    while (world.answers.length === 0) world.run(10);
+    world.runUntil(() => world.answers.length !== 0);
     assert.deepEqual([world.answers, world.sites.get('n4')?.acceptor.active], [['ok'], true], `seed ${seed}`);
   }
 });
@@ -219,7 +219,7 @@ test('a node that lost its seat and is wanted again at once gets one as the memb
     for (const name of ['n1', 'n2', 'n3']) world.startNode(name);
     world.run(1000);
     world.ask('n2', { kind: 'replaceMember', leaving: 'n1', joining: 'n3' });
-    while (world.config('n2')?.epoch === 1) world.run(10);
+    world.runUntil(() => world.config('n2')?.epoch !== 1);
     world.ask('n2', { kind: 'replaceMember', leaving: 'n3', joining: 'n1' });
     world.run(2000);
     assert.deepEqual(world.answers, ['ok', 'ok'], `seed ${seed}`);
@@ -266,7 +266,7 @@ for (const chain of ['$c', BUCKET]) {
     world.run(3000);
     const others = ['n1', 'n2', 'n3', 'n4'];
     world.ask('n1', { kind: 'replaceMember', leaving: 'n2', joining: 'n5' });
-    while (world.config('n1', chain)?.members.some(({ name }) => name === 'n5') !== true) world.run(5);
+    world.runUntil(() => world.config('n1', chain)?.members.some(({ name }) => name === 'n5') === true);
     for (const name of others) world.cut(name, 'n5', true);
     world.run(2000);
     world.ask('n1', { kind: 'replaceMember', leaving: 'n3', joining: 'n4' });
@@ -342,7 +342,7 @@ test('a member that cannot save its record does not keep another one from being 
 test('a replacement whose newcomer was replaced in turn is not made again', () => {
   const world = withHeir();
   world.ask('n1', { kind: 'replaceMember', leaving: 'n3', joining: 'n4' });
-  while (world.config('n1', BUCKET)?.members.some(({ name }) => name === 'n4') !== true) world.run(10);
+  world.runUntil(() => world.config('n1', BUCKET)?.members.some(({ name }) => name === 'n4') === true);
   world.crash('n4');
   world.ask('n1', { kind: 'replaceMember', leaving: 'n4', joining: 'n3' });
   world.run(8000);
@@ -364,7 +364,7 @@ for (const request of [
     stopBucket(world, 'n1');
     world.run(1000);
     world.ask('n1', request);
-    while (world.answers.length === 0) world.run(10);
+    world.runUntil(() => world.answers.length !== 0);
     assert.deepEqual([world.answers, world.sites.get('n4')?.acceptor.active], [['ok'], true]);
   });
 

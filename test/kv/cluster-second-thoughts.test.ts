@@ -9,10 +9,6 @@ const MEMBERS = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const hasSeat = (world: MemberWorld, name: string, chain?: string): boolean =>
   world.config('n2', chain)?.members.some((member) => member.name === name) === true;
 
-function runUntil(world: MemberWorld, isThere: () => boolean): void {
-  for (const endMs = world.now + 10_000; !isThere(); world.run(10)) assert.ok(world.now < endMs, String(isThere));
-}
-
 /** The heir of n3 is gone before it had a seat in the bucket, and n1 has just begun to vacate that of n3. */
 function vacating(): MemberWorld {
   const world = new MemberWorld({ seed: 1, clusterSize: 5, isOrdered: true });
@@ -20,9 +16,9 @@ function vacating(): MemberWorld {
   world.run(5000);
   world.start('n6');
   world.ask('n2', { kind: 'replaceMember', leaving: 'n3', joining: 'n6' });
-  runUntil(world, () => hasSeat(world, 'n6'));
+  world.runUntil(() => hasSeat(world, 'n6'));
   world.crash('n6');
-  runUntil(world, () => world.nodes.get('n1')?.state?.rounds.has(BUCKET) === true);
+  world.runUntil(() => world.nodes.get('n1')?.state?.rounds.has(BUCKET) === true);
   return world;
 }
 
@@ -56,5 +52,5 @@ test('two that stop do not wait for each other, when the heir of one does not ru
     world.ask(name, { kind: 'leave', bucket: null });
     world.run(40);
   }
-  runUntil(world, () => world.config('n1', BUCKET)?.mergeSize === 1);
+  world.runUntil(() => world.config('n1', BUCKET)?.mergeSize === 1);
 });

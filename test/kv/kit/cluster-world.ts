@@ -142,6 +142,11 @@ export class World {
     }
   }
 
+  runUntil(isThere: () => boolean, withinMs = 10_000): void {
+    for (const endMs = this.now + withinMs; !isThere(); this.run(1))
+      if (this.now >= endMs) throw new Error(`not so within ${withinMs} ms: ${String(isThere)}`);
+  }
+
   config(name: NodeName, chain = '$c'): Config | null {
     const record = this.nodes.get(name)?.state?.record;
     if (record === undefined) return null;

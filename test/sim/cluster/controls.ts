@@ -176,8 +176,24 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     seedFrom: 791_000_040,
     seedsMax: 1,
     replacements: [
-      { module: 'kv/cluster/bucket-plan', from: '=> isNeededByAway(state, bucket, newest, name)', to: '=> false' },
+      { module: 'kv/cluster/bucket-plan', from: '=> holdsUpShrink(state, bucket, newest, name)', to: '=> false' },
     ],
+  },
+  {
+    name: 'shrinks-by-unheard',
+    rule: 'it keeps that member also while it cannot be reached',
+    scenario: 'cluster/flux',
+    seedFrom: 812_002_646,
+    seedsMax: 1,
+    replacements: [{ module: 'kv/cluster/bucket-plan', from: ' && !isOnlyUnheard(state, name)', to: '' }],
+  },
+  {
+    name: 'no-second-thoughts',
+    rule: 'a proposer gives up its round when it learns before its Accept that the step has to wait',
+    scenario: 'cluster/everything',
+    seedFrom: 810_000_648,
+    seedsMax: 1,
+    replacements: [{ module: 'kv/cluster/rounds', from: ' || isPutOff(state, round, planned, context)', to: '' }],
   },
   {
     name: 'idle-members-list',
