@@ -280,7 +280,7 @@ async function askMembers(
       const request = { kind: 'held', member: name, key: selector.key } as const;
       return ProposerServer.call(proposer, request, { self, timeoutMs: FOREIGN_MS });
     });
-    return [name, answer === null ? null : partOrNone(at, bucket, name, answer)];
+    return [name, answer === null ? null : partOrNone(at, bucket, name, () => readPart(answer, from, selector))];
   };
   const enough = isOfAll ? Infinity : quorumSize(config.seats);
   const parts = await allOrEnough(at, config.members.map(askMember), enough);
@@ -288,9 +288,9 @@ async function askMembers(
 }
 
 /** The others may be a quorum without it. */
-function partOrNone(at: Scheduler, bucket: string, member: NodeName, answer: unknown): KeysPart | null {
+function partOrNone(at: Scheduler, bucket: string, member: NodeName, read: () => KeysPart): KeysPart | null {
   try {
-    return readPart(answer);
+    return read();
   } catch (error) {
     tellTrouble(at, `bucket ${bucket}: the keys of ${member} are left out: ${messageOf(error)}`);
     return unlessUnreadable(error);

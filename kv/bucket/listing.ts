@@ -4,8 +4,9 @@ import { sameBallot } from '../paxos/ballot.ts';
 import type { Cell, Config, Holding, Key, KeyedEntry } from '../paxos/messages.ts';
 import { knownChosen, quorumSize, type Choice } from '../paxos/quorum.ts';
 import { readEntries, writeEntry } from './entry-fields.ts';
-import { fieldsOf, readAll, readCount, writeCount } from './fields.ts';
+import { fieldsOf, malformed, readAll, readCount, writeCount } from './fields.ts';
 import { bodyOf, commonPart, selectsOf, type Selector } from './selector.ts';
+import { assertEntry } from './storable.ts';
 
 /** Whole shards, and which comes after them. */
 export interface KeysPart {
@@ -152,7 +153,14 @@ export function headOf({ live, once, created, bind, history, historyCut, guard }
   return guard === undefined ? head : { ...head, guard };
 }
 
-/** Throws `bad_frame`. */
-export function readPart(bytes: unknown): KeysPart {
-  return readAll(bytes, (reader) => ({ next: readCount(reader), entries: readEntries(reader) }));
+/** The answer to who asked for these keys, from that shard on. Throws `bad_frame`, also for another answer. */
+export function readPart(bytes: unknown, from = 0, selector: Selector | null = null): KeysPart {
+  const part = readAll(bytes, (reader) => ({ next: readCount(reader), entries: readEntries(reader) }));
+  if (part.next <= from) throw malformed('a list of keys that does not get on');
+  const selects = selector === null ? null : selectsOf(selector);
+  for (const entry of part.entries) {
+    assertEntry(entry);
+    if (selects?.(entry[0]) === false) throw malformed('a key that was not asked for');
+  }
+  return part;
 }

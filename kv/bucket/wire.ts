@@ -48,6 +48,7 @@ import {
   writeObservation,
   writeText,
 } from './fields.ts';
+import { assertCell } from './storable.ts';
 
 /** Of one batch, beside `chosen`. Acceptors take no more: a few bytes may ask for a megabyte. */
 export const REQUESTS_MAX = 64;
@@ -321,6 +322,7 @@ export function readReplies(
     const round = readRound(reader);
     const question = asked.get(round);
     const reply = readReply(reader, batch, code, question?.ballot ?? { epoch, round, proposer: 0 });
+    if ((reply.kind === 'promise' || reply.kind === 'state') && reply.cell !== null) assertCell(reply.cell);
     if (question !== undefined || code === OLD_EPOCH || code === BEHIND) take(reply);
     else onLate?.(round);
   }

@@ -11,7 +11,7 @@
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple3 } from '../../runtime/term/tuple.ts';
-import { assertKey } from '../bucket/acceptor/storable.ts';
+import { assertKey } from '../bucket/storable.ts';
 import { fieldsOf, readAll, readTicket, writeTicket } from '../bucket/fields.ts';
 import type { Key, Ticket } from '../paxos/messages.ts';
 import type { Manner } from '../paxos/tickets.ts';

@@ -13,7 +13,8 @@ import type { Self } from '../../runtime/process/self.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { collectCells, isUnchanged } from '../bucket/collect-keys.ts';
 import { isLearnedTerm, readLearned, takenTerm } from '../bucket/learner/feed-terms.ts';
-import type { Fed, GapReason } from '../bucket/learner/learner.ts';
+import type { GapReason } from '../bucket/learner/learner.ts';
+import { selectsOf } from '../bucket/selector.ts';
 import { aborted, noBucket, StoreError } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 import { decodeKey, decodeValue, LARGE_BYTES, valueBytes } from '../key.ts';
@@ -143,7 +144,7 @@ export class Watcher {
     let gap: GapReason | null = null;
     const slice = awaitSlice(this.#at);
     if (slice !== undefined) await slice;
-    const all = readOrGap(bytes);
+    const all = readLearned(bytes, selectsOf(this.#plan.selector));
     for (const fed of all) {
       if (fed.kind === 'gap') gap = fed.reason;
       const heard = fed.kind === 'cell' ? this.#hear(fed.key, fed.cell) : undefined;
@@ -257,16 +258,6 @@ export class Watcher {
 function eventOf(key: unknown, told: Told): WatchEvent {
   if (told.kind !== 'value') return { ...told, key };
   return { kind: 'value', key, value: decodeValue(told.cell.value), token: tokenOf(newestChange(told.cell)) };
-}
-
-/** What cannot be read was lost. */
-function readOrGap(bytes: unknown): Fed[] {
-  try {
-    return readLearned(bytes);
-  } catch (error) {
-    if (!hasCode(error, 'bad_frame')) throw error;
-    return [{ kind: 'gap', reason: 'missed' }];
-  }
 }
 
 /** What ends a watch, as its reader gets it. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
-import { assertKey } from '../../kv/bucket/acceptor/storable.ts';
+import { assertKey } from '../../kv/bucket/storable.ts';
 import { beatenTerm, readBeaten } from '../../kv/bucket/beats.ts';
 import { readConfig, readFields } from '../../kv/bucket/config-terms.ts';
 import { fieldsOf, roundMaxOf, writeText } from '../../kv/bucket/fields.ts';
@@ -27,10 +27,10 @@ test('a list of millions is refused before it is made', () => {
 });
 
 test('so is one that does not say its length', () => {
-  assert.equal(readPart(new Uint8Array(1 + 4 * 1000)).entries.length, 1000);
-  assert.throws(() => readPart(new Uint8Array(1 + 4 * 3_000_000)), { code: 'bad_frame' });
-  assert.equal(readLearned(Buffer.alloc(2 * 1000, 2)).length, 1000);
-  assert.throws(() => readLearned(Buffer.alloc(2 * 3_000_000, 2)), { code: 'bad_frame' });
+  assert.equal(readPart(new Uint8Array(1 + 4 * 1000).fill(1, 0, 1)).entries.length, 1000);
+  assert.throws(() => readPart(new Uint8Array(1 + 4 * 3_000_000).fill(1, 0, 1)), { code: 'bad_frame' });
+  assert.equal(readLearned(Buffer.alloc(2 * 1000, 2), Boolean).length, 1000);
+  assert.equal(readLearned(Buffer.alloc(2 * 3_000_000, 2), Boolean).length, 1);
 });
 
 test('and a page with more entries, or more large ones, than any member sends', () => {

@@ -43,6 +43,8 @@ class Transfer {
   asks: unknown[] = [];
   pages = 0;
   largestBytes = 0;
+  /** What a faulty member says instead. */
+  spoilt: Partial<SnapshotPage> = {};
   /** What the member does when its pause is over; null: it makes none. */
   goOn: (() => void) | null = null;
   readonly #env: Env = {
@@ -133,7 +135,7 @@ class Transfer {
       const bytes = encodeTerm(term);
       this.pages += 1;
       this.largestBytes = Math.max(this.largestBytes, bytes.length);
-      this.joining.take(readSnapshot(decodeTerm(bytes), 0) as SnapshotPage);
+      this.joining.take({ ...(readSnapshot(decodeTerm(bytes), 0) as SnapshotPage), ...this.spoilt });
     });
   }
 }
@@ -245,4 +247,20 @@ test('only members are served, and each has one copy at most', () => {
   assert.deepEqual(copies, []);
   for (const id of [1, 1, 2, 1]) ask('n2@h', id);
   assert.equal(new Set(copies).size, 3);
+});
+
+test('a table that ends before its size, or not with it, is not taken for whole', () => {
+  for (const last of [true, false]) {
+    const values = small.slice(0, 1000);
+    const transfer = new Transfer(values);
+    transfer.sweep();
+    transfer.answer(1);
+    transfer.spoilt = { last };
+    assert.throws(() => transfer.answer(), /a snapshot of n1@h that does not end after the 1000 entries/);
+    transfer.spoilt = {};
+    transfer.nowMs += 30_000;
+    transfer.sweep();
+    transfer.answer();
+    transfer.assertWhole(values);
+  }
 });

@@ -5,7 +5,8 @@ import fc from 'fast-check';
 import { AcceptorServer } from '../../kv/bucket/acceptor/acceptor-server.ts';
 import { settleDisputes, type Newest } from '../../kv/bucket/disputes.ts';
 import { Feed, Learned } from '../../kv/bucket/learner/learner.ts';
-import { isDisputed, Lister, PART_MS, readPart } from '../../kv/bucket/listing.ts';
+import { isDisputed, Lister, PART_MS, readPart, writePart } from '../../kv/bucket/listing.ts';
+import { SHARDS } from '../../kv/bucket/memory/sealed-table.ts';
 import { entryText, readHeadText } from '../../kv/bucket/redis/texts.ts';
 import { Prefixes, selectsOf, type Selector } from '../../kv/bucket/selector.ts';
 import { PaxosKV, Register } from '../../kv/index.ts';
@@ -157,18 +158,27 @@ test('a member that says nothing does not hold up a list', () =>
     assert.deepEqual(await n1.run(() => PaxosKV.keys({ timeoutMs: 500 })), ['k']);
   }));
 
-test('nor does one whose answer cannot be read', (t) =>
-  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
-    const [n1] = cluster.nodes;
-    await n1.run(() => PaxosKV.put('k', 1));
-    const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<Uint8Array>;
-    t.mock.method(AcceptorServer, 'call', async (to: unknown[], ...rest: unknown[]) => {
-      const answer = await call(to, ...rest);
-      return to[1] === atom('n3@127.0.0.1') ? answer.subarray(0, -1) : answer;
-    });
-    assert.deepEqual(await n1.run(() => PaxosKV.keys()), ['k']);
-    await cluster.until(() => cluster.story.join().includes('the keys of n3@127.0.0.1 are left out'));
-  }));
+const partOf = (next: number, key: Key): Uint8Array => writePart({ next, entries: [entryOf(key)] }, null);
+const WRONG_PARTS: Readonly<Record<string, Uint8Array>> = {
+  'cannot be read': partOf(SHARDS, encoded('k')).subarray(0, -1),
+  'has a key that is none': partOf(SHARDS, `${encoded('k')}!`),
+  'has a key that was not asked for': partOf(SHARDS, encoded('other')),
+  'does not get on': partOf(0, encoded('k')),
+};
+
+for (const [fault, wrong] of Object.entries(WRONG_PARTS))
+  test(`nor does one whose answer ${fault}`, (t) =>
+    simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+      const [n1] = cluster.nodes;
+      await n1.run(() => PaxosKV.put('k', 1));
+      const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<Uint8Array>;
+      t.mock.method(AcceptorServer, 'call', async (to: unknown[], ...rest: unknown[]) => {
+        const answer = await call(to, ...rest);
+        return to[1] === atom('n3@127.0.0.1') ? wrong : answer;
+      });
+      assert.deepEqual(await n1.run(() => PaxosKV.keys({ prefix: 'k' })), ['k']);
+      await cluster.until(() => cluster.story.join().includes('the keys of n3@127.0.0.1 are left out'));
+    }));
 
 test('a delete that one member has accepted hides no key that is still read afterwards', () =>
   simulate({ nodes: 4, clusterSize: 3, seeds: 3 }, async (cluster) => {

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { learnedTerm, readLearned } from '../../kv/bucket/learner/feed-terms.ts';
 import { probeKeys } from '../../kv/bucket/routes.ts';
-import { assertStorable } from '../../kv/bucket/acceptor/storable.ts';
+import { assertStorable } from '../../kv/bucket/storable.ts';
 import { encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../kv/key.ts';
 import { tokenOf, ZERO } from '../../kv/paxos/ballot.ts';
 import { fieldsOf, readAll, readCell, writeCell } from '../../kv/bucket/fields.ts';
@@ -81,4 +82,19 @@ test('the key of a probe gets no value, also once it is in the table, and guards
 test('a cell with a longer history than any has is not even read', () => {
   const bytes = fieldsOf((writer) => writeCell(writer, { ...cell, history: Array(HISTORY_MAX + 1).fill(b) }));
   assert.throws(() => readAll(bytes, readCell), { code: 'bad_frame' });
+});
+
+test('a watcher has a gap for what no member could hold, and for a key that he does not watch', () => {
+  const right = { kind: 'cell', key: TEXT, cell } as const;
+  const wrong = [
+    { ...right, key: `${TEXT}!` },
+    { ...right, key: 'a\u0001' },
+    { ...right, cell: { ...cell, value: 'x'.repeat(VALUE_BYTES_MAX + 1) } },
+  ];
+  const [, , bytes] = learnedTerm(1, [...wrong, right]) as unknown[];
+  const heard = readLearned(bytes, (key) => key.startsWith(TEXT));
+  assert.deepEqual(
+    heard.map(({ kind }) => kind),
+    ['gap', 'gap', 'gap', 'cell'],
+  );
 });

@@ -30,7 +30,12 @@ const pid = new Pid(nameAtom('n1@127.0.0.1'), 7, 0, 9);
 pid.giver = SOMEBODY; // as what arrives has it
 const b: Ballot = { epoch: 3, round: 41, proposer: P };
 const older: Ballot = { epoch: 2, round: 7, proposer: 5 };
-const lifetime = { pid, node: 'n2@127.0.0.1', key: { key: 'k\u00ff\u0000', created: older }, until: 1_700_000_000_000 };
+const lifetime = {
+  pid,
+  node: 'n2@127.0.0.1',
+  key: { key: 'm\0\0\0\u0002\u00ff\0', created: older },
+  until: 1_700_000_000_000,
+};
 const bind = { ...lifetime, life: b };
 const stored = 'h\u0002a\u0001m\0\0\0\u0001\u00ff';
 const fresh: Cell = { live: true, once: true, value: stored, created: b, bind, history: [], historyCut: ZERO };
@@ -295,4 +300,12 @@ test('another version is refused, other messages are not batches', () => {
   }
   assert.equal(readRequestTerm('hello'), null);
   assert.equal(readReplyTerm(requestTerm(pid, { seal: 7, ticket: P }, 3, P, new Uint8Array()), 40), null);
+});
+
+test('a cell in a reply is judged as one in a request: the proposer would write it to its own member', () => {
+  const cell = { ...fresh, guard: { ...guard, lock: 'no key' } };
+  for (const kind of ['promise', 'state'] as const) {
+    const { term } = replyMessage({ kind, ...answer, ...holding, cell, seen });
+    assert.throws(() => readOneReply(term, 0), /a key that is none/);
+  }
 });

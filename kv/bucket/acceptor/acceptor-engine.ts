@@ -24,7 +24,7 @@ import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { Missed } from './missed.ts';
 import { Replies } from './replies.ts';
 import { Snapshots, type SnapshotAsk, type SnapshotPage } from './snapshots.ts';
-import { assertStorable } from './storable.ts';
+import { assertStorable } from '../storable.ts';
 import type { LocalAcceptor, Needs } from '../partition.ts';
 import { TicketWatch } from './ticket-watch.ts';
 import { Upkeep } from './upkeep.ts';

@@ -33,7 +33,7 @@ import { GO_ON, Pacer } from './pacer.ts';
 import { catchUp } from './catch-up.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { isSnapshotTerm, readSnapshot, readSnapshotAsk } from './snapshots.ts';
-import { assertEntry } from './storable.ts';
+import { assertEntry } from '../storable.ts';
 import { takePart, type Partition, type Needs } from '../partition.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';

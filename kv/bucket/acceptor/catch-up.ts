@@ -66,7 +66,7 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
       const request = { kind: 'keys', selector: null, from } as const;
       const answer = await GenServer.call(acceptor, request, { self, timeoutMs: ANSWER_MS });
       if (answer === null) return false;
-      const { next, entries } = readPart(answer);
+      const { next, entries } = readPart(answer, from);
       for (const [i, [key, theirs]] of entries.entries()) {
         if ((i + 1) % ENTRIES_A_TURN === 0) await self.receive({ timeoutMs: 1, otherwise: null });
         if (isBehind(missing.keys.peek(key), theirs)) missing.fetch(key, theirs.acceptedAt);

@@ -12,6 +12,7 @@ import { hasMember } from '../../cluster/config.ts';
 import { acceptorName, isPresent, type BucketView } from '../../cluster/messages/view.ts';
 import type { SealedState } from '../../paxos/acceptor.ts';
 import type { Config, NodeName } from '../../paxos/messages.ts';
+import { malformed } from '../fields.ts';
 import { ReceivedTable } from '../memory/sealed-table.ts';
 import { PageWindow } from './page-window.ts';
 import { snapshotAskTerm, type SnapshotPage } from './snapshots.ts';
@@ -85,6 +86,7 @@ export class Joining {
     }
   }
 
+  /** Throws `bad_frame`; that page is asked for again, as one that did not come. */
   take(page: SnapshotPage): void {
     const { name } = page.from;
     if (page.epoch !== this.config.epoch || !hasMember(this.from, page.from)) return;
@@ -96,6 +98,9 @@ export class Joining {
       Object.assign(source, { copy, size, table: new ReceivedTable(), nextPage: 0, askedPages: 1 });
     }
     if (page.copy !== source.copy || page.page !== source.nextPage) return;
+    const count = source.table.length + page.count;
+    if (page.last ? count !== source.size : count >= source.size)
+      throw malformed(`a snapshot of ${name} that does not end after the ${source.size} entries that it announced`);
     source.table.add(page.runs, page.count);
     source.nextPage += 1;
     source.movedAtMs = this.#shared.env.now();

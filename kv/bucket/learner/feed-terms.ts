@@ -9,6 +9,7 @@
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple3 } from '../../../runtime/term/tuple.ts';
+import { unlessUnreadable } from '../../errors.ts';
 import type { Fed, GapReason } from './learner.ts';
 import {
   type FieldReader,
@@ -21,6 +22,8 @@ import {
   writeCell,
   writeText,
 } from '../fields.ts';
+import type { Selects } from '../selector.ts';
+import { assertHeld } from '../storable.ts';
 
 const LEARNED: Atom = nameAtom('$learned');
 const TAKEN: Atom = nameAtom('$taken');
@@ -28,6 +31,7 @@ const REASONS: readonly GapReason[] = ['restarted', 'merged', 'overflow', 'misse
 const CELL = 0;
 const FORGOTTEN = 1;
 const GAP = 2;
+const MISSED: Fed = { kind: 'gap', reason: 'missed' };
 
 export function learnedTerm(id: number, list: readonly Fed[]): unknown {
   const bytes = fieldsOf((writer) => {
@@ -47,9 +51,24 @@ export function isLearnedTerm(term: unknown): term is readonly [Atom, number, un
   return isTagged(term, LEARNED, 3);
 }
 
-/** Throws `bad_frame`. */
-export function readLearned(bytes: unknown): Fed[] {
-  return readAll(bytes, (reader) => readRest(reader, readFed));
+/** What cannot be read, or be meant for this watcher, was lost. One gap for each: he says how many he has taken. */
+export function readLearned(bytes: unknown, selects: Selects): Fed[] {
+  try {
+    return readAll(bytes, (reader) => readRest(reader, readFed)).map((fed) => judged(fed, selects));
+  } catch (error) {
+    return [unlessUnreadable(error) ?? MISSED];
+  }
+}
+
+function judged(fed: Fed, selects: Selects): Fed {
+  if (fed.kind === 'gap') return fed;
+  if (!selects(fed.key)) return MISSED;
+  try {
+    assertHeld(fed.key, fed.cell);
+    return fed;
+  } catch (error) {
+    return unlessUnreadable(error) ?? MISSED;
+  }
 }
 
 function readFed(reader: FieldReader): Fed {

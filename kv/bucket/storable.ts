@@ -1,12 +1,13 @@
 /**
- * What a member takes into its table, judged where it arrives: callers are held to the same limits on their own node,
- * but a node with a fault, or of somebody else, is not. Everything wrong is a `bad_frame`.
+ * Keys and cells, judged wherever they arrive: callers are held to the same limits on their own node, but a node with a
+ * fault, or of somebody else, is not. Answers too: a proposer writes what it has heard to the member beside it, which
+ * trusts it. Everything wrong is a `bad_frame`.
  */
-import { canonicalKey, decodeCanonicalKey } from '../../../runtime/codec/canonical.ts';
-import { hasCode } from '../../../runtime/errors.ts';
-import { isName, VALUE_BYTES_MAX } from '../../key.ts';
-import type { Cell, Key, KeyedEntry, RegisterRequest } from '../../paxos/messages.ts';
-import { assertValueSize, malformed } from '../fields.ts';
+import { canonicalKey, decodeCanonicalKey } from '../../runtime/codec/canonical.ts';
+import { hasCode } from '../../runtime/errors.ts';
+import { isName, VALUE_BYTES_MAX } from '../key.ts';
+import type { Cell, Key, KeyedEntry, RegisterRequest } from '../paxos/messages.ts';
+import { assertValueSize, malformed } from './fields.ts';
 
 const BINARY = 'm';
 const BINARY_HEAD = 5;
@@ -18,13 +19,13 @@ export function assertStorable(message: RegisterRequest, keys: { has(key: Key): 
   assertHeld(message.key, message.kind === 'accept' ? message.cell : message.fast, keys.has(message.key));
 }
 
-/** Of a snapshot. */
+/** Of a snapshot, or a list. */
 export function assertEntry([key, { cell }]: KeyedEntry): void {
-  assertHeld(key, cell, false);
+  assertHeld(key, cell);
 }
 
 /** A probe is no term (see `probeKeys`). It may get a promise and a tombstone, but nothing that would be listed. */
-function assertHeld(key: Key, cell: Cell | null, isJudged: boolean): void {
+export function assertHeld(key: Key, cell: Cell | null, isJudged = false): void {
   const isProbe = key.length <= PROBE_CHARACTERS_MAX && (key === '' || key.startsWith('\0'));
   if (isProbe ? cell?.live === true : !isJudged) assertKey(key);
   if (cell !== null) assertCell(cell);
@@ -43,7 +44,7 @@ export function assertKey(key: Key): void {
 }
 
 /** A key is the canonical encoding of a term. */
-function isKey(key: Key): boolean {
+export function isKey(key: Key): boolean {
   if (key.length > VALUE_BYTES_MAX) return false;
   if (key.startsWith(BINARY)) return isBinary(key);
   try {
