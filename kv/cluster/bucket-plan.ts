@@ -252,8 +252,6 @@ function holdsUpShrink(state: ClusterState, bucket: string, newest: Config, name
   if (isLeaving(state, bucket)) away.push(state.record.name);
   if (name === null || isKept(state, bucket) || (away.includes(name) && !isOnlyUnheard(state, name))) return false;
   const staying = newest.members.filter((m) => m.name !== name && !away.includes(m.name));
-  // those who only stop are still there to hand all over, if anybody stays
-  if (staying.length > 0 && presentMembers(state, bucket, newest).length === newest.members.length) return false;
   const seats = newest.seats - 1;
   return staying.length <= seats - quorumSize(seats);
 }

@@ -35,3 +35,22 @@ export function drawLoss(random: Random, parameters: Parameters): Plot {
     busyMs: lostMs + 2 * silenceMsOf({ threads: 0, netTicktimeMs }) + 10 * stepMs,
   };
 }
+
+/**
+ * Between a step of the cluster and that of its buckets one machine is cut off and others go, each only if the rest can
+ * do without it. The step must not be one more loss. Drawn at random, one run in ten thousand comes to that.
+ */
+export function drawThrong(random: Random, parameters: Parameters): Plot {
+  const { machines, clusterSize } = parameters;
+  const fault = (kind: FaultKind, fromMs: number, toMs: number): PlannedFault => ({
+    ...drawFault(random, parameters, kind),
+    atMs: random.between(fromMs, toMs),
+  });
+  const kind = random.pick<FaultKind>(machines > clusterSize ? ['shrink', 'replace', 'replace', 'grow'] : ['shrink']);
+  const step = fault(kind, 500, 500);
+  const split = { ...fault('nodeSplit', 450, 600), isTold: true, forMs: random.between(20, 600) };
+  const ends = Array.from({ length: 3 }, () =>
+    fault(random.pick(['stop', 'stop', 'stop', 'crash'] as const), 500, 800),
+  );
+  return { asks: [], faults: [step, split, ...ends], busyMs: 1400 };
+}

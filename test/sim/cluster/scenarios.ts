@@ -3,7 +3,7 @@ import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
 import { IN_SMALL } from './in-small.ts';
 import { drawPlot, SEATS } from './lock-plots.ts';
-import { drawLoss } from './loss-plots.ts';
+import { drawLoss, drawThrong } from './loss-plots.ts';
 import type { Spec } from './parameters.ts';
 import { drawPlan, knobsOf } from './plan.ts';
 import { runCluster } from './run.ts';
@@ -197,6 +197,16 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   createClusterScenario('one-loss', 'whole nodes, one of which is lost while seats change hands: it goes on', ONE_LOSS),
   createClusterScenario('disk-loss', 'the same with disks', { ...ONE_LOSS, isOnDisk: true }),
+  createClusterScenario('throng', 'whole nodes, several of which go just as the seats change: no value is lost', {
+    isLong: true,
+    sizes: [4, 4, 5],
+    surplus: [0, 1],
+    startsMs: 50,
+    busyMs: [600, 600],
+    operations: [2, 5],
+    faults: {},
+    plot: drawThrong,
+  }),
   createClusterScenario(
     'links',
     'whole nodes, some pairs of which are cut off, get and lose many seats at once',
