@@ -1,6 +1,6 @@
 /** What can be asked for: write-once keys, compare-and-set registers, and how the node is. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { Cluster, PaxosKV, Register, StoreError, type GetResult } from 'quorate';
+import { Cluster, PaxosKV, Register, StoreError, type GetResult, type Quorate } from 'quorate';
 import { HttpError, noQuorum, ok, statusOf, type Answer } from './answer.ts';
 
 const NO_QUORUM_PATIENCE_MS = 1_000;
@@ -14,11 +14,13 @@ export interface Resource {
 
 export interface ResourceOptions {
   readonly timeoutMs: number;
+  /** Resolves when the node has started. */
+  readonly started: Promise<Quorate>;
 }
 
 /** The resource of a path, or null. Throws HttpError 400 for a key that cannot be. */
 export function findResource(path: string, options: ResourceOptions): Resource | null {
-  if (path === '/healthz') return { get: health };
+  if (path === '/healthz') return { get: () => options.started.then(health) };
   const [, kind, rest] = /^\/(kv|cas)\/(.*)$/s.exec(path) ?? [];
   if (kind === undefined || rest === undefined) return null;
   const key = decodeKey(rest);
@@ -99,19 +101,12 @@ function readPair(body: unknown): Pair {
 }
 
 /**
- * `quorum` is whether this node is up: operations are answered, and it votes (again) if it has a seat; the next one may
- * be restarted then.
+ * `quorum` is whether this node is ready: operations are answered, and it votes (again), or whoever got its seat does;
+ * the next one may be restarted then.
  */
-async function health(): Promise<Answer> {
-  const [status, isUp] = await Promise.all([
-    Cluster.status(),
-    PaxosKV.waitForBucket(undefined, { timeoutMs: 0 }).then(
-      () => true,
-      () => false,
-    ),
-  ]);
-  const { node, connected, clusterSize, members, waits } = status;
-  return ok({ quorum: status.hasQuorum && isUp, node, connected, clusterSize, members, waits, pid: process.pid });
+async function health(quorate: Quorate): Promise<Answer> {
+  const { node, connected, clusterSize, members, waits } = await Cluster.status();
+  return ok({ quorum: quorate.health().ready, node, connected, clusterSize, members, waits, pid: process.pid });
 }
 
 /**

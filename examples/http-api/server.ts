@@ -18,12 +18,7 @@ export interface ApiServer {
   drain(patienceMs: number): Promise<void>;
 }
 
-export interface ApiOptions extends ResourceOptions {
-  /** Resolves when the node has started. */
-  readonly started: Promise<unknown>;
-}
-
-export function createApi(options: ApiOptions): ApiServer {
+export function createApi(options: ResourceOptions): ApiServer {
   let draining = false;
   const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const answer = await handle(request, options).catch(answerFailure);
@@ -48,7 +43,7 @@ export function createApi(options: ApiOptions): ApiServer {
   };
 }
 
-async function handle(request: IncomingMessage, options: ApiOptions): Promise<Answer> {
+async function handle(request: IncomingMessage, options: ResourceOptions): Promise<Answer> {
   const { method = 'GET', url = '/' } = request;
   const [path = '', query] = url.split('?', 2);
   if (query !== undefined) throw new HttpError(400, 'bad_url', 'there are no parameters; a ? in a key is written %3F');

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { fstatSync } from 'node:fs';
 import { PassThrough, type Readable } from 'node:stream';
 import { realEnv } from '../../runtime/env.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { stringOf } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
 import { Evaluator, type Evaluation } from './evaluator.ts';
@@ -105,7 +106,7 @@ async function runGiven(
 ): Promise<boolean> {
   const { stdout, stderr } = process;
   let strays = 0;
-  let breakOff: ((error: Error) => void) | undefined;
+  let breakOff: (() => void) | undefined;
   const evaluator = new Evaluator({
     bindings: session.bindings,
     runInside: (fn) => session.runInside(fn),
@@ -113,7 +114,7 @@ async function runGiven(
       strays += 1;
       stderr.write(`error in code that had returned: ${stringOf(error)}\n`);
       // a line that runs may wait for what has failed, and the next must not overtake it
-      breakOff?.(new CommandError('failed', 'the line that was running is given up, and no further one is run'));
+      breakOff?.();
     },
   });
   const colors = !json && stdout.isTTY;
@@ -121,7 +122,8 @@ async function runGiven(
     signal.throwIfAborted();
     onWork(true);
     const evaluation = await new Promise<Evaluation>((resolve, reject) => {
-      breakOff = reject;
+      breakOff = () =>
+        reject(new CommandError('failed', `${describeValue(code.trim())} is given up, and no further line is run`));
       void evaluator.evaluate(code).then(resolve);
     });
     onWork(false);

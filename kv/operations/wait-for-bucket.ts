@@ -24,6 +24,8 @@ const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
  * `stopped`, `no_node` and `invalid_value`. Without `timeoutMs` it waits for ever; with 0 it says whether the bucket
  * is up now, for which the members get half a second to answer.
  *
+ * A rolling restart waits for `quorate.ready()` instead: another node may have got this one's seat, and still merge.
+ *
  * ```ts
  * await waitForBucket('Sessions', { timeoutMs: 10_000 });
  * ```

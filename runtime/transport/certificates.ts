@@ -133,7 +133,10 @@ async function assertRenews(former: Pems, next: Pems): Promise<void> {
   for (const role of ['server', 'client'] as const) {
     const code = after[role];
     if (code === null || (before[role] !== null && dates.length === 0)) continue;
-    throw new QuorateError('bad_certificate', explainDistrust(code, `for a ${role} the new one`) + dates.join(''));
+    throw new QuorateError(
+      'bad_certificate',
+      explainDistrust(code, `as a ${role} certificate, the new one`) + dates.join(''),
+    );
   }
 }
 

@@ -55,7 +55,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const { folder, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
-    await until(() => log().includes('for a client the new one is not'), log);
+    await until(() => log().includes('as a client certificate, the new one is not'), log);
     makeChained(folder, 'expired');
     await until(() => log().includes('CN=expired behind it is valid only'), log);
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
@@ -81,7 +81,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     makeCertificate(folder, 'between', 'authority', HERE, { usage: 'serverAuth', more: 'basicConstraints=CA:TRUE' });
     makeCertificate(folder, 'node', 'between', HERE);
     appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
-    await until(() => log().includes('for a client the new one is not'), log);
+    await until(() => log().includes('as a client certificate, the new one is not'), log);
     appendFileSync(nodePaths.ca, crossSigned(folder, 'authority', 'stranger-authority'));
     // by its host the new one is told from the former
     makeCertificate(folder, 'node', 'authority', 'DNS:elsewhere.example');

@@ -40,7 +40,7 @@ test("after an error of an earlier line's timer nothing hangs, and no line overt
   const lines = ['let failing = new Promise(() => setTimeout(JSON.parse, 1, "{"))', 'await failing', '"works"', ''];
   const { status, stdout, stderr } = await (await Machine.create(context)).run(ALONE, lines.join('\n'));
   assert.deepEqual([status, stdout], [EXIT_CODES.failed.code, '']);
-  assert.match(stderr, /code that had returned: SyntaxError[^]*no further one is run/);
+  assert.match(stderr, /code that had returned: SyntaxError[^]*await failing. is given up/);
 });
 
 test('a file as input is run, and one that cannot be read is told', async (context) => {
