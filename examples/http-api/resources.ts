@@ -105,8 +105,21 @@ function readPair(body: unknown): Pair {
  * the next one may be restarted then.
  */
 async function health(quorate: Quorate): Promise<Answer> {
+  // members that have gone silent count as connected for some seconds
+  const isAnswered = await PaxosKV.waitForBucket(undefined, { timeoutMs: 0 }).then(
+    () => true,
+    () => false,
+  );
   const { node, connected, clusterSize, members, waits } = await Cluster.status();
-  return ok({ quorum: quorate.health().ready, node, connected, clusterSize, members, waits, pid: process.pid });
+  return ok({
+    quorum: isAnswered && quorate.health().ready,
+    node,
+    connected,
+    clusterSize,
+    members,
+    waits,
+    pid: process.pid,
+  });
 }
 
 /**

@@ -42,6 +42,7 @@ import {
   survivors,
   votingMembers,
 } from './evidence.ts';
+import { isStop } from './heirs.ts';
 import { mergingMembers } from './merging.ts';
 import { partitionsRefusal } from './partitions.ts';
 import { chainOf, newestOf, wasAlwaysAlone, type ChainName } from './record/record.ts';
@@ -252,6 +253,9 @@ function holdsUpShrink(state: ClusterState, bucket: string, newest: Config, name
   if (isLeaving(state, bucket)) away.push(state.record.name);
   if (name === null || isKept(state, bucket) || (away.includes(name) && !isOnlyUnheard(state, name))) return false;
   const staying = newest.members.filter((m) => m.name !== name && !away.includes(m.name));
+  // The unheard one may be dead; then those who stop can hand over only among fewer seats. One of them proposes that:
+  // nobody else knows whether it still waits, or is about to be gone.
+  if (away.includes(name) && state.requests.some(isStop)) return false;
   const seats = newest.seats - 1;
   return staying.length <= seats - quorumSize(seats);
 }

@@ -280,6 +280,9 @@ function mustStay(state: ClusterState, own: Config | null, bucket: string | null
 function isGivingUp(state: ClusterState, own: Config, bucket: string, newest: Config, others: number): boolean {
   const q = quorumSize(newest.seats);
   if (!state.isStopping) return !isKept(state, bucket) && newest.members.length > q && others >= q;
+  // a shrink that it has voted for may be decided, and leave too few without it
+  const begun = chainOf(state.record, bucket).vote.config;
+  if (begun !== null && begun.seats < newest.seats && seatToGiveUp(state, own, bucket, begun) !== null) return true;
   return hasHeir(state, own, newest) || (others + 1 >= q && seatToGiveUp(state, own, bucket, newest) !== null);
 }
 

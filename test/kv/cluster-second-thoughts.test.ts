@@ -54,3 +54,14 @@ test('two that stop do not wait for each other, when the heir of one does not ru
   }
   world.runUntil(() => world.config('n1', BUCKET)?.mergeSize === 1);
 });
+
+test('two that stop beside a dead member shrink the bucket, and hand it to the one that stays', () => {
+  const world = new MemberWorld({ seed: 1, clusterSize: 4, isOrdered: true });
+  for (const name of MEMBERS.slice(0, 4)) world.startNode(name);
+  world.run(5000);
+  world.crash('n4');
+  world.ask('n1', { kind: 'resize', clusterSize: 3 });
+  world.runUntil(() => !hasSeat(world, 'n4'));
+  for (const name of ['n2', 'n3']) world.ask(name, { kind: 'leave', bucket: null });
+  world.runUntil(() => world.config('n1', BUCKET)?.mergeSize === 1, 2000);
+});

@@ -302,7 +302,7 @@ test('another version is refused, other messages are not batches', () => {
   assert.equal(readReplyTerm(requestTerm(pid, { seal: 7, ticket: P }, 3, P, new Uint8Array()), 40), null);
 });
 
-test('a cell in a reply is judged as one in a request: the proposer would write it to its own member', () => {
+test('a cell in a reply is judged as one in a request', () => {
   const cell = { ...fresh, guard: { ...guard, lock: 'no key' } };
   for (const kind of ['promise', 'state'] as const) {
     const { term } = replyMessage({ kind, ...answer, ...holding, cell, seen });

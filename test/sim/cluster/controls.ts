@@ -188,6 +188,14 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     replacements: [{ module: 'kv/cluster/bucket-plan', from: ' && !isOnlyUnheard(state, name)', to: '' }],
   },
   {
+    name: 'leaves-open-shrink',
+    rule: 'a member that stops stays for a shrink that it has voted for, if too few would be left after that',
+    scenario: 'cluster/throng',
+    seedFrom: 254,
+    seedsMax: 1,
+    replacements: [{ module: 'kv/cluster/requests', from: 'begun.seats < newest.seats', to: 'false' }],
+  },
+  {
     name: 'no-second-thoughts',
     rule: 'a proposer gives up its round when it learns before its Accept that the step has to wait',
     scenario: 'cluster/everything',
