@@ -153,7 +153,7 @@ export function headOf({ live, once, created, bind, history, historyCut, guard }
   return guard === undefined ? head : { ...head, guard };
 }
 
-/** The answer to who asked for these keys, from that shard on. Throws `bad_frame`, also for another answer. */
+/** `from` and `selector`: what was asked for. Throws `bad_frame`, also when the part does not fit these. */
 export function readPart(bytes: unknown, from = 0, selector: Selector | null = null): KeysPart {
   const part = readAll(bytes, (reader) => ({ next: readCount(reader), entries: readEntries(reader) }));
   if (part.next <= from) throw malformed('a list of keys that does not get on');

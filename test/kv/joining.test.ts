@@ -250,15 +250,13 @@ test('only members are served, and each has one copy at most', () => {
 });
 
 test('a table that ends before its size, or not with it, is not taken for whole', () => {
-  for (const last of [true, false]) {
+  for (const spoilt of [{ last: true }, { last: false }, { size: 1001 }]) {
     const values = small.slice(0, 1000);
     const transfer = new Transfer(values);
     transfer.sweep();
-    transfer.answer(1);
-    transfer.spoilt = { last };
-    assert.throws(() => transfer.answer(), /a snapshot of n1@h that does not end after the 1000 entries/);
+    transfer.spoilt = spoilt;
+    assert.throws(() => transfer.answer(), /a snapshot of n1@h that does not end after the 100[01] entries/);
     transfer.spoilt = {};
-    transfer.nowMs += 30_000;
     transfer.sweep();
     transfer.answer();
     transfer.assertWhole(values);

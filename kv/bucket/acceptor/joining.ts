@@ -86,7 +86,7 @@ export class Joining {
     }
   }
 
-  /** Throws `bad_frame`; that page is asked for again, as one that did not come. */
+  /** Throws `bad_frame`; any page may have been the wrong one, so that member is asked from the first again. */
   take(page: SnapshotPage): void {
     const { name } = page.from;
     if (page.epoch !== this.config.epoch || !hasMember(this.from, page.from)) return;
@@ -99,8 +99,10 @@ export class Joining {
     }
     if (page.copy !== source.copy || page.page !== source.nextPage) return;
     const count = source.table.length + page.count;
-    if (page.last ? count !== source.size : count >= source.size)
+    if (page.last ? count !== source.size : count >= source.size) {
+      Object.assign(source, { copy: null, nextPage: 0 });
       throw malformed(`a snapshot of ${name} that does not end after the ${source.size} entries that it announced`);
+    }
     source.table.add(page.runs, page.count);
     source.nextPage += 1;
     source.movedAtMs = this.#shared.env.now();

@@ -51,7 +51,7 @@ export function isLearnedTerm(term: unknown): term is readonly [Atom, number, un
   return isTagged(term, LEARNED, 3);
 }
 
-/** What cannot be read, or be meant for this watcher, was lost. One gap for each: he says how many he has taken. */
+/** What cannot be read is a gap. So is each entry that is wrong for this watcher: their number is the feed's credit. */
 export function readLearned(bytes: unknown, selects: Selects): Fed[] {
   try {
     return readAll(bytes, (reader) => readRest(reader, readFed)).map((fed) => judged(fed, selects));

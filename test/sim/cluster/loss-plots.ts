@@ -38,7 +38,7 @@ export function drawLoss(random: Random, parameters: Parameters): Plot {
 
 /**
  * Between a step of the cluster and that of its buckets one machine is cut off and others go, each only if the rest can
- * do without it. The step must not be one more loss. Drawn at random, one run in ten thousand comes to that.
+ * do without it. The step must not be one more loss. Drawn at random a run hardly ever comes to that.
  */
 export function drawThrong(random: Random, parameters: Parameters): Plot {
   const { machines, clusterSize } = parameters;
