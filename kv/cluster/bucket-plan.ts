@@ -42,7 +42,6 @@ import {
   survivors,
   votingMembers,
 } from './evidence.ts';
-import { isStop } from './heirs.ts';
 import { mergingMembers } from './merging.ts';
 import { partitionsRefusal } from './partitions.ts';
 import { chainOf, newestOf, wasAlwaysAlone, type ChainName } from './record/record.ts';
@@ -248,16 +247,27 @@ function hasNamesake(state: ClusterState, own: Config, newest: Config, name: Nod
 }
 
 /** Without its seat those who stay would be too few to give the values back to those who are away, or about to be. */
-function holdsUpShrink(state: ClusterState, bucket: string, newest: Config, name: NodeName | null): boolean {
+function holdsUpShrink(
+  state: ClusterState,
+  own: Config,
+  bucket: string,
+  newest: Config,
+  name: NodeName | null,
+): boolean {
   const away = awayMembers(state, bucket, newest).map((m) => m.name);
   if (isLeaving(state, bucket)) away.push(state.record.name);
   if (name === null || isKept(state, bucket) || (away.includes(name) && !isOnlyUnheard(state, name))) return false;
+  // the unheard one may be dead: then those who stop can hand over only among fewer seats
+  if (away.includes(name) && isHandingOver(state, own, bucket, newest)) return false;
   const staying = newest.members.filter((m) => m.name !== name && !away.includes(m.name));
-  // The unheard one may be dead; then those who stop can hand over only among fewer seats. One of them proposes that:
-  // nobody else knows whether it still waits, or is about to be gone.
-  if (away.includes(name) && state.requests.some(isStop)) return false;
   const seats = newest.seats - 1;
   return staying.length <= seats - quorumSize(seats);
+}
+
+/** A member that stops is known to wait still: this one, since it plans, or one that has given its seat to an heir. */
+function isHandingOver(state: ClusterState, own: Config, bucket: string, newest: Config): boolean {
+  const hasRetired = (m: Incarnation): boolean => !hasRecord(own, m) && helloOf(state, m.name)?.stopping === true;
+  return state.isStopping || (hasHeir(state, own, newest) && presentMembers(state, bucket, newest).some(hasRetired));
 }
 
 /** It went without a word, and may be back in a moment with all that it held. */
@@ -280,7 +290,7 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
   const departed = newest.members.filter((m) => !hasRecord(own, m)).map((m) => m.name);
   if (newest.seats > own.seats) {
     const names: readonly (NodeName | null)[] = vacantSeats(newest) > 0 ? [null] : departed;
-    const isNeeded = (name: NodeName | null): boolean => holdsUpShrink(state, bucket, newest, name);
+    const isNeeded = (name: NodeName | null): boolean => holdsUpShrink(state, own, bucket, newest, name);
     for (const name of names.toSorted((a, b) => Number(isNeeded(a)) - Number(isNeeded(b))))
       wished.push({ step: { kind: 'shrink', name }, afterMs: isNeeded(name) ? BACK_SOON_MS : TURN_MS });
   }

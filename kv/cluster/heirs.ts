@@ -196,7 +196,7 @@ function isCountedOn(state: ClusterState, bucket: string): boolean {
   return isSource || bucketsThatList(state.record).includes(bucket);
 }
 
-export function isStop({ request }: OpenRequest): boolean {
+function isStop({ request }: OpenRequest): boolean {
   return request.kind === 'leave' && request.bucket === null;
 }
 

@@ -8,7 +8,7 @@ import { isReserved } from '../../runtime/process/reserved-names.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { ModuleTable, PlacedFunction } from '../../runtime/process/spawn/load-function.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
+import { describeValue, textOf } from '../../runtime/term/describe-value.ts';
 import { hasForeign, markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
@@ -95,10 +95,14 @@ export const STARTABLE = '$startable';
  * await LocalNode.start({ name: 'b@host', cookie, modules: startable(Counter, Ledger) });
  * await Counter.start(5, { node: 'b@host' }); // on another node of the cluster
  * ```
+ *
+ * @throws `badarg` for what is no such class
  */
 export function startable(...classes: readonly RunnableClass[]): ModuleTable {
   const functions: Record<string, PlacedFunction> = {};
   for (const one of classes) {
+    if (!isRunnable(one))
+      throw new BadArgumentError(`startable: ${describeValue(one)} is not a server or supervisor class`);
     functions[one.exported ?? one.name] = async (self: Self, args: unknown, starter: unknown, name: unknown) => {
       if (!isStarter(starter))
         throw new BadArgumentError(`the start of ${one.name} has no {Pid, Ref, Parent} to answer`);

@@ -389,3 +389,12 @@ test('--help shows every option', async (t) => {
     assert.ok(stdout.includes(`--${option} `));
   }
 });
+
+test("a node that answers is not healthy before a lost member's seat is filled: the next must not be restarted", async (t) => {
+  const { site, nodes } = await three(t);
+  nodes[2]?.kill('SIGKILL');
+  await nodes[2]?.ended;
+  await site.start(3, '--name', 'n4@127.0.0.1');
+  await until(async () => (await site.put(3, '/kv/k', 1)).status === 200, undefined, PATIENCE_MS);
+  assert.equal((await site.health(3)).quorum, false);
+});

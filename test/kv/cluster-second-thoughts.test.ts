@@ -1,4 +1,4 @@
-/** Between Prepare and Accept a proposer may learn why its step has to wait. */
+/** Steps of a bucket that wait for members that are away, also between Prepare and Accept; and those that must not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BACK_SOON_MS } from '../../kv/cluster/bucket-plan.ts';
@@ -55,13 +55,29 @@ test('two that stop do not wait for each other, when the heir of one does not ru
   world.runUntil(() => world.config('n1', BUCKET)?.mergeSize === 1);
 });
 
-test('two that stop beside a dead member shrink the bucket, and hand it to the one that stays', () => {
+/** The cluster has just given up the seat of n4, which is dead; the bucket has not. */
+function shrinking(spares: readonly string[] = []): MemberWorld {
   const world = new MemberWorld({ seed: 1, clusterSize: 4, isOrdered: true });
   for (const name of MEMBERS.slice(0, 4)) world.startNode(name);
   world.run(5000);
+  for (const name of spares) world.startNode(name);
+  world.run(1000);
   world.crash('n4');
   world.ask('n1', { kind: 'resize', clusterSize: 3 });
   world.runUntil(() => !hasSeat(world, 'n4'));
+  return world;
+}
+
+test('two that stop beside a dead member shrink the bucket, and hand it to the one that stays', () => {
+  const world = shrinking();
   for (const name of ['n2', 'n3']) world.ask(name, { kind: 'leave', bucket: null });
   world.runUntil(() => world.config('n1', BUCKET)?.mergeSize === 1, 2000);
+});
+
+test('the others shrink it for one that stops and has no seat in the cluster any more', () => {
+  const world = shrinking(['n5']);
+  world.ask('n3', { kind: 'leave', bucket: null });
+  world.runUntil(() => hasSeat(world, 'n5'));
+  world.crash('n1');
+  world.runUntil(() => hasSeat(world, 'n5', BUCKET), 3000);
 });

@@ -139,3 +139,7 @@ test('what is wrong after the state in Next is shown as it was given', async () 
     await assert.rejects(Hasty.start(), words);
   }
 });
+
+test('what could never be started is refused by startable, and not when another node asks for it', () => {
+  assert.throws(() => startable(Agent as never), { code: 'badarg', message: /is not a server or supervisor class/ });
+});

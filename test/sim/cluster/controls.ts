@@ -176,7 +176,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     seedFrom: 791_000_040,
     seedsMax: 1,
     replacements: [
-      { module: 'kv/cluster/bucket-plan', from: '=> holdsUpShrink(state, bucket, newest, name)', to: '=> false' },
+      { module: 'kv/cluster/bucket-plan', from: '=> holdsUpShrink(state, own, bucket, newest, name)', to: '=> false' },
     ],
   },
   {
