@@ -17,6 +17,7 @@ import {
   nextConfig,
   resetOf,
   resetsOf,
+  staysUniform,
   stepBetween,
   vacantSeats,
   type ConfigStep,
@@ -173,11 +174,10 @@ function isOfferable(state: ClusterState, bucket: string, newest: Config, step: 
   }
 }
 
-interface Wish {
+interface Wish extends Pick<Plan, 'awaitsHeir' | 'countsOn'> {
   readonly step: ConfigStep;
   /** 0: this node's own affair, at once. */
   readonly afterMs: number;
-  readonly awaitsHeir?: true;
 }
 
 function wishes(state: ClusterState, own: Config, bucket: string, newest: Config): readonly Wish[] {
@@ -246,22 +246,25 @@ function hasNamesake(state: ClusterState, own: Config, newest: Config, name: Nod
   return seated !== undefined && !hasRecord(newest, seated) && canTakeOver(helloOf(state, name));
 }
 
-/** Without its seat those who stay would be too few to give the values back to those who are away, or about to be. */
-function holdsUpShrink(
-  state: ClusterState,
-  own: Config,
-  bucket: string,
-  newest: Config,
-  name: NodeName | null,
-): boolean {
+/**
+ * One seat fewer, or one more that is vacant, can leave those who stay too few to give the values back to those who are
+ * away, or about to be. Then it waits for these.
+ */
+function resizeWish(state: ClusterState, own: Config, bucket: string, newest: Config, step: ConfigStep): Wish {
+  const name = step.kind === 'shrink' ? step.name : null;
   const away = awayMembers(state, bucket, newest).map((m) => m.name);
   if (isLeaving(state, bucket)) away.push(state.record.name);
-  if (name === null || isKept(state, bucket) || (away.includes(name) && !isOnlyUnheard(state, name))) return false;
+  const sourcesFor = (seats: number): number => seats - quorumSize(seats) + 1;
+  const needed = sourcesFor(newest.seats + (step.kind === 'shrink' ? -1 : 1));
+  const isAway = name !== null && away.includes(name);
+  const isHarmless =
+    name === null ? needed <= sourcesFor(newest.seats) || staysUniform(newest) : isAway && !isOnlyUnheard(state, name);
+  if (isHarmless || isKept(state, bucket)) return { step, afterMs: TURN_MS };
+  const staying = newest.members.map((m) => m.name).filter((one) => one !== name && !away.includes(one));
   // the unheard one may be dead: then those who stop can hand over only among fewer seats
-  if (away.includes(name) && isHandingOver(state, own, bucket, newest)) return false;
-  const staying = newest.members.filter((m) => m.name !== name && !away.includes(m.name));
-  const seats = newest.seats - 1;
-  return staying.length <= seats - quorumSize(seats);
+  const waits = staying.length < needed && !(isAway && isHandingOver(state, own, bucket, newest));
+  if (waits) return { step, afterMs: BACK_SOON_MS };
+  return { step, afterMs: TURN_MS, countsOn: { names: staying, count: Math.min(needed, staying.length) } };
 }
 
 /** A member that stops is known to wait still: this one, since it plans, or one that has given its seat to an heir. */
@@ -290,11 +293,10 @@ function commonWishes(state: ClusterState, own: Config, bucket: string, newest: 
   const departed = newest.members.filter((m) => !hasRecord(own, m)).map((m) => m.name);
   if (newest.seats > own.seats) {
     const names: readonly (NodeName | null)[] = vacantSeats(newest) > 0 ? [null] : departed;
-    const isNeeded = (name: NodeName | null): boolean => holdsUpShrink(state, own, bucket, newest, name);
-    for (const name of names.toSorted((a, b) => Number(isNeeded(a)) - Number(isNeeded(b))))
-      wished.push({ step: { kind: 'shrink', name }, afterMs: isNeeded(name) ? BACK_SOON_MS : TURN_MS });
+    const shrinks = names.map((name) => resizeWish(state, own, bucket, newest, { kind: 'shrink', name }));
+    wished.push(...shrinks.sort((a, b) => a.afterMs - b.afterMs));
   }
-  if (newest.seats < own.seats) wished.push({ step: { kind: 'grow', member: null }, afterMs: TURN_MS });
+  if (newest.seats < own.seats) wished.push(resizeWish(state, own, bucket, newest, { kind: 'grow', member: null }));
   const soon = (name: NodeName): Omit<Wish, 'step'> =>
     hasHeir(state, own, newest) || hasNamesake(state, own, newest, name)
       ? { afterMs: HEIR_MS, awaitsHeir: true }

@@ -175,7 +175,7 @@ export function isSalvaged(prev: Config, next: Config): boolean {
 
 function successor(prev: Config, N: number, M: readonly Incarnation[], differing: Partial<Config> = {}): Config {
   const { fresh: _fresh, forced: _forced, ...kept } = prev;
-  const uniform = differing.uniform ?? (prev.uniform && prev.members.length === quorumSize(prev.seats));
+  const uniform = differing.uniform ?? staysUniform(prev);
   const r = mergeSize(N, M.length, uniform);
   return {
     ...kept,
@@ -188,6 +188,11 @@ function successor(prev: Config, N: number, M: readonly Incarnation[], differing
     uniform,
     prev: bare(prev),
   };
+}
+
+/** Its members are just a quorum, so they chose all together. */
+export function staysUniform({ uniform, members, seats }: Config): boolean {
+  return uniform && members.length === quorumSize(seats);
 }
 
 function mergeSize(N: number, members: number, uniform: boolean): number {

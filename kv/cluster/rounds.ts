@@ -6,7 +6,9 @@
 import { equalTerms } from '../../runtime/term/equal.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { compareBallots, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
+import { BACK_SOON_MS } from './bucket-plan.ts';
 import { hasRecord } from './config.ts';
+import { helloOf } from './evidence.ts';
 import { electorate, plansFor, proposal } from './plan.ts';
 import { CLUSTER_CHAIN, chainOf, epochOf, memberIdOf, newestOf, voteOn } from './record/record.ts';
 import type { VoteReply, VoteRequest } from './record/record.ts';
@@ -160,10 +162,23 @@ function goOn(state: ClusterState, round: Round, context: StepContext, effects: 
   }
   if (round.value !== null || round.promises.size < round.quorum) return;
   const heard = round.promises.size + round.refusals.size;
-  if (heard < round.voters.length && context.now < round.since + GRACE_MS) return;
+  if (heard < round.voters.length && context.now < round.since + graceMs(state, round)) return;
   round.value = boundValue(round) ?? proposal(state, round, context.newId);
   if (round.value === null) return retryLater(state, round, context, TURN_MS);
   sendVotes(state, round, effects);
+}
+
+/** How long those are waited for whom the quorum does not need. */
+function graceMs(state: ClusterState, round: Round): number {
+  const countsOn = plansFor(state).find(({ chain }) => chain === round.plan.chain)?.countsOn;
+  if (countsOn === undefined || boundValue(round) !== null) return GRACE_MS;
+  // one that says that it cannot save gives no answer, and holds its values all the same
+  const isSilent = (name: NodeName): boolean =>
+    round.voters.includes(name) &&
+    !round.promises.has(name) &&
+    !round.refusals.has(name) &&
+    helloOf(state, name)?.unsaved !== true;
+  return countsOn.names.filter((name) => !isSilent(name)).length < countsOn.count ? BACK_SOON_MS : GRACE_MS;
 }
 
 /** The vote with the highest ballot among the promises: it may be decided already. */

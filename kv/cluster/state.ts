@@ -42,6 +42,8 @@ export interface Plan {
   readonly delayMs: number;
   /** It stands so that an heir can act first: how long it stood before for another reason does not count. */
   readonly awaitsHeir?: boolean;
+  /** So many of these have to answer the Prepare: one that has crashed counts as connected for a while. */
+  readonly countsOn?: { readonly names: readonly NodeName[]; readonly count: number };
 }
 
 /** What an operator, or a part of this node, asked for. */

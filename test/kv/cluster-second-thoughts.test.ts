@@ -81,3 +81,15 @@ test('the others shrink it for one that stops and has no seat in the cluster any
   world.crash('n1');
   world.runUntil(() => hasSeat(world, 'n5', BUCKET), 3000);
 });
+
+test('two that hold all do not wait with a third seat for one of them that stops', () => {
+  const world = new MemberWorld({ seed: 1, clusterSize: 2, isOrdered: true });
+  for (const name of ['n1', 'n2']) world.startNode(name);
+  world.run(5000);
+  world.start('n3');
+  world.run(1000);
+  world.ask('n1', { kind: 'resize', clusterSize: 3 });
+  world.runUntil(() => hasSeat(world, 'n3'));
+  world.ask('n2', { kind: 'leave', bucket: null });
+  world.runUntil(() => world.config('n1', BUCKET)?.seats === 3, 2000);
+});

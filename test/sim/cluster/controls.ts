@@ -175,9 +175,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     scenario: 'cluster/flux',
     seedFrom: 791_000_040,
     seedsMax: 1,
-    replacements: [
-      { module: 'kv/cluster/bucket-plan', from: '=> holdsUpShrink(state, own, bucket, newest, name)', to: '=> false' },
-    ],
+    replacements: [{ module: 'kv/cluster/bucket-plan', from: 'staying.length < needed', to: 'false' }],
   },
   {
     name: 'shrinks-by-unheard',
@@ -194,6 +192,22 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     seedFrom: 254,
     seedsMax: 1,
     replacements: [{ module: 'kv/cluster/requests', from: 'begun.seats < newest.seats', to: 'false' }],
+  },
+  {
+    name: 'counts-on-silent',
+    rule: 'a change of the seats counts only on members that have answered its Prepare',
+    scenario: 'cluster/throng',
+    seedFrom: 818_000_203,
+    seedsMax: 1,
+    replacements: [{ module: 'kv/cluster/rounds', from: '+ graceMs(state, round)', to: '+ GRACE_MS' }],
+  },
+  {
+    name: 'grows-beside-away',
+    rule: 'a vacant seat is not added while that would leave too few for those who are away',
+    scenario: 'cluster/throng',
+    seedFrom: 818_000_739,
+    seedsMax: 1,
+    replacements: [{ module: 'kv/cluster/bucket-plan', from: 'needed <= sourcesFor(newest.seats)', to: 'true' }],
   },
   {
     name: 'no-second-thoughts',
