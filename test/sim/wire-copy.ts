@@ -6,6 +6,7 @@ import { pageTerm, readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
 import { readEntries } from '../../kv/bucket/entry-fields.ts';
 import { fieldsOf, readAll } from '../../kv/bucket/fields.ts';
 import { pushReply, pushRequest, readRequests, readRequestTerm, replyTerm, requestTerm } from '../../kv/bucket/wire.ts';
+import { decodeKey } from '../../kv/key.ts';
 import type { SealedState } from '../../kv/paxos/acceptor.ts';
 import type {
   Cell,
@@ -15,6 +16,7 @@ import type {
   RegisterRequest,
   Snapshot,
 } from '../../kv/paxos/messages.ts';
+import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 
 /** Few, so that a state has several pages. */
@@ -62,9 +64,16 @@ function withCell<T extends object>(message: T, form: (cell: Cell) => Cell): T {
 }
 
 function encoded(cell: Cell): Cell {
-  return cell.value === null ? cell : { ...cell, value: JSON.stringify(cell.value) };
+  return withBoundKey(cell.value === null ? cell : { ...cell, value: JSON.stringify(cell.value) }, canonicalKey);
 }
 
 function decoded(cell: Cell): Cell {
-  return typeof cell.value === 'string' ? { ...cell, value: JSON.parse(cell.value) as unknown } : cell;
+  const plain = typeof cell.value === 'string' ? { ...cell, value: JSON.parse(cell.value) as unknown } : cell;
+  return withBoundKey(plain, (key) => decodeKey(key) as string);
+}
+
+/** Keys are plain texts here, which a cell in a reply must not name. */
+function withBoundKey(cell: Cell, form: (key: string) => string): Cell {
+  const { bind } = cell;
+  return bind?.key ? { ...cell, bind: { ...bind, key: { ...bind.key, key: form(bind.key.key) } } } : cell;
 }
