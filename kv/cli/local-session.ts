@@ -136,6 +136,8 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   }
   node.off('unreachable', onUnreachable);
   if (strangers.size === 0 || node.nodes().some((name) => names.includes(name))) return;
+  // its record says that it is no newcomer: the log names the others, and it waits for the right ones
+  if ((await node.run(() => kv.Cluster.status())).cluster !== null) return;
   const same = 'start all nodes with the same --cookie-file, or with the same --state-dir';
   throw new CommandError(
     'wrongCookie',

@@ -9,6 +9,7 @@ import { realEnv } from '../../runtime/env.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { stringOf } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
+import { plainLines } from '../../runtime/plain-text.ts';
 import { Evaluator, type Evaluation } from './evaluator.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import type { NodeCommand } from './commands.ts';
@@ -36,7 +37,7 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
   let show = (line: string): void => writeOrLose(`${line}\n`);
   const tell = (event: string, fields: object, line: string): void => {
     if (command.json) writeOrLose(jsonLine({ event, ...fields }), process.stdout);
-    else show(line);
+    else show(plainLines(line, Infinity));
   };
   const onSignal = (signal: NodeJS.Signals): void => stopping.abort(signal);
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
@@ -112,7 +113,7 @@ async function runGiven(
     runInside: (fn) => session.runInside(fn),
     onStrayError: (error) => {
       strays += 1;
-      stderr.write(`error in code that had returned: ${stringOf(error)}\n`);
+      stderr.write(`error in code that had returned: ${plainLines(stringOf(error))}\n`);
       // a line that runs may wait for what has failed, and the next must not overtake it
       breakOff?.();
     },

@@ -4,6 +4,7 @@ import { isMainThread } from 'node:worker_threads';
 import { realEnv } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { writeOrLose } from '../../runtime/log.ts';
+import { plainLines } from '../../runtime/plain-text.ts';
 
 const ECHO_MS = 1000;
 const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
@@ -61,7 +62,7 @@ function hold(error: unknown): void {
 
 /** What the stop has not caused is shown at once: the program may end without an error, as by the signal. */
 export function outlive(error: unknown): void {
-  if (!isOfStop(error)) writeOrLose(`${inspect(error)}\n`);
+  if (!isOfStop(error)) writeOrLose(`${plainLines(inspect(error))}\n`);
 }
 
 function isOfStop(error: unknown): boolean {

@@ -101,6 +101,22 @@ test('a wrong cookie ends with 5', async (context) => {
   assert.equal((await first.ended).status, 0, 'the node that was there first served on');
 });
 
+test('a member that comes back goes on, though only a stranger answers under the name of another', async (context) => {
+  const machine = await Machine.create(context);
+  const member = ['--cookie', 'right', '--no-repl'];
+  const founders = ['1', '2'].map((number) => machine.start(['node', number, ...member]));
+  for (const founder of founders) await founder.until(/is ready/);
+  for (const founder of founders) founder.kill('SIGKILL');
+  for (const founder of founders) await founder.ended;
+  const alone = ['--cluster-size', '1', '--founders', 'n3@127.0.0.1'];
+  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/has started/);
+  const first = machine.start(['node', '1', ...member]);
+  await first.until(/has started/);
+  await first.until(/n3@.*cookie/);
+  machine.start(['node', '2', ...member]);
+  await first.until(/is ready/);
+});
+
 test('a node whose cookie one of the others takes goes on beside one that has another', async (context) => {
   const machine = await Machine.create(context);
   await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/has started/);
