@@ -3,6 +3,7 @@
  * fault, or of somebody else, is not. Answers too: a proposer writes what it has heard to the member beside it, which
  * trusts it. Everything wrong is a `bad_frame`.
  */
+import { isUtf8 } from 'node:buffer';
 import { canonicalKey, decodeCanonicalKey } from '../../runtime/codec/canonical.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { isName, VALUE_BYTES_MAX } from '../key.ts';
@@ -46,7 +47,7 @@ export function assertKey(key: Key): void {
 /** A key is the canonical encoding of a term. */
 export function isKey(key: Key): boolean {
   if (key.length > VALUE_BYTES_MAX) return false;
-  if (key.startsWith(BINARY)) return isBinary(key);
+  if (key.startsWith(BINARY)) return isText(key);
   try {
     return canonicalKey(decodeCanonicalKey(key, { keepFloats: true, skimsPatterns: true }), true) === key;
   } catch (error) {
@@ -55,11 +56,12 @@ export function isKey(key: Key): boolean {
   }
 }
 
-/** Nearly all keys are texts: any bytes are one, with their number before them. */
-function isBinary(key: Key): boolean {
+/** Nearly all keys are texts: UTF-8, after the number of its bytes. */
+function isText(key: Key): boolean {
   let size = 0;
   for (let i = 1; i < BINARY_HEAD; i++) size = size * 256 + key.charCodeAt(i);
   if (size !== key.length - BINARY_HEAD) return false;
-  for (let i = BINARY_HEAD; i < key.length; i++) if (key.charCodeAt(i) > 255) return false;
-  return true;
+  let bits = 0;
+  for (let i = BINARY_HEAD; i < key.length; i++) bits |= key.charCodeAt(i);
+  return bits < 128 || (bits < 256 && isUtf8(Buffer.from(key.slice(BINARY_HEAD), 'latin1')));
 }

@@ -125,7 +125,7 @@ export class Feeders {
     const { pid } = this.#self;
     const request = { kind: 'watch', pid, id, selector, entriesMax: eventsMax } as const;
     const answer = await orNull(LearnerServer.call(to, request, { self: this.#self, timeoutMs: CALL_MS }));
-    const name = `${learnerName(bucket, partition)} ${isTuple(to) ? String(to[1]) : ''}`;
+    const name = `${learnerName(bucket, partition)} of ${isTuple(to) ? to[1].name : to.node}`;
     if (answer !== null) return { id, partition, name, to, monitor, isEnd: isDown(monitor) };
     this.#self.demonitor(monitor, { flush: true });
     return null;

@@ -23,6 +23,7 @@ import { newestChange } from '../paxos/change.ts';
 import type { Ballot, Cell, Key } from '../paxos/messages.ts';
 import { plain } from '../operations/results.ts';
 import { pause, runRequest } from '../operations/run-request.ts';
+import { tellTrouble } from '../server/cast.ts';
 import type { EventQueue } from './event-queue.ts';
 import { lookInTurn } from '../bucket/looks.ts';
 import { Feeders, type WatchPlan } from './feeders.ts';
@@ -144,13 +145,17 @@ export class Watcher {
     let gap: GapReason | null = null;
     const slice = awaitSlice(this.#at);
     if (slice !== undefined) await slice;
-    const all = readLearned(bytes, selectsOf(this.#plan.selector));
-    for (const fed of all) {
+    const { list, count, fault } = readLearned(bytes, selectsOf(this.#plan.selector));
+    if (fault !== null) {
+      tellTrouble(this.#at, `a watch has a gap, since ${feeder.name} fed it wrongly: ${fault}`);
+      gap = 'missed';
+    }
+    for (const fed of list) {
       if (fed.kind === 'gap') gap = fed.reason;
       const heard = fed.kind === 'cell' ? this.#hear(fed.key, fed.cell) : undefined;
       if (heard !== undefined) await heard.then(() => awaitSlice(this.#at));
     }
-    this.#self.send(feeder.to, takenTerm(this.#self.pid, id, all.length));
+    this.#self.send(feeder.to, takenTerm(this.#self.pid, id, count));
     if (gap !== null) await this.#gap(gap);
   }
 

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { createPages } from './answers.ts';
 import { makeCorpus } from './corpus.ts';
 import { fuzz, type FuzzReport } from './fuzz.ts';
 import { startLiveStore } from './live-store.ts';
@@ -60,6 +61,11 @@ test('control: a store that takes from other nodes what its own node may say is 
   } finally {
     await store.stop();
   }
+});
+
+test('control: a member that does not judge the entries of a snapshot takes a key that is none', async () => {
+  const { failure } = await run([createPages(() => undefined)], 2_000, 5);
+  assert.equal(failure?.target, 'pages of snapshots');
 });
 
 test('the same seed gives the same run', async () => {

@@ -33,6 +33,7 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { createTestScheduler } from '../kit/scheduler.ts';
 import type { Random } from '../../kv/testing/random.ts';
+import { createFeeds, createLists, createPages } from './answers.ts';
 import { PEER, type Corpus } from './corpus.ts';
 import { mutate } from './mutate.ts';
 
@@ -212,5 +213,5 @@ const epmd: Target = {
 };
 
 export function createTargets(): readonly Target[] {
-  return [terms, createFrames(), streams, handshakes, epmd];
+  return [terms, createFrames(), streams, handshakes, epmd, createLists(), createFeeds(), createPages()];
 }

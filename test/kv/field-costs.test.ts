@@ -29,8 +29,8 @@ test('a list of millions is refused before it is made', () => {
 test('so is one that does not say its length', () => {
   assert.equal(readPart(new Uint8Array(1 + 4 * 1000).fill(1, 0, 1)).entries.length, 1000);
   assert.throws(() => readPart(new Uint8Array(1 + 4 * 3_000_000).fill(1, 0, 1)), { code: 'bad_frame' });
-  assert.equal(readLearned(Buffer.alloc(2 * 1000, 2), Boolean).length, 1000);
-  assert.equal(readLearned(Buffer.alloc(2 * 3_000_000, 2), Boolean).length, 1);
+  assert.equal(readLearned(Buffer.alloc(2 * 1000, 2), Boolean).list.length, 1000);
+  assert.equal(readLearned(Buffer.alloc(2 * 3_000_000, 2), Boolean).list.length, 0);
 });
 
 test('and a page with more entries, or more large ones, than any member sends', () => {

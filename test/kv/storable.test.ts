@@ -53,6 +53,7 @@ test('keys that are no canonical encoding, and what is over a limit, are refused
     'no term': 'hello',
     'a text of another length': 'm\0\0\0\u0002k',
     'characters that are no bytes': 'm\0\0\0\u0001\u0100',
+    'a text that is no UTF-8': 'm\0\0\0\u0001\u00ff',
     'an integer in a longer form than it needs': 'b\0\0\0\u0001',
     'a term and more': 'a\u0001a',
     'a key that is too long': `m\0\u0020\0\0${'k'.repeat(2 ** 21)}`,
@@ -91,10 +92,9 @@ test('a watcher has a gap for what no member could hold, and for a key that he d
     { ...right, key: 'a\u0001' },
     { ...right, cell: { ...cell, value: 'x'.repeat(VALUE_BYTES_MAX + 1) } },
   ];
-  const [, , bytes] = learnedTerm(1, [...wrong, right]) as unknown[];
-  const heard = readLearned(bytes, (key) => key.startsWith(TEXT));
-  assert.deepEqual(
-    heard.map(({ kind }) => kind),
-    ['gap', 'gap', 'gap', 'cell'],
-  );
+  for (const one of wrong) {
+    const [, , bytes] = learnedTerm(1, [right, one, right]) as unknown[];
+    const { list, count, fault } = readLearned(bytes, (key) => key.startsWith(TEXT));
+    assert.deepEqual([list.length, count, typeof fault], [1, 3, 'string']);
+  }
 });

@@ -3,7 +3,8 @@
  * message does; but what only the others have has one copy fewer than it could have. So the member looks through what
  * they hold, a part at a time, and fetches what is newer there.
  */
-import { hasCode } from '../../../runtime/errors.ts';
+import { hasCode, messageOf } from '../../../runtime/errors.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
 import type { RemoteName, Self } from '../../../runtime/process/self.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
@@ -13,6 +14,7 @@ import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { historyOf } from '../../paxos/change.ts';
 import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
+import { tellTrouble } from '../../server/cast.ts';
 import { shielded } from '../../server/gate.ts';
 import { ENTRIES_A_TURN, readPart } from '../listing.ts';
 import type { Needs } from '../partition.ts';
@@ -76,8 +78,11 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
     }
     return true;
   } catch (error) {
-    if (error instanceof CallError || hasCode(error, 'bad_frame')) return false;
-    throw error;
+    if (error instanceof CallError) return false;
+    if (!hasCode(error, 'bad_frame')) throw error;
+    const [name, node] = acceptor;
+    tellTrouble(innerOf(self).scheduler, `${name.name} cannot catch up from ${node.name}: ${messageOf(error)}`);
+    return false;
   }
 }
 

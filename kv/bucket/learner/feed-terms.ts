@@ -6,6 +6,7 @@
  *
  * Id is the watcher's own.
  */
+import { messageOf } from '../../../runtime/errors.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple3 } from '../../../runtime/term/tuple.ts';
@@ -31,7 +32,6 @@ const REASONS: readonly GapReason[] = ['restarted', 'merged', 'overflow', 'misse
 const CELL = 0;
 const FORGOTTEN = 1;
 const GAP = 2;
-const MISSED: Fed = { kind: 'gap', reason: 'missed' };
 
 export function learnedTerm(id: number, list: readonly Fed[]): unknown {
   const bytes = fieldsOf((writer) => {
@@ -51,23 +51,31 @@ export function isLearnedTerm(term: unknown): term is readonly [Atom, number, un
   return isTagged(term, LEARNED, 3);
 }
 
-/** What cannot be read is a gap. So is each entry that is wrong for this watcher: their number is the feed's credit. */
-export function readLearned(bytes: unknown, selects: Selects): Fed[] {
-  try {
-    return readAll(bytes, (reader) => readRest(reader, readFed)).map((fed) => judged(fed, selects));
-  } catch (error) {
-    return [unlessUnreadable(error) ?? MISSED];
-  }
+export interface Learned {
+  /** Up to the first entry that is wrong for this watcher. */
+  readonly list: readonly Fed[];
+  /** Of all entries, which is the feed's credit. */
+  readonly count: number;
+  /** Why the list is not whole. */
+  readonly fault: string | null;
 }
 
-function judged(fed: Fed, selects: Selects): Fed {
-  if (fed.kind === 'gap') return fed;
-  if (!selects(fed.key)) return MISSED;
+export function readLearned(bytes: unknown, selects: Selects): Learned {
+  const list: Fed[] = [];
+  let count = 1;
   try {
-    assertHeld(fed.key, fed.cell);
-    return fed;
+    const all = readAll(bytes, (reader) => readRest(reader, readFed));
+    count = all.length;
+    for (const fed of all) {
+      if (fed.kind === 'cell') {
+        if (!selects(fed.key)) throw malformed('a key that is not watched');
+        assertHeld(fed.key, fed.cell);
+      }
+      list.push(fed);
+    }
+    return { list, count, fault: null };
   } catch (error) {
-    return unlessUnreadable(error) ?? MISSED;
+    return { list, count, fault: unlessUnreadable(error) ?? messageOf(error) };
   }
 }
 
