@@ -14,6 +14,7 @@ import {
   hasMember,
   hasRecord,
   memberNamed,
+  mergeSize,
   nextConfig,
   resetOf,
   resetsOf,
@@ -254,12 +255,11 @@ function resizeWish(state: ClusterState, own: Config, bucket: string, newest: Co
   const name = step.kind === 'shrink' ? step.name : null;
   const away = awayMembers(state, bucket, newest).map((m) => m.name);
   if (isLeaving(state, bucket)) away.push(state.record.name);
-  const sourcesFor = (seats: number): number => seats - quorumSize(seats) + 1;
-  const needed = sourcesFor(newest.seats + (step.kind === 'shrink' ? -1 : 1));
+  const needed = mergeSize(newest.seats + (step.kind === 'shrink' ? -1 : 1));
   const isAway = name !== null && away.includes(name);
-  const isHarmless =
-    name === null ? needed <= sourcesFor(newest.seats) || staysUniform(newest) : isAway && !isOnlyUnheard(state, name);
-  if (isHarmless || isKept(state, bucket)) return { step, afterMs: TURN_MS };
+  const needsNoMore = name === null && (needed <= mergeSize(newest.seats) || staysUniform(newest));
+  const losesNobody = isAway && !isOnlyUnheard(state, name);
+  if (needsNoMore || losesNobody || isKept(state, bucket)) return { step, afterMs: TURN_MS };
   const staying = newest.members.map((m) => m.name).filter((one) => one !== name && !away.includes(one));
   // the unheard one may be dead: then those who stop can hand over only among fewer seats
   const waits = staying.length < needed && !(isAway && isHandingOver(state, own, bucket, newest));

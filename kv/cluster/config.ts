@@ -195,7 +195,8 @@ export function staysUniform({ uniform, members, seats }: Config): boolean {
   return uniform && members.length === quorumSize(seats);
 }
 
-function mergeSize(N: number, members: number, uniform: boolean): number {
+/** How many members together hold all that was chosen. */
+export function mergeSize(N: number, members: number = N, uniform = false): number {
   return (uniform ? members : N) - quorumSize(N) + 1;
 }
 

@@ -5,7 +5,7 @@
 import type { LocalNode } from '../../runtime/index.ts';
 import type { Merging } from '../cluster/merging.ts';
 import { proposerName } from '../cluster/messages/view.ts';
-import type { BucketStatus, ClusterStatus, ConfigStatus } from '../cluster/status.ts';
+import { votersOf, type BucketStatus, type ClusterStatus } from '../cluster/status.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import type { StoreKeeper } from './store-keeper.ts';
 
@@ -49,11 +49,12 @@ export function isServing(status: ClusterStatus, names: readonly string[]): bool
   const { node, hasQuorum, configuration } = status;
   const buckets = status.buckets.filter(({ bucket }) => names.includes(bucket));
   if (!hasQuorum || configuration === null || buckets.length < names.length) return false;
-  const isMerging = ({ members }: ConfigStatus): boolean =>
-    members.some(({ name, state }) => name === node && state !== 'active');
-  const answers = ({ members, quorum, merging }: BucketStatus): boolean =>
-    members.filter(({ state }) => state === 'active').length >= quorum && !merging.some(({ name }) => name === node);
-  return !isMerging(configuration) && buckets.every((bucket) => answers(bucket) && !isMerging(bucket));
+  const serves = (bucket: BucketStatus): boolean => {
+    const voters = votersOf(bucket);
+    const hasSeat = [...bucket.members, ...bucket.merging].some(({ name }) => name === node);
+    return voters.length >= bucket.quorum && (voters.includes(node) || !hasSeat);
+  };
+  return configuration.members.every(({ name, state }) => name !== node || state === 'active') && buckets.every(serves);
 }
 
 /** Of the node's own buckets, those that are being started again, or stand still in part. */

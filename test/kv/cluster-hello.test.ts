@@ -174,7 +174,7 @@ test('a Hello with many new buckets takes linear time', () =>
   }));
 
 test('a merge of many buckets takes linear time', () =>
-  assertLinearFar(300, async (count) => {
+  assertLinearFar(1500, async (count) => {
     const merged = mergeSystem(createRecord('n1', 'n1'), [recordWith(count).buckets]);
     assert.equal(Object.keys(merged.buckets).length, count);
   }));

@@ -30,6 +30,17 @@ test('a node without a quorum is live and not ready; with one it is ready, and w
     assert.deepEqual({ live, started }, { live: true, started: true });
   }));
 
+test('the others stay ready while a member restarts', () =>
+  withInside(async (cluster) => {
+    const [third, ...others] = (await cluster.startSettled(3, 1, 2)) as [Quorate, ...Quorate[]];
+    await until(() => others.every((node) => node.health().ready));
+    const seen = new Set<boolean>();
+    for (const node of others) node.on('status', () => seen.add(node.health().ready));
+    await cluster.crash(third);
+    await settled(await cluster.start(3), ...others);
+    assert.deepEqual([...seen], [true]);
+  }));
+
 test('a node whose disk is full says what it cannot write, how much that needs and what helps, and so do the others', () =>
   withInside(async (cluster) => {
     const { disks, options } = withDisks();

@@ -207,7 +207,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     scenario: 'cluster/throng',
     seedFrom: 818_000_739,
     seedsMax: 1,
-    replacements: [{ module: 'kv/cluster/bucket-plan', from: 'needed <= sourcesFor(newest.seats)', to: 'true' }],
+    replacements: [{ module: 'kv/cluster/bucket-plan', from: 'needed <= mergeSize(newest.seats)', to: 'true' }],
   },
   {
     name: 'no-second-thoughts',

@@ -93,3 +93,14 @@ test('two that hold all do not wait with a third seat for one of them that stops
   world.ask('n2', { kind: 'leave', bucket: null });
   world.runUntil(() => world.config('n1', BUCKET)?.seats === 3, 2000);
 });
+
+test('a shrink does not wait for the promise of a member that cannot save', () => {
+  const world = shrinking();
+  // only who has merged after the cluster's step is asked at all
+  const votes = (name: string): boolean =>
+    world.config(name)?.seats === 3 && world.nodes.get(name)?.disk?.active === true;
+  world.runUntil(() => MEMBERS.slice(0, 3).every(votes));
+  world.input('n3', { kind: 'unsaved', why: 'its disk is full' });
+  world.ask('n2', { kind: 'leave', bucket: null });
+  world.runUntil(() => world.config('n1', BUCKET)?.seats === 3, BACK_SOON_MS / 4);
+});
