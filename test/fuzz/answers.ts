@@ -36,11 +36,11 @@ function answers(
     name,
     weight: 1,
     make(random, { terms }) {
-      const term = random.pick(terms);
-      const isInKey = random.chance(0.7);
-      const key = Buffer.from(isInKey ? mutate(random, term, terms) : term).toString('latin1');
-      const bytes = write([[key, CHOSEN]]) as Uint8Array;
-      return isInKey ? bytes : mutate(random, bytes, terms);
+      const key = Buffer.from(random.pick(terms));
+      // after more changes hardly any is still a term
+      key[random.below(key.length)] = random.below(256);
+      const bytes = write([[key.toString('latin1'), CHOSEN]]) as Uint8Array;
+      return random.chance(0.6) ? bytes : mutate(random, bytes, terms);
     },
     run(input) {
       let taken: readonly Held[] | null;
