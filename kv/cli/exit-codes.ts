@@ -2,7 +2,7 @@
  * How the command ends. Every foreseeable failure has an exit code of its own and one line that says what was found and
  * what to do; anything else is a bug and shows its stack.
  */
-import { hasCode, QuorateError } from '../../runtime/errors.ts';
+import { QuorateError } from '../../runtime/errors.ts';
 import { tell } from './print.ts';
 
 export const EXIT_CODES = {
@@ -22,6 +22,31 @@ export const EXIT_CODES = {
 } as const;
 
 export type ExitName = keyof typeof EXIT_CODES;
+
+/** Which exit belongs to an error of the library or the system, in whatever command. */
+const EXITS: Readonly<Record<string, ExitName>> = {
+  badarg: 'usage',
+  bad_address: 'usage',
+  listen_failed: 'usage',
+  bad_certificate: 'usage',
+  name_taken: 'nameTaken',
+  state_in_use: 'nameTaken',
+  port_in_use: 'portInUse',
+  port_forbidden: 'portInUse',
+  epmd_unreachable: 'portInUse',
+  state_damaged: 'state',
+  state_foreign: 'state',
+  state_unusable: 'state',
+  kept_on_disk: 'state',
+  partitions_differ: 'refused',
+  system_limit: 'systemLimit',
+  EMFILE: 'systemLimit',
+  ENFILE: 'systemLimit',
+};
+
+export function exitOf(thrown: unknown): ExitName | undefined {
+  return EXITS[String((thrown as NodeJS.ErrnoException | null)?.code)];
+}
 
 /** A failure of the command that one line explains. `code` is the name of its exit code. */
 export class CommandError extends QuorateError {
@@ -47,13 +72,11 @@ export async function endWith(work: () => number | Promise<number>): Promise<num
 }
 
 function foreseen(thrown: unknown): unknown {
-  // of what it reads as a program does: variables of the environment
-  if (hasCode(thrown, 'badarg')) return new CommandError('usage', (thrown as Error).message);
   // Node starts no thread there
   if (thrown instanceof Error && thrown.message.includes('uv_cwd'))
     return new CommandError('usage', 'the working folder has been removed: change to one that is there');
-  const isLimit = ['system_limit', 'EMFILE', 'ENFILE'].includes(String((thrown as NodeJS.ErrnoException | null)?.code));
-  return isLimit ? new CommandError('systemLimit', (thrown as Error).message) : thrown;
+  const exit = exitOf(thrown);
+  return exit === undefined ? thrown : new CommandError(exit, (thrown as Error).message);
 }
 
 const describeBug = (error: unknown): string =>

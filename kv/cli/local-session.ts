@@ -1,13 +1,12 @@
 /**
  * A node of this machine for the command: the store with its cluster, found by name through the port mapper, and a
- * process in which typed code runs. What may go wrong at its start becomes an error of the command, with its exit code
- * and remedy.
+ * process in which typed code runs.
  */
 import { join } from 'node:path';
 import { createEpmd } from '../../runtime/node/open-directory.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { realEnv } from '../../runtime/env.ts';
-import { hasCode, QuorateError } from '../../runtime/errors.ts';
+import { hasCode } from '../../runtime/errors.ts';
 import * as runtime from '../../runtime/index.ts';
 import * as supervisors from '../../supervisors/index.ts';
 import * as kv from '../index.ts';
@@ -16,8 +15,7 @@ import { checkClusterOptions } from '../cluster/options.ts';
 import { isDiscovery } from '../node/discovery.ts';
 import { startQuorate } from '../node/quorate.ts';
 import type { Quorate } from '../node/quorate.ts';
-import { CommandError } from './exit-codes.ts';
-import type { ExitName } from './exit-codes.ts';
+import { CommandError, exitOf } from './exit-codes.ts';
 import { givenCookie, keepCookie } from './cookie.ts';
 import { nodeFolder, openStateFolder, stateFolder } from './local-state.ts';
 import { createHelp } from './help.ts';
@@ -33,24 +31,6 @@ const PROBE_MS = 2_000;
 
 /** Of programs: here their options are always given. */
 const UNREAD = ['NAME', 'CLUSTER_SIZE', 'JOIN', 'LISTEN', 'STATE_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
-
-/** Which exit belongs to what a start rejects with. */
-const EXITS: Readonly<Record<string, ExitName>> = {
-  badarg: 'usage',
-  bad_address: 'usage',
-  listen_failed: 'usage',
-  bad_certificate: 'usage',
-  name_taken: 'nameTaken',
-  state_in_use: 'nameTaken',
-  port_in_use: 'portInUse',
-  port_forbidden: 'portInUse',
-  epmd_unreachable: 'portInUse',
-  state_damaged: 'state',
-  state_foreign: 'state',
-  state_unusable: 'state',
-  kept_on_disk: 'state',
-  partitions_differ: 'refused',
-};
 
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
   const folder = stateFolder(command.stateDir);
@@ -165,37 +145,31 @@ async function startFirstFree(
       return await startNode(command, `n${number}@${HOST}`, folder, cookie, events);
     } catch (error) {
       // Somebody else was quicker with this number.
-      if (!hasCode(error, 'nameTaken')) throw error;
+      if (exitOf(error) !== 'nameTaken') throw error;
     }
   }
   throw new CommandError('nameTaken', `all numbers up to ${NUMBER_MAX} are taken: stop a node`);
 }
 
-async function startNode(
+function startNode(
   command: NodeCommand,
   name: string,
   folder: string,
   cookie: string,
   events: SessionEvents,
 ): Promise<Quorate> {
-  try {
-    return await startQuorate({
-      name,
-      cookie,
-      clusterSize: command.clusterSize,
-      stateDir: nodeFolder(folder, name),
-      storage: command.storage,
-      join: command.join,
-      ...(command.founders === undefined ? {} : { founders: command.founders }),
-      ...(command.hasEpmd ? {} : { epmd: false }),
-      listen: { port: command.port, ...(command.listen === undefined ? {} : { host: command.listen }) },
-      logger: (_level, text) => events.onNews(`${name} ${text}`),
-    });
-  } catch (error) {
-    const exit = error instanceof QuorateError ? EXITS[error.code] : undefined;
-    if (exit === undefined) throw error;
-    throw new CommandError(exit, (error as Error).message, error);
-  }
+  return startQuorate({
+    name,
+    cookie,
+    clusterSize: command.clusterSize,
+    stateDir: nodeFolder(folder, name),
+    storage: command.storage,
+    join: command.join,
+    ...(command.founders === undefined ? {} : { founders: command.founders }),
+    ...(command.hasEpmd ? {} : { epmd: false }),
+    listen: { port: command.port, ...(command.listen === undefined ? {} : { host: command.listen }) },
+    logger: (_level, text) => events.onNews(`${name} ${text}`),
+  });
 }
 
 /** The names, without host, that the port mapper of this machine knows. */

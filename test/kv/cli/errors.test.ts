@@ -256,6 +256,8 @@ test('variables that the command does not go by are named, and wrong ones are no
   const { stderr } = await inShell(machine, 'QUORATE_STORAGE=disk QUORATE node 1 --eval 1 --wait 0');
   assert.match(stderr, /goes by its arguments .* not by QUORATE_STORAGE/);
   assertFailure(await inShell(machine, 'QUORATE_TLS_CA=x QUORATE status --cookie c'), 'usage', /belong together/);
+  const missing = 'QUORATE_TLS_CA=x QUORATE_TLS_CERT=x QUORATE_TLS_KEY=x QUORATE status --cookie c';
+  assertFailure(await inShell(machine, missing), 'usage', /cert/);
 });
 
 test('a cookie may come through a pipe whose writer is slow', async (context) => {
