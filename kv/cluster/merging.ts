@@ -18,8 +18,6 @@ export interface Merging {
   readonly merged: number;
   /** Its disk keeps it from voting: no waiting helps. */
   readonly unwritable?: true;
-  /** It voted before and has nothing to merge: it only has not said yet that it knows the new configuration. */
-  readonly keepsVoting?: true;
 }
 
 /** Connected members of the cluster that run the bucket and do not vote in it yet: there is a seat for each of them. */
@@ -30,8 +28,7 @@ export function mergingMembers(state: ClusterState, own: Config, bucket: string)
   const merging = bucketRunners(state, own, bucket).filter((member) => !voting.some((m) => sameIncarnation(m, member)));
   return merging.map((member) => {
     const one = progressOf(state, bucket, member);
-    if (isUnwritable(state, own, bucket, member.name)) return { ...one, unwritable: true };
-    return keepsVoting(state, bucket, newest, one) ? { ...one, keepsVoting: true } : one;
+    return isUnwritable(state, own, bucket, member.name) ? { ...one, unwritable: true } : one;
   });
 }
 
@@ -65,8 +62,8 @@ function whyNotVoting(state: ClusterState, bucket: string, members: readonly Mer
   return reasons.join('; ');
 }
 
-function keepsVoting(state: ClusterState, bucket: string, newest: Config, { name, merged }: Merging): boolean {
-  if (merged < 100) return false;
+/** It had its seat before, and has nothing to merge: it only has not said yet that it knows the configuration. */
+function keepsVoting(state: ClusterState, bucket: string, newest: Config, name: NodeName): boolean {
   const member = presentMembers(state, bucket, newest).find((m) => m.name === name);
   if (member === undefined || newest.mergeAll || newest.prev === null || !hasMember(newest.prev, member)) return false;
   if (name === state.record.name) return troubleOf(state.running.get(bucket)) === null;
@@ -83,11 +80,13 @@ export function explainMerging(state: ClusterState, own: Config, bucket: string)
   const newest = newestOf(chainOf(state.record, bucket));
   const all = mergingMembers(state, own, bucket);
   if (newest === null || all.length === 0) return null;
-  const merging = all.filter((one) => one.keepsVoting !== true);
+  const isAboutToVote = ({ name, merged }: Merging): boolean =>
+    merged === 100 && keepsVoting(state, bucket, newest, name);
+  const merging = all.filter((one) => !isAboutToVote(one));
   const active = votingMembers(state, bucket, newest);
   // also those that stop, and have not handed over yet
   const voting = presentMembers(state, bucket, newest)
-    .filter((m) => active.includes(m) || keepsVoting(state, bucket, newest, progressOf(state, bucket, m)))
+    .filter((m) => active.includes(m) || isAboutToVote(progressOf(state, bucket, m)))
     .map((m) => m.name);
   if (merging.length === 0) return `bucket ${bucket}: its members are about to hear of its new configuration`;
   if (merging.every(({ name, unwritable }) => unwritable !== true && isOnly(newest, name)))

@@ -84,14 +84,8 @@ const isRun = ({ members, merging }: BucketStatus): boolean => merging.length > 
 /** Somebody runs it, and too few vote. */
 const isStuck = (one: BucketStatus): boolean => isRun(one) && lacksVotes(one);
 
-function lacksVotes(bucket: BucketStatus): boolean {
-  return votersOf(bucket).length < bucket.quorum;
-}
-
-/** With those that keep voting: else all would seem to stop whenever one comes back. */
-export function votersOf({ members, merging }: BucketStatus): NodeName[] {
-  const active = members.filter(({ state }) => state === 'active');
-  return [...active, ...merging.filter(({ keepsVoting }) => keepsVoting)].map(({ name }) => name);
+function lacksVotes({ members, quorum }: BucketStatus): boolean {
+  return members.filter(({ state }) => state === 'active').length < quorum;
 }
 
 /** The same object while nothing of it has changed. */

@@ -5,7 +5,7 @@
 import type { LocalNode } from '../../runtime/index.ts';
 import type { Merging } from '../cluster/merging.ts';
 import { proposerName } from '../cluster/messages/view.ts';
-import { votersOf, type BucketStatus, type ClusterStatus } from '../cluster/status.ts';
+import type { BucketStatus, ClusterStatus, MemberStatus } from '../cluster/status.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import type { StoreKeeper } from './store-keeper.ts';
 
@@ -16,7 +16,7 @@ export interface Health {
   readonly started: boolean;
   /**
    * A quorum answers, and this node votes if it has a seat: requests can be sent here. For the first time only when no
-   * other merges either, so that the next node can be deployed.
+   * other merges either, so that the next node can be deployed. It stays so for three seconds while seats change.
    */
   readonly ready: boolean;
   /** In words, what the cluster waits for; empty when all is well. */
@@ -44,17 +44,41 @@ export function isSettled(status: ClusterStatus): boolean {
   return !awaitsSeat(status) && mergingNodes(status).every(({ unwritable }) => unwritable === true);
 }
 
+type Votes = (member: MemberStatus, merging: readonly Merging[]) => boolean;
+
+const votesNow: Votes = ({ state }) => state === 'active';
+
+const votesSoon: Votes = ({ name, state }, merging) =>
+  state === 'active' || (state === 'merging' && !merging.some((one) => one.name === name && one.unwritable === true));
+
 /** Does this node do all that it is there for in these buckets, and is there enough of the others? */
-export function isServing(status: ClusterStatus, names: readonly string[]): boolean {
+function isServing(status: ClusterStatus, specs: readonly BucketSpec[], votes: Votes): boolean {
   const { node, hasQuorum, configuration } = status;
-  const buckets = status.buckets.filter(({ bucket }) => names.includes(bucket));
-  if (!hasQuorum || configuration === null || buckets.length < names.length) return false;
-  const serves = (bucket: BucketStatus): boolean => {
-    const voters = votersOf(bucket);
-    const hasSeat = [...bucket.members, ...bucket.merging].some(({ name }) => name === node);
-    return voters.length >= bucket.quorum && (voters.includes(node) || !hasSeat);
+  const buckets = status.buckets.filter(({ bucket }) => specs.some((spec) => spec.bucket === bucket));
+  if (!hasQuorum || configuration === null || buckets.length < specs.length) return false;
+  const isOwn = ({ name }: MemberStatus | Merging): boolean => name === node;
+  const serves = ({ members, quorum, merging }: BucketStatus): boolean => {
+    const voters = members.filter((member) => votes(member, merging));
+    return voters.length >= quorum && (voters.some(isOwn) || ![...members, ...merging].some(isOwn));
   };
-  return configuration.members.every(({ name, state }) => name !== node || state === 'active') && buckets.every(serves);
+  return configuration.members.filter(isOwn).every((own) => votes(own, [])) && buckets.every(serves);
+}
+
+/**
+ * After each change of seats, as when one member restarts, all are `merging` until they have heard of it. Requests just
+ * wait for that, and a balancer must not lose all nodes at once. No status tells this from members that are stuck.
+ */
+const PASSING_MS = 3000;
+
+/** Until when a node counts as serving with this status, when that was `formerMs` before. Infinity: it does serve. */
+export function servingUntil(
+  status: ClusterStatus,
+  specs: readonly BucketSpec[],
+  formerMs: number,
+  nowMs: number,
+): number {
+  if (isServing(status, specs, votesNow)) return Infinity;
+  return isServing(status, specs, votesSoon) ? Math.min(formerMs, nowMs + PASSING_MS) : -Infinity;
 }
 
 /** Of the node's own buckets, those that are being started again, or stand still in part. */

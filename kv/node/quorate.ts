@@ -43,7 +43,7 @@ import {
 import { explainForeign, startForeign } from './foreign-buckets.ts';
 import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
 import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
-import { explainSilent, isServing, isSettled, STARTING, type Health } from './health.ts';
+import { explainSilent, isSettled, servingUntil, STARTING, type Health } from './health.ts';
 import { serveHealth } from './health-server.ts';
 import { metricsText } from './metric-families.ts';
 import { Meter, type Metrics, type Reader } from './metrics.ts';
@@ -209,6 +209,7 @@ class RunningQuorate implements Quorate {
   readonly #meter: Meter;
   readonly #store: StoreKeeper;
   #wasReady = false;
+  #servingUntilMs = -Infinity;
   #stopped: Promise<void> | null = null;
   readonly #stopping: Stopping;
 
@@ -240,11 +241,10 @@ class RunningQuorate implements Quorate {
     // for who stops only the node; not awaited, as that stop waits for the node's
     node.afterStop(() => void this.stop().catch(() => undefined));
     this.#events.on('status', (status) => {
-      if (this.status?.configuration == null && status.configuration !== null) {
-        const line = survivalLine(tree, foreign, status);
-        writeLog(logger, 'info', line, { node: node.name });
-      }
+      if (this.status?.configuration == null && status.configuration !== null)
+        writeLog(logger, 'info', survivalLine(tree, foreign, status), { node: node.name });
       this.status = status;
+      this.#servingUntilMs = servingUntil(status, tree.buckets, this.#servingUntilMs, node.scheduler.env.now());
       this.#store.onStatus(status);
       this.#noteReady();
     });
@@ -321,8 +321,7 @@ class RunningQuorate implements Quorate {
   }
 
   #isServing(): boolean {
-    const names = this.#tree.buckets.map(({ bucket }) => bucket);
-    const isAnswered = this.status !== null && isServing(this.status, names);
+    const isAnswered = this.node.scheduler.env.now() < this.#servingUntilMs;
     return this.#store.trouble === null && isAnswered && this.#explainBuckets().length === 0;
   }
 
@@ -333,8 +332,8 @@ class RunningQuorate implements Quorate {
   }
 
   #noteReady(): void {
-    const { status } = this;
-    this.#wasReady ||= status !== null && this.#isServing() && isSettled(status);
+    if (this.status === null || this.#servingUntilMs < Infinity) return;
+    this.#wasReady ||= this.#isServing() && isSettled(this.status);
   }
 
   get #trouble(): string | null {

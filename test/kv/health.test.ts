@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect, createServer } from 'node:net';
 import { test } from 'node:test';
+import type { ClusterStatus, MemberStatus } from '../../kv/cluster/status.ts';
 import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
 import { metricsText } from '../../kv/node/metric-families.ts';
-import { STARTING } from '../../kv/node/health.ts';
+import { servingUntil, STARTING } from '../../kv/node/health.ts';
 import { serveHealth } from '../../kv/node/health-server.ts';
 import { freePort } from '../kit/ports.ts';
 import { startProgram } from '../kit/programs.ts';
@@ -39,6 +40,24 @@ test('the others stay ready while a member restarts', () =>
     await cluster.crash(third);
     await settled(await cluster.start(3), ...others);
     assert.deepEqual([...seen], [true]);
+  }));
+
+test('but not for longer than three seconds while too few vote, and not at all when they are gone', () =>
+  withInside(async (cluster) => {
+    const [first] = await cluster.startSettled(1, 2, 3);
+    const status = first?.status as ClusterStatus;
+    const untilMs = (state: MemberStatus['state'], formerMs: number, nowMs: number): number => {
+      const buckets = status.buckets.map((one) => ({
+        ...one,
+        members: one.members.map(({ name }) => ({ name, state })),
+      }));
+      return servingUntil({ ...status, buckets }, [{ bucket: 'PaxosKV' }], formerMs, nowMs);
+    };
+    assert.equal(untilMs('merging', Infinity, 0), 3000);
+    assert.equal(untilMs('merging', 3000, 2000), 3000, 'news do not prolong it');
+    assert.equal(untilMs('restarted', Infinity, 0), -Infinity);
+    assert.equal(untilMs('merging', -Infinity, 0), -Infinity, 'who did not serve does not begin to');
+    assert.equal(untilMs('active', -Infinity, 0), Infinity);
   }));
 
 test('a node whose disk is full says what it cannot write, how much that needs and what helps, and so do the others', () =>
