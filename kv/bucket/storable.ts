@@ -45,7 +45,7 @@ export function assertKey(key: Key): void {
 }
 
 /** A key is the canonical encoding of a term. */
-export function isKey(key: Key): boolean {
+function isKey(key: Key): boolean {
   if (key.length > VALUE_BYTES_MAX) return false;
   if (key.startsWith(BINARY)) return isText(key);
   try {

@@ -202,6 +202,8 @@ export function keyOfId(id: unknown): unknown {
 
 /** All specs of a supervisor: each good, no id twice. @throws ChildSpecError `bad_child_spec` */
 export function checkChildSpecs(given: readonly unknown[], autoShutdown: AutoShutdown | null): CheckedSpec[] {
+  if (!Array.isArray(given) || isTuple(given as unknown))
+    throw specError('children', given, 'a list', tagged('badarg', given), undefined);
   const checked: CheckedSpec[] = [];
   const ids = new Set<unknown>();
   for (const one of given) {

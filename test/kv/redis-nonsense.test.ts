@@ -147,6 +147,12 @@ test('a cursor whose run was cut has the wrong form', () => {
   assert.throws(() => readReplyOf('names', [id], ['page', [], `${id}dcb:1`]), { code: 'bad_frame' });
 });
 
+test('so has a name that was cut', () => {
+  const field = `k${canonicalKey('a')}`;
+  readReplyOf('names', ['id'], ['page', [field], '0']);
+  assert.throws(() => readReplyOf('names', ['id'], ['page', [field.slice(0, -1)], '0']), { code: 'bad_frame' });
+});
+
 test('a ballot of nobody has the wrong form', () => {
   assert.throws(() => readBallotText(ballotText({ epoch: 1, round: 1, proposer: 2 ** 53 })), { code: 'bad_frame' });
 });
@@ -252,6 +258,16 @@ for (const [what, spoil] of [
     for (const key of KEYS) assert.ok(fields.includes(`k${canonicalKey(key)}`), key);
     await it.untilSaid(new RegExp(`server ${it.spoilt + 1}: `));
   });
+
+test('the log names one whose merge keeps failing, and the one that refuses', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  await it.client(0).aclSetUser('default', '-hscan');
+  await it.client(2).flushAll();
+  await it.untilSaid(/server 1: (ERR|NOPERM) /);
+  await it.untilSaid(/goes on without server 3: it votes only when/);
+  await it.client(0).aclSetUser('default', '+hscan');
+  await it.untilAllVote();
+});
 
 test('what a server has is swept up although the sweep of those before it fails', { skip }, async (t) => {
   const it = await Spoilt.start(t, 3, { sweepTimes: { collectAfterMs: 10, settleAfterMs: 10 } });

@@ -133,6 +133,11 @@ test('the second argument of checkChildSpecs must be an auto-shutdown', () => {
   assert.throws(() => check(5), { reason: tuple(atom('badarg'), 5) });
 });
 
+test('and the first a list', () => {
+  for (const wrong of [atom('child'), '', { id: 1 }, tuple()])
+    assert.throws(() => Supervisor.checkChildSpecs(wrong as never), { reason: tuple(atom('badarg'), wrong) });
+});
+
 /** Keeps what it is told, newest first. */
 class Listener extends GenServer<readonly unknown[]> {
   override init(): InitResult<readonly unknown[]> {

@@ -3,6 +3,7 @@
  * scripts.ts; a server that does not know it gets its text.
  */
 import type { Env } from '../../../runtime/env.ts';
+import { messageOf } from '../../../runtime/errors.ts';
 import { plainText } from '../../../runtime/plain-text.ts';
 import type { Config } from '../../paxos/messages.ts';
 import { readReplyOf, type Reply } from './replies.ts';
@@ -44,6 +45,8 @@ const ANSWER_MS = 5000;
 const NONSENSE_MS = 10_000;
 /** A run, and random digits. */
 const ID = /^\w+-\w{16}$/;
+/** Its errors begin with a code, as `OOM` or `NOPERM`; those of a client that has lost the connection do not. */
+const OF_SERVER = /^[A-Z]{3,} /;
 const NO_ANSWER = 'it does not answer';
 
 export class RedisServer {
@@ -71,7 +74,10 @@ export class RedisServer {
 
   /** Rejects when the server, or the client, says that it is not possible, and after a while without an answer. */
   ask(name: ScriptName, ...args: readonly string[]): Promise<Reply> {
-    return this.#inTime(this.run(name, args, (reply) => reply));
+    const answer = this.run(name, args, (reply) => reply);
+    // merges and sweeps try again without a word, and the server may look well all the while
+    answer.catch((error: unknown) => OF_SERVER.test(messageOf(error)) && this.#blame(error));
+    return this.#inTime(answer);
   }
 
   /** As `ask`, and waits for as long as the client does. What `read` throws is the server's fault. */
@@ -80,9 +86,19 @@ export class RedisServer {
     try {
       return read(readReplyOf(name, args, reply));
     } catch (error) {
-      this.#nonsense = { why: (error as Error).message, atMs: this.#env.now() };
+      this.#blame(error);
       throw error;
     }
+  }
+
+  #blame(error: unknown): void {
+    this.#nonsense = { why: plainText(messageOf(error)), atMs: this.#env.now() };
+  }
+
+  /** Null when it votes, or has no place yet. */
+  get whyNoVote(): string | null {
+    const isMerging = this.standing?.isAwake === true && !this.standing.isActive;
+    return this.trouble ?? (isMerging ? 'it votes only when it has taken over what the others hold' : null);
   }
 
   /** What was wrong with an answer lately. It may be that of one key only, and the server of use for all others. */

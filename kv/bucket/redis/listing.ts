@@ -10,7 +10,6 @@ import { countBits } from '../../paxos/operation.ts';
 import { choice, quorumSize } from '../../paxos/quorum.ts';
 import { isDisputed, writePart } from '../listing.ts';
 import { commonPart, selectsOf, type Selector } from '../selector.ts';
-import { isKey } from '../storable.ts';
 import type { Names } from '../partition.ts';
 import type { RedisServer } from './client.ts';
 import type { Reply } from './replies.ts';
@@ -39,10 +38,7 @@ export async function namesAfter(
     const id = members[place]?.id ?? '';
     const page = await orNull(holders[place]?.ask('names', id, epochText(epoch), cursor, PAGE_KEYS, part));
     if (page === null) continue;
-    const keys = (page[1] as readonly string[])
-      .map((field) => field.slice(1))
-      .filter(selects)
-      .filter(isKey);
+    const keys = (page[1] as readonly string[]).map((field) => field.slice(1)).filter(selects);
     const next = page[2] as string;
     const passed = next === '0' ? done | (1 << place) : done;
     return { keys, next: countBits(passed) > seats - quorumSize(seats) ? null : `${place} ${passed} ${next}` };

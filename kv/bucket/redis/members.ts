@@ -230,7 +230,7 @@ export class RedisMembers implements ForeignMembers {
       const isNew = text !== this.#lastStep;
       this.#lastStep = text;
       const waits = step.kind === 'rest' ? step.waits : `its servers to be set up, which is under way (${step.kind})`;
-      this.waits = waits === null ? null : [waits, ...this.#troubles(({ trouble }) => trouble)].join('; ');
+      this.waits = waits === null ? null : [waits, ...this.#troubles(({ whyNoVote }) => whyNoVote)].join('; ');
       this.#show();
       // some answers may be older than others: nobody is blamed, or loses his place, before a second look
       if (!isNew)
@@ -249,11 +249,11 @@ export class RedisMembers implements ForeignMembers {
 
   /** Also of one server alone: the next loss stops the bucket. */
   #tellLasting(): void {
-    const isAway = this.#servers.some(({ trouble }) => trouble !== null);
+    const isAway = this.#servers.some(({ whyNoVote }) => whyNoVote !== null);
     const stands = this.waits !== null && this.#proposer?.hasQuorum() !== true;
     if (!isAway && !stands) this.#wellMs = this.#env.now();
     if (this.#isClosed || this.#env.now() - this.#wellMs < TELL_MS) return;
-    const troubles = this.#troubles(({ trouble }) => trouble).join('; ');
+    const troubles = this.#troubles(({ whyNoVote }) => whyNoVote).join('; ');
     this.#tell(`bucket ${this.#bucket} ${stands ? `waits for ${this.waits}` : `goes on without ${troubles}`}`);
   }
 
