@@ -4,7 +4,7 @@
  */
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
-import { connectedHellos, helloOf, isGone, presentMembers, votingMembers } from './evidence.ts';
+import { connectedHellos, helloOf, isGone, presentMembers, reachableMembers, votingMembers } from './evidence.ts';
 import { countCluster, explainBucket, explainCluster, explainUnsaved, type ClusterCounts } from './words/explain.ts';
 import { explainUnreachable } from './absent.ts';
 import { explainStorages } from './words/storages.ts';
@@ -12,6 +12,7 @@ import { memberNamed } from './config.ts';
 import { isGuest, sizeDifference } from './messages/hello.ts';
 import { mergingMembers, type Merging } from './merging.ts';
 import { chainOf, newestOf } from './record/record.ts';
+import { ownSeat } from './plan.ts';
 import { remembered } from './remembered.ts';
 import type { ClusterState } from './state.ts';
 
@@ -51,6 +52,8 @@ export interface ClusterStatus extends ClusterCounts {
   readonly configuration: ConfigStatus | null;
   /** Connected nodes without a seat, this one included; those of commands are not counted. */
   readonly clients: readonly NodeName[];
+  /** This node has no seat yet, and is about to take one that is free. */
+  readonly takesSeat?: true;
   /** Buckets that were founded, as this node knows them. */
   readonly buckets: readonly BucketStatus[];
   /** Those of this node's `buckets` that run and were not founded yet, if there are any: they answer nothing. */
@@ -113,6 +116,7 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
     ...(unfounded.length > 0 ? { unfounded } : {}),
     ...(sizeDiffers === null ? {} : { sizeDiffers }),
     ...(storageDiffers.length === 0 ? {} : { storageDiffers }),
+    ...(own !== null && takesSeat(state, own) ? { takesSeat: true } : {}),
     node: record.name,
     cluster: own?.cluster ?? null,
     members: own?.members.map((m) => m.name) ?? [],
@@ -125,6 +129,15 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
       .map((c) => ({ epoch: c.epoch, members: c.members.map((m) => m.name) })),
   };
 });
+
+/** Not while full disks keep it from that: it serves as a client then. */
+function takesSeat(state: ClusterState, own: Config): boolean {
+  if (state.unsaved !== null || ownSeat(state, own) === null) return false;
+  return (
+    reachableMembers(state, own).filter((name) => helloOf(state, name)?.unsaved !== true).length >=
+    quorumSize(own.seats)
+  );
+}
 
 function bucketStatuses(state: ClusterState, own: Config): BucketStatus[] {
   const statuses: BucketStatus[] = [];

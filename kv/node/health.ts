@@ -25,8 +25,9 @@ export interface Health {
 
 export const STARTING: Health = { live: true, started: false, ready: false, waits: ['the node is starting'] };
 
-/** Has it no seat, while one is about to be free? The next node is not to be deployed before it has taken that. */
-function awaitsSeat({ node, clients, configuration }: ClusterStatus): boolean {
+/** Has it no seat, while one is free or about to be? The next node is not to be deployed before it has taken that. */
+function awaitsSeat({ node, clients, configuration, takesSeat }: ClusterStatus): boolean {
+  if (takesSeat === true) return true;
   return clients.includes(node) && configuration?.members.some(({ state }) => state === 'missing') === true;
 }
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect, createServer } from 'node:net';
 import { test } from 'node:test';
-import type { ClusterStatus, MemberStatus } from '../../kv/cluster/status.ts';
+import { statusOf, type ClusterStatus, type MemberStatus } from '../../kv/cluster/status.ts';
 import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
 import { metricsText } from '../../kv/node/metric-families.ts';
 import { servingUntil, STARTING } from '../../kv/node/health.ts';
@@ -14,6 +14,7 @@ import { startProgram } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { assertAnswer } from '../kit/answers.ts';
 import { settled, withInside } from './kit/cluster-inside.ts';
+import { World } from './kit/cluster-world.ts';
 import { withDisks } from './kit/disks.ts';
 
 test('a node without a quorum is live and not ready; with one it is ready, and was started from then on', () =>
@@ -29,6 +30,45 @@ test('a node without a quorum is live and not ready; with one it is ready, and w
     await until(() => !first.health().ready);
     const { live, started } = first.health();
     assert.deepEqual({ live, started }, { live: true, started: true });
+  }));
+
+test('a node for which a seat is free is not ready before it votes', () =>
+  withInside(async (cluster) => {
+    const others = await cluster.startSettled(1, 2);
+    const third = await cluster.start(3);
+    const whenStarted = new Set<boolean>();
+    const look = (): unknown =>
+      third.health().started && whenStarted.add(third.status?.members.includes(cluster.name(3)) === true);
+    third.on('status', look);
+    look();
+    await settled(third, ...others);
+    await until(() => third.health().ready);
+    assert.deepEqual([...whenStarted], [true]);
+  }));
+
+test('but it does not wait for that seat while its own disk is full, or that of a member that has to agree', () => {
+  for (const full of ['nobody', 'n2', 'n3']) {
+    const world = new World({ seed: 1, isOrdered: true });
+    for (const name of ['n1', 'n2']) world.start(name);
+    world.run(5000);
+    world.start('n3');
+    const state = world.nodes.get('n3')?.state;
+    assert.ok(state);
+    world.runUntil(() => statusOf(state).takesSeat === true);
+    world.input(full, { kind: 'unsaved', why: 'its disk is full' });
+    world.run(5000);
+    const { takesSeat, members } = statusOf(state);
+    assert.deepEqual([takesSeat, members.includes('n3')], [undefined, full === 'nobody'], full);
+  }
+});
+
+test('a new client that is not ready names the member that it misses', () =>
+  withInside(async (cluster) => {
+    const [third] = await cluster.startSettled(3, 1, 2);
+    await cluster.crash(third as Quorate);
+    const client = await cluster.start(4);
+    await until(() => String(client.health().waits).includes(`does not reach ${cluster.name(3)}, and a new client`));
+    assert.equal(client.health().ready, false);
   }));
 
 test('the others stay ready while a member restarts', () =>

@@ -25,7 +25,7 @@ import {
 import { counted, list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
 import { partitionsRefusal } from '../partitions.ts';
-import { keptSeats, mayHearOfCluster } from '../plan.ts';
+import { keptSeats, mayHearOfCluster, ownSeat } from '../plan.ts';
 import { isFounder, howToForget } from '../messages/hello.ts';
 import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.ts';
 import { remembered, rememberedByBucket } from '../remembered.ts';
@@ -79,6 +79,10 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   }
   const listed = memberNamed(own, name);
   if (listed !== undefined) return `${name} lost its boot record and is about to take its seat again`;
+  const here = reachableMembers(state, own);
+  const missing = own.members.map((m) => m.name).filter((member) => !here.includes(member));
+  if (missing.length > 0 && ownSeat(state, own) === null)
+    return `${name} is a client: it does not reach ${list(missing)}, and a new client is ready only when it does, or the members have given that seat away`;
   if (vacantSeats(own) === 0) {
     const seats = own.seats === 1 ? 'the only seat is' : `all ${own.seats} seats are`;
     const { clusterSize, takesAnySize } = state.settings;
