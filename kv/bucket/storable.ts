@@ -26,9 +26,12 @@ export function assertEntry([key, { cell }]: KeyedEntry): void {
 }
 
 /** A probe is no term (see `probeKeys`). It may get a promise and a tombstone, but nothing that would be listed. */
+export function isProbe(key: Key): boolean {
+  return key.length <= PROBE_CHARACTERS_MAX && (key === '' || key.startsWith('\0'));
+}
+
 export function assertHeld(key: Key, cell: Cell | null, isJudged = false): void {
-  const isProbe = key.length <= PROBE_CHARACTERS_MAX && (key === '' || key.startsWith('\0'));
-  if (isProbe ? cell?.live === true : !isJudged) assertKey(key);
+  if (isProbe(key) ? cell?.live === true : !isJudged) assertKey(key);
   if (cell !== null) assertCell(cell);
 }
 
@@ -45,7 +48,7 @@ export function assertKey(key: Key): void {
 }
 
 /** A key is the canonical encoding of a term. */
-function isKey(key: Key): boolean {
+export function isKey(key: Key): boolean {
   if (key.length > VALUE_BYTES_MAX) return false;
   if (key.startsWith(BINARY)) return isText(key);
   try {

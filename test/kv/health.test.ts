@@ -67,7 +67,7 @@ test('a new client that is not ready names the member that it misses', () =>
     const [third] = await cluster.startSettled(3, 1, 2);
     await cluster.crash(third as Quorate);
     const client = await cluster.start(4);
-    await until(() => String(client.health().waits).includes(`does not reach ${cluster.name(3)}, and a new client`));
+    await until(() => String(client.health().waits).includes(`does not reach ${cluster.name(3)}: if it is not ready`));
     assert.equal(client.health().ready, false);
   }));
 

@@ -147,12 +147,6 @@ test('a cursor whose run was cut has the wrong form', () => {
   assert.throws(() => readReplyOf('names', [id], ['page', [], `${id}dcb:1`]), { code: 'bad_frame' });
 });
 
-test('so has a name that was cut', () => {
-  const field = `k${canonicalKey('a')}`;
-  readReplyOf('names', ['id'], ['page', [field], '0']);
-  assert.throws(() => readReplyOf('names', ['id'], ['page', [field.slice(0, -1)], '0']), { code: 'bad_frame' });
-});
-
 test('a ballot of nobody has the wrong form', () => {
   assert.throws(() => readBallotText(ballotText({ epoch: 1, round: 1, proposer: 2 ** 53 })), { code: 'bad_frame' });
 });
@@ -258,6 +252,27 @@ for (const [what, spoil] of [
     for (const key of KEYS) assert.ok(fields.includes(`k${canonicalKey(key)}`), key);
     await it.untilSaid(new RegExp(`server ${it.spoilt + 1}: `));
   });
+
+test('a page with names that were cut is no answer', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  it.spoils = {
+    names: (reply) =>
+      reply.with(
+        1,
+        (reply[1] as string[]).map((one) => one.slice(0, -1)),
+      ),
+  };
+  for (it.spoilt = 0; it.spoilt < 3; it.spoilt++) assert.deepEqual((await PaxosKV.keys({ bucket })).toSorted(), KEYS);
+  await it.untilSaid(/the name of a key in a Redis server has the wrong form/);
+});
+
+test('a stray field holds up neither a merge nor a list', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  for (const i of [0, 1]) await it.client(i).hSet(hash, 'kjunk', 'junk');
+  await it.client(2).flushAll();
+  await it.untilAllVote();
+  assert.deepEqual((await PaxosKV.keys({ bucket })).toSorted(), KEYS);
+});
 
 test('the log names one whose merge keeps failing, and the one that refuses', { skip }, async (t) => {
   const it = await Spoilt.start(t);

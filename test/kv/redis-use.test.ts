@@ -159,8 +159,8 @@ test('a key ends at its time when one server has missed it, and another is away'
 });
 
 test('a listing goes back to a server that was away when it began', async () => {
-  const ask = (): Promise<Reply> => Promise.resolve(['page', ['kkey'], '0']);
-  const [config, there] = [firstConfig(['a', 'b', 'c']), { ask } as unknown as RedisServer];
+  const names = (): Promise<Reply> => Promise.resolve(['page', ['kkey'], '0']);
+  const [config, there] = [firstConfig(['a', 'b', 'c']), { names } as unknown as RedisServer];
   const first = await namesAfter(config, [undefined, there, there], null, '');
   assert.deepEqual(await namesAfter(config, [there, there, undefined], null, first?.next ?? ''), {
     keys: ['key'],

@@ -6,6 +6,7 @@ import type { Env } from '../../../runtime/env.ts';
 import { messageOf } from '../../../runtime/errors.ts';
 import { plainText } from '../../../runtime/plain-text.ts';
 import type { Config } from '../../paxos/messages.ts';
+import { isKey, isProbe } from '../storable.ts';
 import { readReplyOf, type Reply } from './replies.ts';
 import { hasText, RedisSettingsError, SETTINGS } from './settings.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
@@ -80,19 +81,36 @@ export class RedisServer {
     return this.#inTime(answer);
   }
 
+  /**
+   * Asks for a page of `names`. One that is no key is left out if the server has such a field. Else it was spoilt on
+   * its way, and a list or a merge would lack a key: then this rejects.
+   */
+  async names(...args: readonly string[]): Promise<Reply> {
+    const page = await this.ask('names', ...args);
+    if (page[0] !== 'page') return page;
+    const fields: string[] = [];
+    for (const field of page[1] as readonly string[]) {
+      const key = field.slice(1);
+      if (isProbe(key) || isKey(key)) fields.push(field);
+      else if ((await this.command('HGET', hashOf(this.#bucket), field)) === null)
+        throw this.#blame(malformed('the name of a key in a Redis server'));
+    }
+    return page.with(1, fields);
+  }
+
   /** As `ask`, and waits for as long as the client does. What `read` throws is the server's fault. */
   async run<T>(name: ScriptName, args: readonly string[], read: (reply: Reply) => T): Promise<T> {
     const reply = await this.#evaluate(name, args);
     try {
       return read(readReplyOf(name, args, reply));
     } catch (error) {
-      this.#blame(error);
-      throw error;
+      throw this.#blame(error);
     }
   }
 
-  #blame(error: unknown): void {
+  #blame<E>(error: E): E {
     this.#nonsense = { why: plainText(messageOf(error)), atMs: this.#env.now() };
+    return error;
   }
 
   /** Null when it votes, or has no place yet. */

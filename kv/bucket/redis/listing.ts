@@ -36,7 +36,7 @@ export async function namesAfter(
   for (const place of members.map((_, i) => (from + i) % members.length)) {
     if ((done & (1 << place)) !== 0) continue;
     const id = members[place]?.id ?? '';
-    const page = await orNull(holders[place]?.ask('names', id, epochText(epoch), cursor, PAGE_KEYS, part));
+    const page = await orNull(holders[place]?.names(id, epochText(epoch), cursor, PAGE_KEYS, part));
     if (page === null) continue;
     const keys = (page[1] as readonly string[]).map((field) => field.slice(1)).filter(selects);
     const next = page[2] as string;

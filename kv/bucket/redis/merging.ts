@@ -41,7 +41,7 @@ export async function mergeInto(
   for (const { server, id } of able) {
     let cursor = '0';
     do {
-      const [kind, names, next] = await server.ask('names', id, epoch, cursor, PAGE_KEYS, '');
+      const [kind, names, next] = await server.names(id, epoch, cursor, PAGE_KEYS, '');
       if (kind !== 'page') throw new Error(SOURCE_LOST);
       for (let fields = names as readonly string[]; fields.length > 0; await onPage())
         fields = await mergeSome(to, able, config, fields);

@@ -3,7 +3,6 @@
  * quorum holds: so all is checked here, where it arrives. The single answers of `steps` are by whoever reads them;
  * those of the scripts that write are only compared with a word.
  */
-import { assertHeld } from '../storable.ts';
 import type { ScriptName } from './scripts.ts';
 import { malformed, readBallotText, readConfigText, readEntryText, readHeadText, readRoundText } from './texts.ts';
 
@@ -24,11 +23,6 @@ const list =
     typeof part !== 'string' && check(part, args);
 
 const isField = (one: string): boolean => one.startsWith('k');
-/** One that was cut would be left out of a list, or a merge. */
-const areNames = (all: readonly string[]): boolean => {
-  for (const one of all) assertHeld(one.slice(1), null);
-  return all.every(isField);
-};
 const isEntry = (one: string): boolean => one === '' || readEntryText(one) !== null;
 const arePairs = (all: readonly string[]): boolean =>
   all.length % 2 === 0 && all.every((one, i) => (i % 2 === 0 ? isField(one) : isEntry(one)));
@@ -55,7 +49,7 @@ const FORMS: Partial<Record<ScriptName, readonly Check[]>> = {
     like(/^\d{8}$/),
     list((all, args) => arePairs(all) && areAsked(all, args)),
   ],
-  names: [PAGE, list(areNames), CURSOR],
+  names: [PAGE, list((all) => all.every(isField)), CURSOR],
   heads: [PAGE, list(areHeads)],
   waste: [PAGE, list(arePairs), CURSOR],
 };

@@ -25,7 +25,7 @@ import {
 import { counted, list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
 import { partitionsRefusal } from '../partitions.ts';
-import { keptSeats, mayHearOfCluster, ownSeat } from '../plan.ts';
+import { keptSeats, mayHearOfCluster } from '../plan.ts';
 import { isFounder, howToForget } from '../messages/hello.ts';
 import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.ts';
 import { remembered, rememberedByBucket } from '../remembered.ts';
@@ -79,19 +79,15 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   }
   const listed = memberNamed(own, name);
   if (listed !== undefined) return `${name} lost its boot record and is about to take its seat again`;
-  const here = reachableMembers(state, own);
-  const missing = own.members.map((m) => m.name).filter((member) => !here.includes(member));
-  if (missing.length > 0 && ownSeat(state, own) === null)
-    return `${name} is a client: it does not reach ${list(missing)}, and a new client is ready only when it does, or the members have given that seat away`;
   if (vacantSeats(own) === 0) {
     const seats = own.seats === 1 ? 'the only seat is' : `all ${own.seats} seats are`;
     const { clusterSize, takesAnySize } = state.settings;
     const size = Math.max(own.seats + 1, takesAnySize === true ? 0 : clusterSize);
-    return `${name} is a client: ${seats} taken by ${list(own.members.map((m) => m.name))}; quorate resize ${size} gives it one`;
+    return `${name} is a client: ${seats} taken by ${list(own.members.map((m) => m.name))}; quorate resize ${size} gives it one${missedText(state, own)}`;
   }
   const kept = keptSeats(state).filter((founder) => founder !== name);
   if (!keptSeats(state).includes(name) && kept.length >= vacantSeats(own)) {
-    return `${name} is a client: ${keptText(kept[0] as NodeName, name)}`;
+    return `${name} is a client: ${keptText(kept[0] as NodeName, name)}${missedText(state, own)}`;
   }
   const buckets = isRetired(record) ? bucketsThatList(record) : [];
   if (buckets.length === 0) return `${name} is about to take a seat`;
@@ -99,6 +95,14 @@ function explainSeat(state: ClusterState, own: Config): string | null {
     `${name} gave up its seat; it can take one again when bucket ${list(buckets)} has followed, which lists it as a member: ` +
     `a quorum of nodes has to run that, or, where nobody will again, reset the record of ${name} (${howToForget(state.settings)})`
   );
+}
+
+/** A client cannot tell whether the members miss them too, and are about to give it a seat. */
+function missedText(state: ClusterState, own: Config): string {
+  const here = reachableMembers(state, own);
+  const missed = own.members.map(({ name }) => name).filter((name) => !here.includes(name));
+  if (missed.length === 0) return '';
+  return `; it does not reach ${list(missed)}: if it is not ready yet, it waits for that, or for the seat`;
 }
 
 /** With a client beside it the cluster looks whole, and is a member short. */
