@@ -33,7 +33,7 @@ const older: Ballot = { epoch: 2, round: 7, proposer: 5 };
 const lifetime = {
   pid,
   node: 'n2@127.0.0.1',
-  key: { key: 'm\0\0\0\u0002\u00ff\0', created: older },
+  key: { key: 'M\0\0\0\u0002\b\u00ff\0', created: older },
   until: 1_700_000_000_000,
 };
 const bind = { ...lifetime, life: b };
