@@ -37,7 +37,10 @@ export interface DynamicSupervisorInit {
   readonly strategy?: 'oneForOne';
   /** A start beyond that is refused with `max_children`. Default: no bound. */
   readonly maxChildren?: number;
-  /** Given to every start before its own arguments; a class, which has one argument, gets the list of all. */
+  /**
+   * Given to every start before its own arguments; a class, which has one argument, gets the list of all. The function
+   * of a task is no start, and gets only its own.
+   */
   readonly extraArguments?: readonly unknown[];
   /** Default 3. */
   readonly intensity?: number;

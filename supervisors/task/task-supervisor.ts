@@ -169,24 +169,26 @@ async function startChildTask(
   const start: ChildSpec['start'] =
     typeof fn === 'function'
       ? (parent) => parent.spawnLink((own) => (owner === null ? fn(own) : runWaitingTask(own, owner, fn)))
-      : { module: import.meta.url, exported: 'startLinkedTask', args: [fn.module, fn.exported, fn.args ?? [], owner] };
+      : {
+          module: import.meta.url,
+          exported: 'startLinkedTask',
+          args: [[fn.module, fn.exported, fn.args ?? [], owner]],
+        };
   const pid = await DynamicSupervisor.startChild(supervisor, { id: 'Task', start, restart, shutdown }, { self });
   if (pid !== undefined) return pid;
   throw new SupervisorError('start_failed', 'the start of a task', nameAtom('ignore'));
 }
 
+/** In pieces, as an object beside arguments of another node would count as that node's too. */
+type LinkedTask = readonly [module: string, exported: string, args: readonly unknown[], owner: Pid | null];
+
 /**
- * The start function of a supervised task, for a supervisor on another thread. In pieces, as an object beside
- * arguments of another node would count as that node's too.
+ * The start function of a supervised task, for a supervisor on another thread. That one's `extraArguments` come first,
+ * and must not be taken for the module.
  *
  * @public
  */
-export function startLinkedTask(
-  self: Self,
-  module: string,
-  exported: string,
-  args: readonly unknown[],
-  owner: Pid | null,
-): Pid {
+export function startLinkedTask(self: Self, ...given: [...unknown[], LinkedTask]): Pid {
+  const [module, exported, args, owner] = given.at(-1) as LinkedTask;
   return self.spawnLink((own) => runPlacedTask(own, { module, exported, args }, owner));
 }

@@ -76,6 +76,16 @@ test('nor does it by the extraArguments of a supervisor, or as a registry', () =
     assert.throws(() => packName({ via: named as never, name: 1 }), { code: 'notsup' });
   }));
 
+test('a task is what was named, with its own arguments, whatever extraArguments its supervisor has', () =>
+  node.run(async (self) => {
+    const other = 'data:text/javascript,export const f = () => "other"';
+    const named = { module: 'data:text/javascript,export const f = (_, ...all) => all', exported: 'f', args: [1] };
+    for (const extraArguments of [[other, 'f', [], self.pid], [[other, 'f', [], self.pid]], ['tenant']]) {
+      const tasks = await TaskSupervisor.startLink({ extraArguments });
+      assert.deepEqual(await Task.await(await TaskSupervisor.asyncNolink(tasks, named)), [1]);
+    }
+  }));
+
 test('nobody may join a group; what is no pid cannot leave one', () =>
   node.run(async () => {
     await Pg.startLink();
