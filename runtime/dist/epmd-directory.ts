@@ -77,7 +77,8 @@ async function registerName(keeper: EpmdKeeper, name: string, port: number, hidd
     ({ kind }) => kind === 'taken' || (kind === 'unreachable' && keeper.mayServe),
   );
   if (result.kind === 'registered') return keepRegistered(keeper, result, name, port, hidden);
-  throw result.kind === 'taken' ? takenError(keeper, short, name) : unreachableError(keeper.address, result.reason);
+  if (result.kind === 'unreachable') throw unreachableError(keeper.address, result.reason);
+  throw takenError(keeper, name, (await keeper.isFree(short)) ? NO_ROOM : heldByNode(short));
 }
 
 /** Keeps the name registered until `close`. */
@@ -99,8 +100,8 @@ function keepRegistered(
       current = result;
       result.onLost = lost;
     } else if (!closed) {
-      if (result.kind === 'taken') reportRobbed(keeper, name);
       timer = keeper.env.setTimer(REGISTER_AGAIN_MS, () => void again(), true);
+      if (result.kind === 'taken') reportRefused(keeper, name, await keeper.isFree(short));
     }
   };
   const lost = (): void => {
@@ -119,9 +120,12 @@ function keepRegistered(
   };
 }
 
-function reportRobbed({ address }: EpmdKeeper, name: string): void {
-  const what = `another program took the name of ${name} at the new EPMD on ${address.host}:${address.port}`;
-  const message = `${what}, and is dialled in its place: end that program, and use tls where it may be a stranger's`;
+function reportRefused({ address }: EpmdKeeper, name: string, isFree: boolean): void {
+  const epmd = `the new EPMD on ${address.host}:${address.port}`;
+  const message = isFree
+    ? `nobody can dial ${name}: ${epmd} ${NO_ROOM}`
+    : `another program took the name of ${name} at ${epmd}, and is dialled in its place: ` +
+      "end that program, and use tls where it may be a stranger's";
   distChannel.publish({ node: name, peer: name, code: 'out_of_reach', message });
 }
 
@@ -157,6 +161,11 @@ class EpmdKeeper {
     return askRegister(this.#ask, short, port, hidden);
   }
 
+  /** A refusal does not tell its reason. */
+  async isFree(short: string): Promise<boolean> {
+    return (await askPort(this.#ask, short).catch(() => undefined)) === null;
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
     await this.#starting;
@@ -174,12 +183,17 @@ class EpmdKeeper {
   }
 }
 
-function takenError(keeper: EpmdKeeper, short: string, name: string): QuorateError {
+const NO_ROOM =
+  'refuses the name, which nobody has: end the program that holds hundreds of names there, ' +
+  'or give all nodes another ERL_EPMD_PORT';
+
+const heldByNode = (short: string): string =>
+  `has a living node of the name ${short}; ` +
+  'choose another name, or stop that node (a process manager has to stop the old one first: restart, not reload)';
+
+function takenError(keeper: EpmdKeeper, name: string, why: string): QuorateError {
   const { host, port } = keeper.address;
-  return new QuorateError(
-    'name_taken',
-    `cannot start as ${name}: the EPMD at ${host}:${port} has a living node of the name ${short}; ` +
-      'choose another name, or stop that node (a process manager has to stop the old one first: restart, not reload)',
-    { details: { name, host, port } },
-  );
+  return new QuorateError('name_taken', `cannot start as ${name}: the EPMD at ${host}:${port} ${why}`, {
+    details: { name, host, port },
+  });
 }

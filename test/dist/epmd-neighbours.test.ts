@@ -3,14 +3,19 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { test } from 'node:test';
+import { distChannel, subscribe, type DistReport } from '../../runtime/channels.ts';
+import { askRegister } from '../../runtime/dist/epmd-client.ts';
+import { createEpmdDirectory } from '../../runtime/dist/epmd-directory.ts';
 import { EpmdDoor } from '../../runtime/dist/epmd-door.ts';
 import { encodeEpmdRequest, ourRegistration } from '../../runtime/dist/epmd-messages.ts';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { userOfSocket } from '../../runtime/transport/socket-user.ts';
 import { SocketConnection, tcpTransport } from '../../runtime/transport/tcp.ts';
+import { MemoryNetwork } from '../kit/memory-network.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
+import { VirtualEnv } from './virtual-env.ts';
 
 const host = '127.0.0.1';
 
@@ -42,6 +47,25 @@ test(
     assert.ok(many < 5 * one + 400, `one takes ${one} ms, many ${many} ms`);
   },
 );
+
+test('where there is no room, a node does not say that somebody else has its name', async (t) => {
+  const env = new VirtualEnv();
+  const ask = { env, transport: new MemoryNetwork({ env }).transport(), address: { host, port: 4369 } };
+  const directory = createEpmdDirectory({ ...ask, port: 4369, serve: false });
+  const reports: string[] = [];
+  t.after(subscribe(distChannel, ({ message }: DistReport) => void reports.push(message)));
+  const first = await startEpmdServer(ask.transport, env, ask.address);
+  await Promise.all([directory.register(`early@${host}`, 1, true), env.advance(100)]);
+  await Promise.all([first.close(), env.advance(500)]);
+  await startEpmdServer(ask.transport, env, ask.address);
+  for (let i = 0; i < 600; i++) await Promise.all([askRegister(ask, `idle${i}`, 1, true), env.advance(1)]);
+  await Promise.all([
+    assert.rejects(directory.register(`late@${host}`, 1, true), /refuses the name, which nobody has/),
+    assert.rejects(directory.register(`idle0@${host}`, 1, true), /has a living node of the name idle0/),
+    env.advance(6000),
+  ]);
+  assert.match(reports.join(), /^nobody can dial early@.* refuses the name, which nobody has/);
+});
 
 test('while there is room nobody waits for the table of sockets; who goes on sending loses his name', async (t) => {
   const user = t.mock.method(SocketConnection.prototype, 'user');

@@ -280,7 +280,7 @@ test(
     await until(says(/cannot write to .*ENOSPC.*does not vote/), 'the full disk to be named', PATIENCE_MS);
     assert.deepEqual(await nodes[0]?.ask('missing', 'k', 300), { missing: 0, example: null });
     rmSync(filler);
-    await until(says(/its values can be written again/), 'the member to vote again', PATIENCE_MS);
+    await until(says(/its values in .* can be written again/), 'the member to vote again', PATIENCE_MS);
     await nodes[2]?.kill();
     await until(
       () => isOk(nodes[0], 'put', 'after', 1),

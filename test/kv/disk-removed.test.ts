@@ -126,7 +126,7 @@ test('a node whose folder is moved away says so, and goes on when it is back', a
   await node.ask('put', 'one more', 1);
   await until(() => /PaxosKV: .*is gone.*bring it back.*does not vote/.test(node.stderr));
   renameSync(away, stateDir);
-  await until(() => /PaxosKV: its values can be written again/.test(node.stderr));
+  await until(() => /PaxosKV: its values in .* can be written again/.test(node.stderr));
   await node.kill();
   const [again] = await startReady(cluster, 1);
   assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);

@@ -176,7 +176,7 @@ export async function keepTable(
   const kept = { acceptor: table.core, doubts: table.doubts };
   const onTrouble = (why: string | null): void => {
     table.isBehind ||= why !== null;
-    if (why === null) say('info', 'its values can be written again: this node votes on');
+    if (why === null) say('info', `its values in ${folder.place} can be written again: this node votes on these`);
     else say('error', `${why}; until then this node does not vote, and has what it has in memory`);
   };
   const number = Math.max(newest, usedUpTo);

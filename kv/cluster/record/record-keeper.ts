@@ -70,7 +70,7 @@ export class RecordKeeper {
     } catch (error) {
       this.#dueAt = this.#env.now() + Math.min(AGAIN_MAX_MS, AGAIN_MS * 2 ** this.#failures);
       this.#failures += 1;
-      return `${(error as Error).message}; ${TRIED_AGAIN}, and until then this node keeps its values, but gives no votes on who is a member`;
+      return `${(error as Error).message}; ${TRIED_AGAIN}, and until then this node gives no votes on who is a member; that costs no value`;
     }
     this.saved = record;
     this.#dueAt = this.#env.now() + PROBE_MS;
