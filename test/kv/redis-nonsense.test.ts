@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { readReplyOf } from '../../kv/bucket/redis/replies.ts';
-import { SCRIPTS, type ScriptName } from '../../kv/bucket/redis/scripts.ts';
+import { SCRIPTS, sha1hex, type ScriptName } from '../../kv/bucket/redis/scripts.ts';
 import { ballotText, readBallotText, readEntryText } from '../../kv/bucket/redis/texts.ts';
 import {
   Bucket,
@@ -141,10 +141,13 @@ test('a bucket starts beside one whose INFO lacks a line', { skip }, async (t) =
   await it.untilSaid(/server 1: the answer of a Redis server to INFO \w+, which lacks/);
 });
 
-test('a cursor whose run was cut has the wrong form', () => {
+test('a cursor whose run was cut, or that ends a walk early, has the wrong form', () => {
   const id = `abcd-${'0'.repeat(16)}`;
-  readReplyOf('names', [id], ['page', [], `${id}dcba:1`]);
-  assert.throws(() => readReplyOf('names', [id], ['page', [], `${id}dcb:1`]), { code: 'bad_frame' });
+  const read = (cursor: string, sent = cursor): unknown =>
+    readReplyOf('names', [id], ['page', [], cursor, sha1hex(`${sent} `)]);
+  read(`${id}dcba:1`);
+  assert.throws(() => read(`${id}dcb:1`), { code: 'bad_frame' });
+  assert.throws(() => read('0', `${id}dcba:1`), { code: 'bad_frame' });
 });
 
 test('a ballot of nobody has the wrong form', () => {
@@ -214,9 +217,9 @@ test('a list is made of what the others say', { skip }, async (t) => {
     ['page', []],
     ['page', 'garbage'],
     ['page', KEYS],
-    ['page', 'x', '0'],
-    ['page', [], null],
-    ['page', [], 'junk'],
+    ['page', 'x', '0', ''],
+    ['page', [], null, ''],
+    ['page', [], 'junk', ''],
   ];
   for (it.spoilt = 0; it.spoilt < 3; it.spoilt++)
     for (const form of forms) {
@@ -253,18 +256,33 @@ for (const [what, spoil] of [
     await it.untilSaid(new RegExp(`server ${it.spoilt + 1}: `));
   });
 
-test('a page with names that were cut is no answer', { skip }, async (t) => {
-  const it = await Spoilt.start(t);
-  it.spoils = {
-    names: (reply) =>
-      reply.with(
-        1,
-        (reply[1] as string[]).map((one) => one.slice(0, -1)),
-      ),
-  };
-  for (it.spoilt = 0; it.spoilt < 3; it.spoilt++) assert.deepEqual((await PaxosKV.keys({ bucket })).toSorted(), KEYS);
-  await it.untilSaid(/the name of a key in a Redis server has the wrong form/);
-});
+const withNames =
+  (spoil: (names: string[]) => string[]): Spoil =>
+  (reply) =>
+    reply.with(1, spoil(reply[1] as string[]));
+
+for (const [what, spoil] of [
+  ['names that were cut', withNames((names) => names.map((one) => one.slice(0, -1)))],
+  ['names that were cut to that of a probe', withNames((names) => names.map(() => 'k'))],
+  ['names missing', withNames(() => [])],
+] as [string, Spoil][])
+  test(`a page with ${what} is no answer, for a list or a merge`, { skip }, async (t) => {
+    const it = await Spoilt.start(t);
+    const field = `k${canonicalKey('d')}`;
+    for (const value of [1, 2]) await Register.set('d', value, PATIENT);
+    // as if the second had missed it, which it cannot with a first value that is chosen in one round
+    await it.client(1).hDel(hash, field);
+    it.spoils = { names: spoil };
+    await it.client(2).flushAll();
+    await until(() => it.count > 0, 'a merge', 20_000);
+    it.spoils = {};
+    await it.untilAllVote();
+    assert.notEqual(await it.client(2).hGet(hash, field), null);
+    it.spoils = { names: spoil };
+    for (it.spoilt = 0; it.spoilt < 3; it.spoilt++)
+      assert.deepEqual((await PaxosKV.keys({ bucket })).toSorted(), [...KEYS, 'd']);
+    await it.untilSaid(/the answer of a Redis server to 'names' has the wrong form/);
+  });
 
 test('a stray field holds up neither a merge nor a list', { skip }, async (t) => {
   const it = await Spoilt.start(t);

@@ -81,20 +81,11 @@ export class RedisServer {
     return this.#inTime(answer);
   }
 
-  /**
-   * Asks for a page of `names`. One that is no key is left out if the server has such a field. Else it was spoilt on
-   * its way, and a list or a merge would lack a key: then this rejects.
-   */
+  /** Asks for a page of `names`, and leaves out fields that are no keys. */
   async names(...args: readonly string[]): Promise<Reply> {
     const page = await this.ask('names', ...args);
     if (page[0] !== 'page') return page;
-    const fields: string[] = [];
-    for (const field of page[1] as readonly string[]) {
-      const key = field.slice(1);
-      if (isProbe(key) || isKey(key)) fields.push(field);
-      else if ((await this.command('HGET', hashOf(this.#bucket), field)) === null)
-        throw this.#blame(malformed('the name of a key in a Redis server'));
-    }
+    const fields = (page[1] as readonly string[]).filter((field) => isProbe(field.slice(1)) || isKey(field.slice(1)));
     return page.with(1, fields);
   }
 

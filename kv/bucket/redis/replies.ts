@@ -3,13 +3,13 @@
  * quorum holds: so all is checked here, where it arrives. The single answers of `steps` are by whoever reads them;
  * those of the scripts that write are only compared with a word.
  */
-import type { ScriptName } from './scripts.ts';
+import { sha1hex, type ScriptName } from './scripts.ts';
 import { malformed, readBallotText, readConfigText, readEntryText, readHeadText, readRoundText } from './texts.ts';
 
 export type Reply = readonly (string | readonly string[])[];
 
 /** Of one part. It may throw instead. */
-type Check = (part: Reply[number], args: readonly string[]) => unknown;
+type Check = (part: Reply[number], args: readonly string[], reply: Reply) => unknown;
 
 const text =
   (check: (one: string) => unknown): Check =>
@@ -40,6 +40,9 @@ const CURSOR: Check = (part, [id = '']) => {
   return /^(\w+):\d+$/.exec(part.slice(id.length))?.[1]?.length === id.indexOf('-');
 };
 
+const CHECKSUM: Check = (part, _args, [, names, cursor]) =>
+  part === sha1hex(`${cursor as string} ${(names as readonly string[]).join(' ')}`);
+
 const FORMS: Partial<Record<ScriptName, readonly Check[]>> = {
   status: [WORD, ID, FLAG, like(/^(\d{8})?$/), FLAG, orEmpty(readConfigText), ID, text(isEntry)],
   some: [
@@ -49,7 +52,7 @@ const FORMS: Partial<Record<ScriptName, readonly Check[]>> = {
     like(/^\d{8}$/),
     list((all, args) => arePairs(all) && areAsked(all, args)),
   ],
-  names: [PAGE, list((all) => all.every(isField)), CURSOR],
+  names: [PAGE, list((all) => all.every(isField)), CURSOR, CHECKSUM],
   heads: [PAGE, list(areHeads)],
   waste: [PAGE, list(arePairs), CURSOR],
 };
@@ -71,7 +74,7 @@ export function readReplyOf(name: ScriptName, args: readonly string[], answer: u
   const isRight =
     form === undefined
       ? name !== 'steps' || (reply[0] === 'done' && reply.length > 1)
-      : form.length === reply.length && form.every((check, i) => check(reply[i] as Reply[number], args));
+      : form.length === reply.length && form.every((check, i) => check(reply[i] as Reply[number], args, reply));
   if (!isRight) throw wrong();
   return reply;
 }

@@ -25,8 +25,13 @@ export interface Script {
   readonly sha: string;
 }
 
+/** As `redis.sha1hex`. */
+export function sha1hex(text: string): string {
+  return createHash('sha1').update(text).digest('hex');
+}
+
 function script(text: string): Script {
-  return { text, sha: createHash('sha1').update(text).digest('hex') };
+  return { text, sha: sha1hex(text) };
 }
 
 /**
@@ -250,13 +255,16 @@ end
 return {'page', clock, floor, m[7], found}
 `);
 
-/** The fields of some registers after the other. ARGV: ..., cursor, how many, a text that they have in them. */
+/**
+ * The fields of some registers after the other, with a checksum: nothing else shows that a name or a page is missing,
+ * and a merge would lack those keys. ARGV: ..., cursor, how many, a text that they have in them.
+ */
 const NAMES: Script = script(`${SCAN}
 local found = {}
 local cursor = scan(function(field)
   if string.find(field, ARGV[5], 1, true) then found[#found + 1] = field end
 end)
-return {'page', found, cursor}
+return {'page', found, cursor, redis.sha1hex(cursor .. ' ' .. table.concat(found, ' '))}
 `);
 
 /**

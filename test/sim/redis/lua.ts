@@ -1,5 +1,6 @@
 /** The scripts that a Redis server is sent, run by a Lua in this process, with the little of Redis that they use. */
 import { createRequire } from 'node:module';
+import { sha1hex } from '../../../kv/bucket/redis/scripts.ts';
 
 /** As Redis has its replies: null is `false` in a script. */
 export type Value = string | number | null | readonly Value[];
@@ -45,7 +46,8 @@ let refusal: unknown;
 lualib.luaL_openlibs(L);
 define('CALL', (args) => call(args));
 define('DECODE', ([text = '']) => JSON.parse(text) as Value);
-compile('PRELUDE', 'redis, cjson = { call = CALL }, { decode = DECODE }');
+define('SHA1', ([text = '']) => sha1hex(text));
+compile('PRELUDE', 'redis, cjson = { call = CALL, sha1hex = SHA1 }, { decode = DECODE }');
 run('PRELUDE');
 
 /** `name` stands for the text. Throws what one of its commands throws; what they did before that stays. */

@@ -2,7 +2,7 @@
  * A Redis server under virtual time: the commands that a bucket uses, and its scripts as they are. All that it answers
  * is in its files. `redis.test.ts` holds it against a real one.
  */
-import { createHash } from 'node:crypto';
+import { sha1hex } from '../../../kv/bucket/redis/scripts.ts';
 import { streamOf, type Random } from '../../../kv/testing/random.ts';
 import { runScript, type Value } from './lua.ts';
 
@@ -60,7 +60,7 @@ export class SimulatedRedis {
     if (this.isRefusing && WRITES.includes(command)) throw new Error('MISCONF Errors writing to the AOF file');
     switch (command) {
       case 'EVAL': {
-        const sha = createHash('sha1').update(key).digest('hex');
+        const sha = sha1hex(key);
         this.#scripts.set(sha, key);
         return this.#evaluate(sha, args);
       }
