@@ -35,9 +35,58 @@ export function isForeign(value: unknown): boolean {
   return typeof value === 'object' && value !== null && Foreign.has(value);
 }
 
-/** Whether anything in `value` is: a copy of it has to be marked anew. */
-export function hasForeign(value: unknown): boolean {
+/** What of a value is from another node: all, nothing, or something under these keys. Can be sent. */
+export type Marks = boolean | readonly (readonly [key: string, below: Marks])[];
+
+/** Marks are nested twice as deep as their value, and have to fit into a message too. */
+const DEPTH_MAX = 64;
+
+/**
+ * For `markCopy`: a copy has no marks. Where keys do not lead to what is foreign, as in a Map, all of that container
+ * counts as foreign.
+ */
+export function marksOf(value: unknown): Marks {
   if (!isAny) return false;
+  const known = new Map<object, Marks>();
+  const look = (item: unknown, depth: number): Marks => {
+    if (!isContainer(item)) return false;
+    if (Foreign.has(item)) return true;
+    if (!known.has(item)) {
+      known.set(item, true); // for a cycle
+      known.set(item, depth < DEPTH_MAX && isKeyed(item) ? lookInto(item, depth + 1) : hasForeign(item));
+    }
+    return known.get(item) as Marks;
+  };
+  const lookInto = (item: object, depth: number): Marks => {
+    const marked: [string, Marks][] = [];
+    for (const [key, part] of Array.isArray(item) ? item.entries() : Object.entries(item)) {
+      const below = look(part, depth);
+      if (below !== false) marked.push([String(key), below]);
+    }
+    return marked.length > 0 && marked;
+  };
+  return look(value, 0);
+}
+
+/** Gives a copy the marks of its original. A part that has lost a key on its way is marked as a whole. */
+export function markCopy(copy: unknown, marks: Marks): void {
+  if (marks === false) return;
+  if (marks === true || !marks.every(([key]) => Object.hasOwn(Object(copy) as object, key))) return markForeign(copy);
+  for (const [key, below] of marks) markCopy((copy as Record<string, unknown>)[key], below);
+}
+
+function isKeyed(item: object): boolean {
+  return !(item instanceof Map || item instanceof Set || item instanceof Error || ArrayBuffer.isView(item));
+}
+
+function isContainer(item: unknown): item is object {
+  if (typeof item !== 'object' || item === null) return false;
+  // these are the same objects in what is this node's own, and name nothing to load
+  if (isAtom(item) || isPid(item) || isRef(item)) return false;
+  return !Array.isArray(item) || item.length > 0;
+}
+
+function hasForeign(value: unknown): boolean {
   for (const found of objectsIn(value)) if (Foreign.has(found)) return true;
   return false;
 }
@@ -46,15 +95,12 @@ export function hasForeign(value: unknown): boolean {
 function objectsIn(value: unknown): Set<object> {
   const found = new Set<object>();
   const add = (item: unknown): void => {
-    if (typeof item !== 'object' || item === null) return;
-    // these are the same objects in what is this node's own, and name nothing to load
-    if (isAtom(item) || isPid(item) || isRef(item)) return;
-    if (!Array.isArray(item) || item.length > 0) found.add(item);
+    if (isContainer(item)) found.add(item);
   };
   add(value);
   // A Set that grows while it is walked is walked to its new end.
   for (const container of found) {
-    if (container instanceof Error) add(container.cause);
+    if (container instanceof Error) [container.cause, (container as AggregateError).errors].forEach(add);
     if (container instanceof Map) for (const pair of container) pair.forEach(add);
     else if (container instanceof Set || Array.isArray(container)) container.forEach(add);
     else if (!ArrayBuffer.isView(container)) Object.values(container).forEach(add);

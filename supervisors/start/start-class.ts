@@ -9,7 +9,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import type { ModuleTable, PlacedFunction } from '../../runtime/process/spawn/load-function.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeValue, textOf } from '../../runtime/term/describe-value.ts';
-import { hasForeign, markForeign } from '../../runtime/term/foreign.ts';
+import { markCopy, marksOf, type Marks } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { stateOfHolder } from './holder.ts';
@@ -76,8 +76,9 @@ export async function startClass(
   }
   const { module, exported } = moduleOf(behaviour);
   const packedName = packName(name);
+  const marks = marksOf([args, packedName]);
   const spawn = (starter: Starter): Promise<[Pid, Ref]> =>
-    self.spawnMonitor(import.meta.url, 'runPlaced', [module, exported, args, starter, packedName, hasForeign(args)], {
+    self.spawnMonitor(import.meta.url, 'runPlaced', [module, exported, args, starter, packedName, marks], {
       thread,
       link,
     });
@@ -153,9 +154,9 @@ export async function runPlaced(
   args: unknown,
   starter: Starter,
   name: unknown,
-  isForeign: boolean,
+  marks: Marks,
 ): Promise<void> {
-  if (isForeign) markForeign(args);
+  markCopy([args, name], marks);
   const found: unknown = await loadFunction(self, { module, exported }, 'start');
   if (!isRunnable(found)) throw new BadArgumentError(`${exported} of ${module} is not a server or supervisor class`);
   const unpacked = await unpackName(self, name);

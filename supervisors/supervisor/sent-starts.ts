@@ -6,16 +6,16 @@ import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
-import { hasForeign, isForeign, markForeign } from '../../runtime/term/foreign.ts';
+import { isForeign, markCopy, markForeign, marksOf, type Marks } from '../../runtime/term/foreign.ts';
 import { NodeLocal } from '../../runtime/term/node-local.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { callServer, placeOfTarget, resolveServer, type Place } from '../server/call.ts';
 import { placeOf, type ChildSpec, type ClassStart, type Start } from '../start/child-spec.ts';
 import type { ServerRef } from '../server/gen-server-types.ts';
 import { packName } from '../start/names.ts';
 import { moduleOf } from '../start/start-class.ts';
 
-/** Around a specification of this node whose arguments are from another: a copy does not tell. */
+/** Around what is of this node and has parts from another: a copy does not tell. */
 const FOREIGN_ARGS: Atom = nameAtom('$foreign_args');
 
 export const START_CHILD: Atom = nameAtom('start_child');
@@ -40,20 +40,21 @@ export function packSpec(place: Place, spec: ChildSpec): unknown {
     );
   }
   const sent = isCode(start) ? { ...spec, start: packClass(start) } : spec;
-  if (place === 'away' || isForeign(start)) return sent;
-  return hasForeign(start) ? tuple2(FOREIGN_ARGS, new NodeLocal(copyTerm(sent))) : new NodeLocal(copyTerm(sent));
+  return isForeign(start) ? sent : packData(place, sent);
 }
 
-/** The arguments of one more child of a `simpleOneForOne`. */
-export function packArguments(place: Place, args: readonly unknown[]): unknown {
-  return place === 'away' || hasForeign(args) ? args : new NodeLocal(copyTerm(args));
+/** A specification without code, or the arguments of a child. Parts of it may be from another node, and stay so. */
+export function packData(place: Place, data: unknown): unknown {
+  if (place === 'away') return data;
+  const [own, marks] = [new NodeLocal(copyTerm(data)), marksOf(data)];
+  return marks === false ? own : tuple3(FOREIGN_ARGS, own, marks);
 }
 
 /** What was packed. Anything else may come from anywhere: it is data, which cannot name a module to load. */
 export function unpack(sent: unknown): unknown {
   if (sent instanceof NodeLocal) return sent.value;
-  if (isTagged(sent, FOREIGN_ARGS, 2) && sent[1] instanceof NodeLocal) {
-    markForeign(Object.values((sent[1].value as ChildSpec).start));
+  if (isTagged(sent, FOREIGN_ARGS, 3) && sent[1] instanceof NodeLocal) {
+    markCopy(sent[1].value, sent[2] as Marks);
     return sent[1].value;
   }
   markForeign(sent);

@@ -34,7 +34,7 @@ import {
 import { SupervisorError } from '../errors.ts';
 import type { MaybePromise, ServerRef } from '../server/gen-server-types.ts';
 import type { ServerName } from '../start/names.ts';
-import { askToStart, packArguments, packSpec } from './sent-starts.ts';
+import { askToStart, packData, packSpec } from './sent-starts.ts';
 import { runServer } from '../server/server-process.ts';
 import { startClass, type RunnableClass } from '../start/start-class.ts';
 import { pidOf, START_OPTIONS, type Starter, type StartArguments } from '../start/start.ts';
@@ -178,7 +178,7 @@ export class Supervisor<Args = SupervisorInit> {
     options?: CallerOptions,
   ): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.startDynamicChild', CALLER_OPTIONS, async (self) => {
-      const answer = await askToStart(self, supervisor, (place) => packArguments(place, args));
+      const answer = await askToStart(self, supervisor, (place) => packData(place, args));
       const wantsSpec = isTagged(answer, ERROR, 2) && isTagged(answer[1], nameAtom('invalid_child_spec'), 2);
       return readPid(`startDynamicChild${wantsSpec ? ' (if that is no simpleOneForOne: use startChild)' : ''}`, answer);
     });

@@ -172,15 +172,12 @@ async function startChildTask(
       : {
           module: import.meta.url,
           exported: 'startLinkedTask',
-          args: [[fn.module, fn.exported, fn.args ?? [], owner]],
+          args: [fn, owner],
         };
   const pid = await DynamicSupervisor.startChild(supervisor, { id: 'Task', start, restart, shutdown }, { self });
   if (pid !== undefined) return pid;
   throw new SupervisorError('start_failed', 'the start of a task', nameAtom('ignore'));
 }
-
-/** In pieces, as an object beside arguments of another node would count as that node's too. */
-type LinkedTask = readonly [module: string, exported: string, args: readonly unknown[], owner: Pid | null];
 
 /**
  * The start function of a supervised task, for a supervisor on another thread. That one's `extraArguments` come first,
@@ -188,7 +185,7 @@ type LinkedTask = readonly [module: string, exported: string, args: readonly unk
  *
  * @public
  */
-export function startLinkedTask(self: Self, ...given: [...unknown[], LinkedTask]): Pid {
-  const [module, exported, args, owner] = given.at(-1) as LinkedTask;
-  return self.spawnLink((own) => runPlacedTask(own, { module, exported, args }, owner));
+export function startLinkedTask(self: Self, ...given: readonly unknown[]): Pid {
+  const [start, owner] = given.slice(-2) as [ModuleStart, Pid | null];
+  return self.spawnLink((own) => runPlacedTask(own, start, owner));
 }

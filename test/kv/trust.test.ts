@@ -14,12 +14,12 @@ import type { ProcessState } from '../../runtime/process/process-state.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
-import { hasForeign, isForeign, markForeign } from '../../runtime/term/foreign.ts';
+import { marksOf, isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import { ImproperList } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { GenServer, startable, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
-import { packArguments, packSpec, unpack } from '../../supervisors/supervisor/sent-starts.ts';
+import { packData, packSpec, unpack } from '../../supervisors/supervisor/sent-starts.ts';
 import { inProcess } from '../kit/scheduler.ts';
 import { PlacedCounter } from '../supervisors/placed-counter.ts';
 import { eventually, withInside, type InsideCluster } from './kit/cluster-inside.ts';
@@ -319,9 +319,9 @@ test(
     markForeign(new Error('', given));
     const spec = { id: 1, start: { module: 'own', exported: 'f', args: [given.cause] } };
     const { start } = unpack(copyTerm(packSpec('thread', spec))) as typeof spec;
-    const [argument] = unpack(copyTerm(packArguments('thread', [given.cause]))) as unknown[];
+    const [argument] = unpack(copyTerm(packData('thread', [given.cause]))) as unknown[];
     assert.deepEqual([start, start.args[0], argument].map(isForeign), [false, true, true]);
     markForeign([a('worker'), self.pid]);
-    assert.equal(hasForeign({ id: a('worker'), args: [self.pid] }), false);
+    assert.equal(marksOf({ id: a('worker'), args: [self.pid] }), false);
   }),
 );

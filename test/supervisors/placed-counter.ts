@@ -29,6 +29,14 @@ export class PlacedTree extends Supervisor<number> {
   }
 }
 
+export class PlacedGiven extends Supervisor<SupervisorInit> {
+  static readonly module: string = import.meta.url;
+
+  override init(given: SupervisorInit): SupervisorInit {
+    return given;
+  }
+}
+
 export class PlacedDynamic extends DynamicSupervisor {
   static readonly module: string = import.meta.url;
 }

@@ -80,7 +80,11 @@ test('a task is what was named, with its own arguments, whatever extraArguments 
   node.run(async (self) => {
     const other = 'data:text/javascript,export const f = () => "other"';
     const named = { module: 'data:text/javascript,export const f = (_, ...all) => all', exported: 'f', args: [1] };
-    for (const extraArguments of [[other, 'f', [], self.pid], [[other, 'f', [], self.pid]], ['tenant']]) {
+    for (const extraArguments of [
+      [other, 'f', [], self.pid],
+      [{ module: other, exported: 'f' }, self.pid],
+      ['tenant'],
+    ]) {
       const tasks = await TaskSupervisor.startLink({ extraArguments });
       assert.deepEqual(await Task.await(await TaskSupervisor.asyncNolink(tasks, named)), [1]);
     }

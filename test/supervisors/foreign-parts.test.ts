@@ -1,0 +1,61 @@
+/** Starts of the application that have parts from another node in them: those name no module, and all others may. */
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { atom, LocalNode, struct, tuple, type Pid } from '../../runtime/index.ts';
+import { isForeign, markCopy, markForeign, marksOf } from '../../runtime/term/foreign.ts';
+import { DynamicSupervisor, Supervisor, type ChildSpec } from '../../supervisors/index.ts';
+import { PlacedDynamic, PlacedGiven } from './placed-counter.ts';
+
+const node = await LocalNode.start({ threads: 1, logger: false });
+after(() => node.stop());
+
+const { module } = PlacedGiven;
+const child = (exported: string, ...args: unknown[]): ChildSpec => ({ id: 1, start: { module, exported, args } });
+
+function fromPeer<T>(value: T): T {
+  markForeign(value);
+  return value;
+}
+
+for (const thread of [0, 1]) {
+  const startChild = async (spec: unknown): Promise<Pid | undefined> =>
+    DynamicSupervisor.startChild(await PlacedDynamic.startLink({}, { thread }), spec as ChildSpec);
+  const inMap = (spec: ChildSpec): unknown => new Map(Object.entries(spec).map(([key, part]) => [atom(key), part]));
+  const ways: Record<string, (children: ChildSpec[]) => Promise<unknown>> = {
+    'a start': (children) => PlacedGiven.startLink({ children }, { thread }),
+    'a class': (children) => startChild(PlacedGiven.childSpec({ children })),
+    'a module': (children) => startChild(child('PlacedGiven', { children })),
+    'a struct': (children) => startChild(struct({ id: 1, start: tuple(module, 'PlacedGiven', [{ children }]) })),
+    'a template': async (children) => {
+      const init = { strategy: 'simpleOneForOne', children: [child('PlacedGiven')] } as const;
+      return Supervisor.startDynamicChild(await PlacedGiven.startLink(init, { thread }), [{ children }]);
+    },
+  };
+
+  for (const [way, start] of Object.entries(ways))
+    test(`by ${way} on thread ${thread} a peer can give an argument, and no child`, async () => {
+      await start([child('PlacedDynamic', fromPeer({ maxChildren: 1 }))]);
+      await assert.rejects(start([fromPeer(child('PlacedDynamic'))]), /notsup/);
+    });
+
+  test(`a specification that is a Map hides no child of a peer on thread ${thread}`, async () => {
+    const init = { children: [child('PlacedDynamic')] };
+    await startChild(inMap(child('PlacedGiven', init)));
+    await assert.rejects(startChild(inMap(child('PlacedGiven', fromPeer(init)))), /notsup/);
+  });
+}
+
+test('what is there twice, very deep, or under a key that the copy has not, stays foreign', () => {
+  const nest = (leaf: object): object => Array.from({ length: 500 }).reduce<object>((inner) => [inner], leaf);
+  const shared = [fromPeer({})];
+  const [first, second, deep, moved, own] = [{}, {}, {}, {}, {}];
+  markCopy(
+    [[first], [second], nest(deep), { b: moved }, own],
+    marksOf([shared, shared, nest(shared), { a: shared }, {}]),
+  );
+  assert.deepEqual([first, second, deep, moved, own].map(isForeign), [true, true, true, true, false]);
+});
+
+test('the errors of an AggregateError are looked at, although they are not enumerable', () => {
+  assert.equal(marksOf(new AggregateError([fromPeer({})])), true);
+});
