@@ -4,6 +4,7 @@
  * three million.
  */
 import { isAtom } from './atom.ts';
+import { kindOf } from './kind.ts';
 import { isPid } from './pid.ts';
 import { isRef } from './ref.ts';
 
@@ -38,34 +39,26 @@ export function isForeign(value: unknown): boolean {
 /** What of a value is from another node: all, nothing, or something under these keys. Can be sent. */
 export type Marks = boolean | readonly (readonly [key: string, below: Marks])[];
 
-/** Marks are nested twice as deep as their value, and have to fit into a message too. */
+/** Marks are sent with their value, whose size a peer may have chosen: so far is it looked into. */
 const DEPTH_MAX = 64;
+const WIDTH_MAX = 1000;
+const PARTS_MAX = 20_000;
+/** Their copies have each part under the same key. */
+const KEYED: readonly string[] = ['list', 'tuple', 'object', 'struct'];
 
-/**
- * For `markCopy`: a copy has no marks. Where keys do not lead to what is foreign, as in a Map, all of that container
- * counts as foreign.
- */
+/** For `markCopy`: a copy has no marks. Where there are any, what is not looked into counts as foreign too. */
 export function marksOf(value: unknown): Marks {
-  if (!isAny) return false;
-  const known = new Map<object, Marks>();
+  let left = PARTS_MAX;
   const look = (item: unknown, depth: number): Marks => {
     if (!isContainer(item)) return false;
-    if (Foreign.has(item)) return true;
-    if (!known.has(item)) {
-      known.set(item, true); // for a cycle
-      known.set(item, depth < DEPTH_MAX && isKeyed(item) ? lookInto(item, depth + 1) : hasForeign(item));
-    }
-    return known.get(item) as Marks;
+    if (Foreign.has(item) || depth === DEPTH_MAX || left <= 0 || !KEYED.includes(kindOf(item))) return true;
+    const { length } = Array.isArray(item) ? item : Object.keys(item);
+    left -= Math.min(length, WIDTH_MAX);
+    if (length > WIDTH_MAX) return true;
+    const marks = Object.entries(item).map(([key, part]) => [key, look(part, depth + 1)] as const);
+    return marks.filter(([, below]) => below !== false);
   };
-  const lookInto = (item: object, depth: number): Marks => {
-    const marked: [string, Marks][] = [];
-    for (const [key, part] of Array.isArray(item) ? item.entries() : Object.entries(item)) {
-      const below = look(part, depth);
-      if (below !== false) marked.push([String(key), below]);
-    }
-    return marked.length > 0 && marked;
-  };
-  return look(value, 0);
+  return isAny && hasForeign(value) && look(value, 0);
 }
 
 /** Gives a copy the marks of its original. A part that has lost a key on its way is marked as a whole. */
@@ -73,10 +66,6 @@ export function markCopy(copy: unknown, marks: Marks): void {
   if (marks === false) return;
   if (marks === true || !marks.every(([key]) => Object.hasOwn(Object(copy) as object, key))) return markForeign(copy);
   for (const [key, below] of marks) markCopy((copy as Record<string, unknown>)[key], below);
-}
-
-function isKeyed(item: object): boolean {
-  return !(item instanceof Map || item instanceof Set || item instanceof Error || ArrayBuffer.isView(item));
 }
 
 function isContainer(item: unknown): item is object {

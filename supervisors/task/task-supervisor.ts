@@ -172,7 +172,7 @@ async function startChildTask(
       : {
           module: import.meta.url,
           exported: 'startLinkedTask',
-          args: [fn, owner],
+          args: [{ module: fn.module, exported: fn.exported, args: fn.args }, owner],
         };
   const pid = await DynamicSupervisor.startChild(supervisor, { id: 'Task', start, restart, shutdown }, { self });
   if (pid !== undefined) return pid;

@@ -56,6 +56,13 @@ test('what is there twice, very deep, or under a key that the copy has not, stay
   assert.deepEqual([first, second, deep, moved, own].map(isForeign), [true, true, true, true, false]);
 });
 
+test('marks stay small beside many parts, and a cycle has an end', () => {
+  const cycle: unknown[] = [fromPeer({})];
+  cycle.push(cycle, cycle);
+  const many = Array.from({ length: 200_000 }, () => ({ part: cycle[0] }));
+  for (const value of [cycle, many]) assert.ok(JSON.stringify(marksOf(value)).length < 500_000);
+});
+
 test('the errors of an AggregateError are looked at, although they are not enumerable', () => {
   assert.equal(marksOf(new AggregateError([fromPeer({})])), true);
 });
