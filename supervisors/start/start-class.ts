@@ -76,7 +76,7 @@ export async function startClass(
   }
   const { module, exported } = moduleOf(behaviour);
   const packedName = packName(name);
-  const marks = marksOf([args, packedName]);
+  const marks = marksOf([packedName, args]); // nothing is looked into behind large arguments
   const spawn = (starter: Starter): Promise<[Pid, Ref]> =>
     self.spawnMonitor(import.meta.url, 'runPlaced', [module, exported, args, starter, packedName, marks], {
       thread,
@@ -156,7 +156,7 @@ export async function runPlaced(
   name: unknown,
   marks: Marks,
 ): Promise<void> {
-  markCopy([args, name], marks);
+  markCopy([name, args], marks);
   const found: unknown = await loadFunction(self, { module, exported }, 'start');
   if (!isRunnable(found)) throw new BadArgumentError(`${exported} of ${module} is not a server or supervisor class`);
   const unpacked = await unpackName(self, name);
