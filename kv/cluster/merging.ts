@@ -5,7 +5,7 @@
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { hasMember } from './config.ts';
-import { awaitedSources, bucketRunners, bucketThere, presentMembers, votingMembers } from './evidence.ts';
+import { awaitedSources, bucketRunners, bucketThere, helloOf, presentMembers, votingMembers } from './evidence.ts';
 import { mergedOf, troubleOf } from './messages/hello.ts';
 import { list } from './list-names.ts';
 import { chainOf, newestOf } from './record/record.ts';
@@ -30,6 +30,18 @@ export function mergingMembers(state: ClusterState, own: Config, bucket: string)
     const one = progressOf(state, bucket, member);
     return isUnwritable(state, own, bucket, member.name) ? { ...one, unwritable: true } : one;
   });
+}
+
+/**
+ * The same, for words. Another one that cannot save its boot record can finish a merge, and no more: a seat and a new
+ * boot each take a save. In the status it goes on merging, which halts a deploy that would lose its quorum.
+ */
+function toldMembers(state: ClusterState, own: Config, bucket: string, newest: Config): readonly Merging[] {
+  const isUnderWay = ({ name, merged }: Merging): boolean =>
+    merged < 100 && presentMembers(state, bucket, newest).some((member) => member.name === name);
+  return mergingMembers(state, own, bucket).map((one) =>
+    helloOf(state, one.name)?.unsaved === true && !isUnderWay(one) ? { ...one, unwritable: true } : one,
+  );
 }
 
 function progressOf(state: ClusterState, bucket: string, member: Incarnation): Merging {
@@ -78,10 +90,13 @@ function isOnly({ members, prev }: Config, name: NodeName): boolean {
 /** Who does not vote yet, how far it is, and what must not happen meanwhile. Null when all vote. */
 export function explainMerging(state: ClusterState, own: Config, bucket: string): string | null {
   const newest = newestOf(chainOf(state.record, bucket));
-  const all = mergingMembers(state, own, bucket);
-  if (newest === null || all.length === 0) return null;
+  if (newest === null) return null;
+  const all = toldMembers(state, own, bucket, newest);
+  if (all.length === 0) return null;
   const isAboutToVote = ({ name, merged }: Merging): boolean =>
-    merged === 100 && keepsVoting(state, bucket, newest, name);
+    merged === 100 &&
+    keepsVoting(state, bucket, newest, name) &&
+    !all.some((one) => one.name === name && one.unwritable === true);
   const merging = all.filter((one) => !isAboutToVote(one));
   const active = votingMembers(state, bucket, newest);
   // also those that stop, and have not handed over yet

@@ -41,6 +41,36 @@ test('a node that stops does not take a member for its heir that came back to a 
   assert.ok(isStopped, 'it still waits');
 });
 
+for (const way of ['comes back', 'is an heir'])
+  test(`a member whose disk gets full while it ${way} halts a deploy, and is not said to merge`, async (t) => {
+    let halted = 0;
+    for (const afterMs of [10, 15, 20, 30]) {
+      const world = new SlowWorld(1, 2, 5, { clusterSize: 3 });
+      t.after(() => world.end());
+      const [, , member, heir, late] = world.sites;
+      assert.ok(member && heir && late);
+      const pass = (ms: number): Promise<unknown> => world.run(world.nowMs + ms);
+      const start = (site: typeof late): unknown => world.clockwork.after(0, () => world.start(site));
+      world.sites.slice(0, 3).forEach(start);
+      await pass(5000);
+      if (way === 'comes back') world.crash(member, true);
+      else start(heir);
+      await pass(1000);
+      if (way === 'comes back') start(member);
+      else void world.stop(member);
+      await pass(afterMs);
+      const full = way === 'comes back' ? member : heir;
+      full.fullDisk = 1;
+      await pass(SETTLED_MS);
+      start(late);
+      await pass(5000);
+      const { ready, waits } = late.quorate?.health() ?? {};
+      if (ready === false) halted += 1;
+      assert.doesNotMatch(String(waits), /merges|about to/);
+    }
+    assert.ok(halted > 0, 'the next node was always ready');
+  });
+
 test('the first client of a single node gets no lock before that has saved that it is not alone', async (t) => {
   const world = new SlowWorld(1, 1, 2, { clusterSize: 1 });
   t.after(() => world.end());
