@@ -16,7 +16,7 @@ export const EXIT_CODES = {
   unreachable: { code: 7, meaning: 'no running node answers, or no quorum' },
   refused: { code: 8, meaning: 'the cluster refused what was asked for, or it was not done in time' },
   bug: { code: 70, meaning: 'a bug: please report the stack' },
-  systemLimit: { code: 71, meaning: 'the system gives no more files or threads' },
+  systemLimit: { code: 71, meaning: 'the system gives no more files or threads, or EPMD no more names' },
   notFree: { code: 75, meaning: 'the lock was not free, or not in time' },
   interrupted: { code: 130, meaning: 'the tour or given code was interrupted; code by SIGTERM: 143' },
 } as const;

@@ -42,7 +42,7 @@ const STOP_PATIENCE_MS = 2_500;
  * Starts the distribution: listens, then registers the name.
  *
  * @throws `badarg` for a name or cookie that cannot be; `port_in_use`, `port_forbidden`, `bad_address` or
- * `listen_failed` when it cannot listen; `name_taken` or `epmd_unreachable` from the directory.
+ * `listen_failed` when it cannot listen; `name_taken`, `system_limit` or `epmd_unreachable` from the directory.
  */
 export async function startDistribution(options: DistributionOptions): Promise<Distribution> {
   assertNodeName(options.name.name);

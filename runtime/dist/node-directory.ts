@@ -22,7 +22,8 @@ export interface NodeDirectory {
   /**
    * Makes a node known under the part of its name before `@`.
    *
-   * @throws `name_taken` when another node has it, `epmd_unreachable` when there is nobody to ask.
+   * @throws `name_taken` when another node has it, `system_limit` when there is no room for it, `epmd_unreachable` when
+   * there is nobody to ask.
    */
   register(name: string, port: number, hidden: boolean): Promise<Registration>;
   /** Where a node listens, or why that is not known: `unknown_node`, or why nobody could be asked. Never throws. */
