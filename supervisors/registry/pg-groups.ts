@@ -3,47 +3,62 @@
  * told of it.
  */
 import { canonicalId } from '../start/canonical-id.ts';
+import { addTo, removeFrom } from '../../runtime/sets.ts';
+import { SteadyMap } from '../../runtime/steady-map.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
-import { PidTable, type PidEntry } from './pid-table.ts';
+import type { PidEntry } from './pid-table.ts';
 
 interface Membership extends PidEntry {
   readonly group: unknown;
 }
 
 export class Groups {
-  readonly #table = new PidTable<Membership>();
+  readonly #byGroup = new SteadyMap<string, Set<Membership>>();
+  /** And there by group, so that a leave searches nothing. */
+  readonly #byPid = new SteadyMap<string, SteadyMap<string, Membership[]>>();
 
   members(group: unknown): Pid[] {
-    return pidsOf(this.#table.under(canonicalId(group)));
+    return pidsOf(this.#byGroup.get(canonicalId(group)) ?? []);
   }
 
   add(group: unknown, pids: readonly Pid[]): void {
     const id = canonicalId(group);
-    for (const pid of pids) this.#table.add({ id, pid, group });
+    for (const pid of pids) {
+      const membership = { id, pid, group };
+      addTo(this.#byGroup, id, membership);
+      const own = this.#byPid.get(pid.key) ?? new SteadyMap<string, Membership[]>();
+      this.#byPid.set(pid.key, own);
+      const joins = own.get(id);
+      if (joins === undefined) own.set(id, [membership]);
+      else joins.push(membership);
+    }
   }
 
   /** Takes each out once; gives those that were in. */
   remove(group: unknown, pids: readonly Pid[]): Pid[] {
     const id = canonicalId(group);
-    // the way to the first of a Set leads over all that were deleted before it
-    const rests = new Map(pids.map((pid) => [pid.key, this.#table.ofUnder(pid, id)]));
     return pids.filter((pid) => {
-      const found = rests.get(pid.key)?.next().value;
-      if (found !== undefined) this.#table.delete(found);
-      return found !== undefined;
+      const own = this.#byPid.get(pid.key);
+      const joins = own?.get(id);
+      if (own === undefined || joins === undefined) return false;
+      removeFrom(this.#byGroup, id, joins.pop() as Membership);
+      if (joins.length === 0) own.delete(id);
+      if (own.size === 0) this.#byPid.delete(pid.key);
+      return true;
     });
   }
 
   /** Takes a process out of all; gives what it was in, each as often as it had joined. */
   removePid(pid: Pid): Membership[] {
-    const left = [...this.#table.of(pid)];
-    for (const membership of left) this.#table.delete(membership);
+    const left = [...(this.#byPid.get(pid.key)?.values() ?? [])].flat();
+    this.#byPid.delete(pid.key);
+    for (const membership of left) removeFrom(this.#byGroup, membership.id, membership);
     return left;
   }
 
   has(pid: Pid): boolean {
-    return this.#table.of(pid).size > 0;
+    return this.#byPid.has(pid.key);
   }
 
   names(): unknown[] {
@@ -56,13 +71,13 @@ export class Groups {
   }
 
   entries(): { readonly group: unknown; readonly pids: Pid[] }[] {
-    return Array.from(this.#table.groups(), (members) => {
-      const [first] = members as ReadonlySet<Membership>;
+    return Array.from(this.#byGroup.values(), (members) => {
+      const [first] = members;
       return { group: first?.group, pids: pidsOf(members) };
     });
   }
 }
 
-function pidsOf(members: ReadonlySet<Membership>): Pid[] {
+function pidsOf(members: Iterable<Membership>): Pid[] {
   return Array.from(members, ({ pid }) => pid);
 }

@@ -8,7 +8,9 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { Pg } from '../../supervisors/index.ts';
+import { Groups } from '../../supervisors/registry/pg-groups.ts';
 import { freePort } from '../kit/ports.ts';
+import { assertLinearFar } from './linear.ts';
 
 const cookie = 'pg-test';
 const PATIENCE = { timeoutMs: 5000 };
@@ -116,3 +118,15 @@ test("scopes of connected nodes know each other's members, from before and after
     await Pg.stop(options);
   });
 });
+
+test('processes that have joined often leave call by call, in linear time', () =>
+  assertLinearFar(2000, (count) =>
+    one.run(async (self) => {
+      const groups = new Groups();
+      const pairs = [self.pid, self.spawn(() => undefined)].flatMap((pid) => [0, 1].map((group) => ({ pid, group })));
+      const joins = pairs.flatMap((pair) => Array.from({ length: count }, () => pair));
+      for (const { pid, group } of joins) groups.add(group, [pid]);
+      for (const { pid, group } of joins.reverse()) assert.equal(groups.remove(group, [pid]).length, 1);
+      assert.deepEqual([groups.names(), groups.has(self.pid)], [[], false]);
+    }),
+  ));
