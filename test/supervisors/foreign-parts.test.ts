@@ -4,7 +4,7 @@ import { after, test } from 'node:test';
 import { atom, LocalNode, struct, tuple, type Pid } from '../../runtime/index.ts';
 import { isForeign, markCopy, markForeign, marksOf } from '../../runtime/term/foreign.ts';
 import { DynamicSupervisor, Supervisor, type ChildSpec } from '../../supervisors/index.ts';
-import { PlacedDynamic, PlacedGiven } from './placed-counter.ts';
+import { anyName, PlacedDynamic, PlacedEcho, PlacedGiven } from './placed-counter.ts';
 
 const node = await LocalNode.start({ threads: 1, logger: false });
 after(() => node.stop());
@@ -44,6 +44,14 @@ for (const thread of [0, 1]) {
     await assert.rejects(startChild(inMap(child('PlacedGiven', fromPeer(init)))), /notsup/);
   });
 }
+
+test('large arguments with a part from a peer do not make the name of a start foreign', async () => {
+  const args = [fromPeer({}), Array.from({ length: 100 }, () => new Array<number>(500).fill(0))];
+  const name = { via: anyName, name: 1 };
+  await PlacedEcho.startLink(args, { thread: 1, name });
+  const supervisor = await PlacedDynamic.startLink({}, { thread: 1 });
+  await DynamicSupervisor.startChild(supervisor, PlacedEcho.childSpec(args, { name }));
+});
 
 test('what is there twice, very deep, or under a key that the copy has not, stays foreign', () => {
   const nest = (leaf: object): object => Array.from({ length: 500 }).reduce<object>((inner) => [inner], leaf);
