@@ -78,9 +78,10 @@ export interface Scheduled {
 function start(name: string, when: string | number, job: Job, options: ScheduleOptions = {}): Scheduled {
   const of = 'Schedule.start';
   assertName(of, name);
+  if (typeof job !== 'function')
+    accepted(of, invalid('job', 'takes a name, the times, and a function to run at each tick'));
   const at = presentScheduler();
   const plan = accepted(of, readPlan(when, options, at.env.systemTime()));
-  if (typeof job !== 'function') accepted(of, invalid('job', 'takes a function to run at each tick, after the times'));
   if (!keepsLocks(at)) throw noBucket(LOCK_BUCKET);
   if (plan.keptIn !== undefined && !isBucketHere(at, plan.keptIn)) throw noBucket(plan.keptIn);
   const stopping = new AbortController();

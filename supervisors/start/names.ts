@@ -15,6 +15,7 @@ import type { RemoteName, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
@@ -103,7 +104,16 @@ export function isKeptName(ref: DirectRef | ViaName | GlobalName): ref is ViaNam
 }
 
 function registryOf(ref: ViaName | GlobalName): NameRegistry {
-  return 'via' in ref ? ref.via : globalRegistry;
+  if (!('via' in ref)) return globalRegistry;
+  if (isRegistry(ref.via)) return ref.via;
+  throw new BadArgumentError(
+    `via is a registry of names, with whereis, register and unregister, not ${describeValue(ref.via)}: ` +
+      'for a name in a Registry write Registry.via(registry, key)',
+  );
+}
+
+function isRegistry(via: unknown): boolean {
+  return typeof (via as NameRegistry | null | undefined)?.whereis === 'function';
 }
 
 function keyOf(ref: ViaName | GlobalName): unknown {
@@ -223,7 +233,7 @@ export function keptTerm(ref: ViaName | GlobalName): unknown {
 export function packName(name: ServerName | undefined): unknown {
   if (name === undefined || !isKeptName(name) || !('via' in name)) return name;
   assertOwn(name.via, 'a registry of names');
-  const { module, name: own, exported = own } = name.via;
+  const { module, name: own, exported = own } = registryOf(name);
   if (module !== undefined && exported !== undefined) return { via: { module, exported }, name: name.name };
   throw new BadArgumentError(
     'a server cannot be started on another thread by a name of this registry: it needs module (import.meta.url) and exported',
@@ -236,8 +246,7 @@ const REGISTRY = { module: new URL('../registry/registry.js', import.meta.url).h
 /** A name that was never packed stays what it is. */
 export async function unpackName(self: Self, packed: unknown): Promise<ServerName | undefined> {
   const isVia = typeof packed === 'object' && packed !== null && 'via' in packed;
-  if (!isVia || typeof (packed.via as NameRegistry | null)?.whereis === 'function')
-    return packed as ServerName | undefined;
+  if (!isVia || isRegistry(packed.via)) return packed as ServerName | undefined;
   const { via, name } = packed as unknown as { via: { module: string; exported: string }; name: unknown };
   if (!isForeign(packed)) return { via: (await loadExport(self, via, 'a registry of names')) as NameRegistry, name };
   if ((via as typeof via | null)?.exported === REGISTRY.exported)

@@ -26,6 +26,18 @@ test('options in the place of the reason of a stop', () =>
     await Agent.stop(agent, undefined, { timeoutMs: 60_000 });
   }));
 
+test('Registry itself as via, as Elixir has it', () =>
+  node.run(async () => {
+    const name = { via: Registry, name: tuple('rooms', 'lobby') } as never;
+    const refusal = { code: 'badarg', message: /write Registry\.via\(registry, key\)/ };
+    await assert.rejects(
+      Agent.start(() => 1, { name }),
+      refusal,
+    );
+    await assert.rejects(Agent.get(name, String), refusal);
+    assert.throws(() => Agent.cast(name, String), refusal);
+  }));
+
 test('a continuation and a timeout at once', () =>
   node.run(async (self) => {
     const server = await Telling.startLink(self.pid);
