@@ -132,6 +132,7 @@ export class Pg {
 
   /**
    * The members of a group now; from now on the caller gets `{ref, join | leave, group, pids}` for each change.
+   * Other than in OTP, only changes are told: no join of nobody, and no leave of a process that had not joined.
    *
    * ```ts
    * const { ref, members } = await Pg.monitor('workers');
