@@ -9,12 +9,14 @@
  */
 import { fileURLToPath } from 'node:url';
 import { warnOrLose } from './log.ts';
+import { isRequired } from './required.ts';
 
 const COPIES: unique symbol = Symbol.for('quorate.copies');
 const INSTALLED_IN = /[\\/]dist[\\/](?:package[\\/])?runtime[\\/]copies\.js$/;
 /** What `require` gets where it cannot load a module. */
 const REQUIRED = /[\\/]dist[\\/]package[\\/]required\.cjs$/;
-const ONE_WAY = 'use only one of import and require, or Node 20.19, 22.12 or newer';
+/** Behind the folder of a copy that a loader has compiled for `require`. */
+const COMPILED = ' as CommonJS';
 /** What the threads of a bundled program run (node/bundled.ts). */
 const THREADS = 'quorate:threads';
 const WARNING = 'QUORATE_COPIES';
@@ -40,13 +42,19 @@ function remedyOfWarning(): string {
       'For code of a bundled program on other threads give `threadEntry: import.meta.url`, and in the same file ' +
       '`export default createThreadEntry()`.'
     );
-  return isLoadedBothWays()
-    ? `It is both imported and required: ${ONE_WAY}.`
-    : 'Install one for all: `npm ls quorate` shows who brings which; a library has it in its peerDependencies.';
+  const oneWay = remedyOfBothWays();
+  return oneWay === null
+    ? 'Install one for all: `npm ls quorate` shows who brings which; a library has it in its peerDependencies.'
+    : `It is both imported and required: ${oneWay}.`;
 }
 
-function isLoadedBothWays(): boolean {
-  return places.some((place) => REQUIRED.test(place) && places.includes(place.replace(REQUIRED, '')));
+/** Null unless one installation is both imported and required. */
+function remedyOfBothWays(): string | null {
+  if (places.some((place) => places.includes(place + COMPILED)))
+    return 'under tsx all files have to be of one kind, so put "type": "module" into package.json, and have no .cts or .cjs use it';
+  if (places.some((place) => REQUIRED.test(place) && places.includes(place.replace(REQUIRED, ''))))
+    return 'use only one of import and require, or Node 20.19, 22.12 or newer';
+  return null;
 }
 
 /** For the end of a message about something that another copy may have made; empty when there is none. */
@@ -56,7 +64,7 @@ export function describeCopies(): string {
     new Set(places).size > 1
       ? 'install one for all (npm ls quorate)'
       : 'have it loaded by Node, not bundled or reset (in Next.js: serverExternalPackages), and install only one (npm ls quorate)';
-  return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${listed()}; ${isLoadedBothWays() ? ONE_WAY : remedy}`;
+  return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${listed()}; ${remedyOfBothWays() ?? remedy}`;
 }
 
 function listed(): string {
@@ -66,5 +74,5 @@ function listed(): string {
 /** The folder of the installation, or the file that a bundler made of it. */
 function placeOf(url: string): string {
   const path = url.startsWith('file:') ? fileURLToPath(url) : url;
-  return path.replace(INSTALLED_IN, '');
+  return path.replace(INSTALLED_IN, isRequired ? COMPILED : '');
 }

@@ -11,7 +11,7 @@ import { createNoThreadsError, type OffloadWork } from '../process/outside.ts';
 import type { ThreadHost } from '../thread/host.ts';
 import type { OffloadAnswer } from '../thread/offload-answer.ts';
 import type { Workers } from '../thread/pool.ts';
-import { isRequired } from './own-copy.ts';
+import { isRequired } from '../required.ts';
 import type { OffloadTask } from './run-offloaded.ts';
 import type { Threads } from './threads.ts';
 import { loadWorkers } from './workers.ts';

@@ -6,17 +6,12 @@
  */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
+import { isRequired } from '../required.ts';
 import { bundled } from './bundled.ts';
 import { registerTsx } from './tsx.ts';
 
 /** URLs of this library's modules, as its package has them (test/tooling/bundle.ts). */
 const IN_PACKAGE = /^(?:quorate:\/|.*\/dist\/package\/)(.+)$/;
-
-/**
- * Whether this copy was compiled for `require`. With `node --eval` there is a global `module` too, which is none of
- * ours.
- */
-export const isRequired: boolean = typeof module === 'object' && module !== (globalThis as { module?: unknown }).module;
 
 /** As `import(url)`, for modules of the program and for those of this library. */
 export async function importModule(url: string): Promise<Readonly<Record<string, unknown>>> {

@@ -27,7 +27,7 @@ import type { NodeThread } from '../thread/node-thread.ts';
 import { processList } from '../thread/process-list.ts';
 import { ThreadPool, type OpenWorkers } from '../thread/pool.ts';
 import { createSharedNames } from '../thread/shared-names.ts';
-import { isRequired } from './own-copy.ts';
+import { isRequired } from '../required.ts';
 import { readyInTime } from './thread-start.ts';
 import { statsOf } from './thread-stats.ts';
 import { createVitals, ThreadWatcher, type LongSchedule } from '../thread/vitals.ts';

@@ -2,6 +2,7 @@
  * Applications with this package installed from its tarball, as users have it: in JavaScript, and in TypeScript that
  * tsx runs.
  */
+import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
@@ -115,12 +116,22 @@ test('node app.js, with all that the library starts on other threads', async (t)
 
 for (const type of ['module', 'commonjs']) {
   test(`tsx app.ts, where package.json says ${type}`, async (t) => {
-    await (await start(t, TSX, `${type}/app.ts`)).printed(DONE, PATIENCE_MS);
+    const program = await start(t, TSX, `${type}/app.ts`);
+    await program.printed(DONE, PATIENCE_MS);
+    assert.doesNotMatch(program.output(), /QUORATE_COPIES/);
   });
 }
 
 test('node --import tsx app.ts', async (t) => {
   await (await start(t, '--import', 'tsx', 'module/app.ts')).printed(DONE, PATIENCE_MS);
+});
+
+test('app.mts beside a counter.ts that is CommonJS is told what helps, and that does', async (t) => {
+  for (const type of ['module', 'commonjs']) application.write(`${type}/app.mts`, APP);
+  const mixed = await start(t, '--import', 'tsx', 'commonjs/app.mts');
+  await mixed.printed(/QUORATE_COPIES.*put "type": "module" into package\.json/, PATIENCE_MS);
+  await mixed.printed(/It may be of another copy.*put "type": "module"/, PATIENCE_MS);
+  await (await start(t, '--import', 'tsx', 'module/app.mts')).printed(DONE, PATIENCE_MS);
 });
 
 test('an example that was copied out of the package', async (t) => {

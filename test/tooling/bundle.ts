@@ -35,7 +35,7 @@ const STANDS_ALONE = /-entry\.js$|^kv\/(?:cli|testing)\b|\/bundled\.js$|\/page-f
 /** The observer page, which is loaded when it is served: there is one copy of it, for `import` and for `require`. */
 const PAGE = './page-files.js';
 /** What tells a thread which copy of the library to load must not bring one along. */
-const LOADER = /^runtime\/node\/(?:own-copy|tsx|resolve-package)\.js$/;
+const LOADER = /^runtime\/(?:required|node\/(?:own-copy|tsx|resolve-package))\.js$/;
 /** Beside these only the loader has dynamic imports: runtime/imports.ts says why. */
 const IMPORTS = /\/imports\.js$/;
 
