@@ -29,7 +29,12 @@ let isAny = false;
 /** From now on every container in `value` is known to have come from another node. */
 export function markForeign(value: unknown): void {
   isAny = true;
-  for (const found of objectsIn(value)) if (!Foreign.has(found)) void new Foreign(found);
+  const found = new Set([value].filter(isContainer));
+  // A Set or Map that grows while it is walked is walked to its new end.
+  for (const container of found) {
+    if (!Foreign.has(container)) void new Foreign(container);
+    eachContainerIn(container, (part) => found.add(part));
+  }
 }
 
 export function isForeign(value: unknown): boolean {
@@ -46,11 +51,13 @@ const PARTS_MAX = 20_000;
 /** Their copies have each part under the same key. */
 const KEYED: readonly string[] = ['list', 'tuple', 'object', 'struct'];
 
-/** For `markCopy`: a copy has no marks. Where there are any, what is not looked into counts as foreign too. */
+/** For `markCopy`: a copy has no marks. What has a foreign part, and is not looked into, is foreign as a whole. */
 export function marksOf(value: unknown): Marks {
+  if (!isAny || !isContainer(value)) return false;
+  const holders = holdersOfForeign(value);
   let left = PARTS_MAX;
   const look = (item: unknown, depth: number): Marks => {
-    if (!isContainer(item)) return false;
+    if (!isContainer(item) || !holders.has(item)) return false;
     if (Foreign.has(item) || depth === DEPTH_MAX || left <= 0 || !KEYED.includes(kindOf(item))) return true;
     const { length } = Array.isArray(item) ? item : Object.keys(item);
     left -= Math.min(length, WIDTH_MAX);
@@ -58,7 +65,7 @@ export function marksOf(value: unknown): Marks {
     const marks = Object.entries(item).map(([key, part]) => [key, look(part, depth + 1)] as const);
     return marks.filter(([, below]) => below !== false);
   };
-  return isAny && hasForeign(value) && look(value, 0);
+  return look(value, 0);
 }
 
 /** Gives a copy the marks of its original. A part that has lost a key on its way is marked as a whole. */
@@ -75,24 +82,25 @@ function isContainer(item: unknown): item is object {
   return !Array.isArray(item) || item.length > 0;
 }
 
-function hasForeign(value: unknown): boolean {
-  for (const found of objectsIn(value)) if (Foreign.has(found)) return true;
-  return false;
+/** The outermost foreign containers in `value`, and all that lead to one. Linear, also with cycles and shared parts. */
+function holdersOfForeign(value: object): Set<object> {
+  const holders = new Set<object>();
+  const parents = new Map<object, object[]>([[value, []]]);
+  for (const container of parents.keys()) {
+    if (Foreign.has(container)) holders.add(container);
+    else eachContainerIn(container, (part) => parents.get(part)?.push(container) ?? parents.set(part, [container]));
+  }
+  for (const holder of holders) parents.get(holder)?.forEach((parent) => holders.add(parent));
+  return holders;
 }
 
-/** Each once, cycles included. */
-function objectsIn(value: unknown): Set<object> {
-  const found = new Set<object>();
+/** One level down. */
+function eachContainerIn(container: object, visit: (part: object) => void): void {
   const add = (item: unknown): void => {
-    if (isContainer(item)) found.add(item);
+    if (isContainer(item)) visit(item);
   };
-  add(value);
-  // A Set that grows while it is walked is walked to its new end.
-  for (const container of found) {
-    if (container instanceof Error) [container.cause, (container as AggregateError).errors].forEach(add);
-    if (container instanceof Map) for (const pair of container) pair.forEach(add);
-    else if (container instanceof Set || Array.isArray(container)) container.forEach(add);
-    else if (!ArrayBuffer.isView(container)) Object.values(container).forEach(add);
-  }
-  return found;
+  if (container instanceof Error) [container.cause, (container as AggregateError).errors].forEach(add);
+  if (container instanceof Map) for (const pair of container) pair.forEach(add);
+  else if (container instanceof Set || Array.isArray(container)) container.forEach(add);
+  else if (!ArrayBuffer.isView(container)) Object.values(container).forEach(add);
 }

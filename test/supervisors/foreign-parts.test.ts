@@ -64,6 +64,14 @@ test('what is there twice, very deep, or under a key that the copy has not, stay
   assert.deepEqual([first, second, deep, moved, own].map(isForeign), [true, true, true, true, false]);
 });
 
+test('what has no foreign part stays its own, however large it is and whatever comes before it', () => {
+  const make = (leaf: object): object[][] => Array.from({ length: 100 }, () => new Array<object>(500).fill(leaf));
+  const own = (): object[] => [{}, new Map([[1, {}]]), new Array<object>(5000).fill({})];
+  const [leaf, copies] = [{}, own()];
+  markCopy([make(leaf), ...copies], marksOf([make(fromPeer({})), ...own()]));
+  assert.deepEqual([leaf, ...copies].map(isForeign), [true, false, false, false]);
+});
+
 test('marks stay small beside many parts, and a cycle has an end', () => {
   const cycle: unknown[] = [fromPeer({})];
   cycle.push(cycle, cycle);
