@@ -60,6 +60,13 @@ export interface ClusterEvents {
   log: [level: 'info' | 'error', text: string];
 }
 
+export const CLUSTER_EVENTS: Record<keyof ClusterEvents, true> = {
+  quorum: true,
+  status: true,
+  dataLost: true,
+  log: true,
+};
+
 /** Follows the cluster's process of this node for as long as `self` lives, and emits what it says. */
 export async function followCluster(self: Self, events: EventEmitter<ClusterEvents>): Promise<never> {
   guard(self, 'who follows the cluster');

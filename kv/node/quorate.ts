@@ -15,14 +15,14 @@ import { realEnv, type Env } from '../../runtime/env.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { asSystemLimit } from '../../runtime/node/free-handles.ts';
 import { LocalNode } from '../../runtime/index.ts';
-import { tellListeners } from '../../runtime/listeners.ts';
+import { knownEvent, tellListeners } from '../../runtime/listeners.ts';
 import { writeLog } from '../../runtime/log.ts';
 import { silenceMsOf } from '../../runtime/node/network-options.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
 import { assertKnown, assertOptions, assertTimeout } from '../../runtime/process/assert-options.ts';
 import { reserveNames } from '../../runtime/process/reserved-names.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
-import { followCluster, type ClusterEvents } from './cluster.ts';
+import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
 import { PARTITION_MODULE } from '../bucket/partition-tree.ts';
 import { inTurns } from '../cluster/record/record-storage.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
@@ -75,6 +75,7 @@ export interface Quorate {
   readonly versions: typeof Versions;
   /** As this node sees it now. */
   readonly status: ClusterStatus | null;
+  /** @throws `badarg` for an event that there is not */
   on<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this;
   off<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this;
   /**
@@ -275,7 +276,7 @@ class RunningQuorate implements Quorate {
   }
 
   on<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this {
-    this.#events.on(event, listener as never);
+    this.#events.on(knownEvent(event, CLUSTER_EVENTS), listener as never);
     return this;
   }
 

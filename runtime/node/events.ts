@@ -23,3 +23,12 @@ export interface NodeEvents {
    */
   longSchedule: [report: LongScheduleReport];
 }
+
+export const NODE_EVENTS: Record<keyof NodeEvents, true> = {
+  nodeup: true,
+  nodedown: true,
+  unreachable: true,
+  refused: true,
+  thread: true,
+  longSchedule: true,
+};

@@ -30,7 +30,7 @@ import type { NodeControl, ThreadStats } from '../thread/control.ts';
 import { NodeThread } from '../thread/node-thread.ts';
 import type { OpenWorkers } from '../thread/pool.ts';
 import { processList } from '../thread/process-list.ts';
-import { tellListeners } from '../listeners.ts';
+import { knownEvent, tellListeners } from '../listeners.ts';
 import { publishReport } from '../thread/reports.ts';
 import { hasDefaultScheduler, releaseDefaultScheduler, setDefaultScheduler } from './default.ts';
 import { longScheduleChannel, type LongScheduleReport } from '../channels.ts';
@@ -38,7 +38,7 @@ import { asSystemLimit } from './free-handles.ts';
 import { createModuleLoader, defaultResolveFrom } from './load-module.ts';
 import { createHost, Offloading } from './offloading.ts';
 import { createTextLogger, logReports } from './logger.ts';
-import type { NodeEvents } from './events.ts';
+import { NODE_EVENTS, type NodeEvents } from './events.ts';
 import { assertNodeOptions, type NodeOptions } from './options.ts';
 import { startRex, withRpc } from './rpc.ts';
 import { statsOf } from './thread-stats.ts';
@@ -280,8 +280,9 @@ export class LocalNode {
     this.#threads.kill(thread);
   }
 
+  /** @throws `badarg` for an event that there is not */
   on<E extends keyof NodeEvents>(event: E, listener: (...args: NodeEvents[E]) => void): this {
-    this.#events.on(event, listener as never);
+    this.#events.on(knownEvent(event, NODE_EVENTS), listener as never);
     return this;
   }
 
