@@ -78,7 +78,7 @@ async function registerName(keeper: EpmdKeeper, name: string, port: number, hidd
   );
   if (result.kind === 'registered') return keepRegistered(keeper, result, name, port, hidden);
   if (result.kind === 'unreachable') throw unreachableError(keeper.address, result.reason);
-  throw refusedError(keeper, name, short, await keeper.isFree(short));
+  throw refusedError(keeper, name, await keeper.isFree(short));
 }
 
 /** Keeps the name registered until `close`. */
@@ -191,11 +191,11 @@ const heldByNode = (short: string): string =>
   `has a living node of the name ${short}; ` +
   'choose another name, or stop that node (a process manager has to stop the old one first: restart, not reload)';
 
-function refusedError(keeper: EpmdKeeper, name: string, short: string, isFree: boolean): QuorateError {
+function refusedError(keeper: EpmdKeeper, name: string, isFree: boolean): QuorateError {
   const { host, port } = keeper.address;
   const what = `cannot start as ${name}: the EPMD at ${host}:${port}`;
   const details = { name, host, port };
   return isFree
     ? new QuorateError('system_limit', `${what} ${NO_ROOM}`, { details })
-    : new QuorateError('name_taken', `${what} ${heldByNode(short)}`, { details });
+    : new QuorateError('name_taken', `${what} ${heldByNode(assertNodeName(name).short)}`, { details });
 }

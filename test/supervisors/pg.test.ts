@@ -56,6 +56,9 @@ test('members leave all their groups when they end, and monitors are told of eac
     assert.deepEqual(members, []);
     const member = self.spawn(idle);
     await Pg.join('unseen', member, options);
+    // no changes, though OTP tells of them
+    await Pg.join('g', [], options);
+    await Pg.leave('g', member, options);
     await Pg.join('g', member, options);
     assert.deepEqual(await change(self), ['join', 'g', [member.toString()]]);
     self.exit(member, Exit.kill);

@@ -13,7 +13,9 @@ import { nodeFolder } from '../../../kv/cli/local-state.ts';
 import { isLockThere, lockFolder } from '../../../kv/cluster/record/folder-lock.ts';
 import { ourFlags } from '../../../runtime/codec/flags.ts';
 import { withLength16 } from '../../../runtime/dist/byte-fields.ts';
+import { askRegister } from '../../../runtime/dist/epmd-client.ts';
 import { createEpmdDirectory } from '../../../runtime/dist/epmd-directory.ts';
+import { startEpmdServer } from '../../../runtime/dist/epmd-server.ts';
 import { encodeChallenge, encodeStatus } from '../../../runtime/dist/handshake-messages.ts';
 import { realEnv } from '../../../runtime/env.ts';
 import { LocalNode } from '../../../runtime/index.ts';
@@ -308,6 +310,15 @@ test('a node whose cluster service does not answer ends the question with 7', as
   const node = await LocalNode.start(options);
   context.after(() => node.stop());
   assertFailure(await machine.run(['status', '--name', node.name, '--cookie', 'c']), 'unreachable', /does not answer/);
+});
+
+test('an EPMD without room ends with 71', async (context) => {
+  const machine = await Machine.create(context);
+  const ask = { transport: tcpTransport, env: realEnv, address: { host: '127.0.0.1', port: machine.epmdPort } };
+  const epmd = await startEpmdServer(ask.transport, ask.env, ask.address);
+  context.after(() => epmd.close());
+  for (let i = 0; i < 600; i++) await askRegister(ask, `idle${i}`, 1, true);
+  assertFailure(await machine.run(['node', '1', '--eval', '1']), 'systemLimit', /which nobody has/);
 });
 
 test('an EPMD that has its port and gives no answer is not taken for none', async (context) => {
