@@ -5,7 +5,7 @@
  * Reading is strict, so that nothing malformed reaches a core: nothing is missing, and no round is more than 2^40 above
  * the receiver's clock, since it would poison every clock that hears of it. Everything wrong is a `bad_frame`.
  */
-import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
+import { OWN_ATOMS } from '../../runtime/codec/atom-budget.ts';
 import { KEY_COST, SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import type { ByteWriter } from '../../runtime/codec/byte-writer.ts';
 import { readLatin1, writeLatin1 } from '../../runtime/codec/latin1.ts';
@@ -32,8 +32,8 @@ export function malformed(what: string): WireError {
   return new WireError(`a register message does not have the form of the protocol: ${what}`, 0);
 }
 
-/** What this node wrote it can read, however many atoms others have made it hold. */
-const OWN = { isOwnNode: true, atoms: new AtomBudget(Infinity) };
+/** What this node wrote it can read, however many atoms it has. */
+const OWN = { isOwnNode: true, atoms: OWN_ATOMS };
 
 /** Reads the parts one after the other. */
 export class FieldReader extends TermReader {

@@ -52,7 +52,7 @@ export function isKey(key: Key): boolean {
   if (key.length > VALUE_BYTES_MAX) return false;
   if (key.startsWith(BINARY)) return isText(key);
   try {
-    return canonicalKey(decodeCanonicalKey(key, { keepFloats: true, skimsPatterns: true }), true) === key;
+    return canonicalKey(decodeCanonicalKey(key, { keepFloats: true, skims: true }), true) === key;
   } catch (error) {
     if (hasCode(error, 'bad_frame') || hasCode(error, 'not_sendable')) return false;
     throw error;

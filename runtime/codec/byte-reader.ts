@@ -4,7 +4,7 @@
  * is WireError.
  */
 import { WireError } from '../errors.ts';
-import { nameAtom, type Atom } from '../term/atom.ts';
+import { nameAtom, type Atom, type AtomValue } from '../term/atom.ts';
 import { HASHED_CHARACTERS_MAX, KEY_DEPTH_MAX } from '../term/map-keys.ts';
 import type { Pid } from '../term/pid.ts';
 import { DEPTH_MAX } from '../term/sendable.ts';
@@ -13,14 +13,17 @@ import { AtomBudget } from './atom-budget.ts';
 export interface DecodeOptions {
   /** Deepest nesting; default 1100, which is what the encoder sends. */
   readonly depthMax?: number;
-  /** Who pays for atoms that are new; default: one budget of 1,000,000 for everybody who gives none. */
+  /** Who pays for atoms that are new; default: 1,000,000 for this reader alone, whatever others have read. */
   readonly atoms?: AtomBudget;
   /** Floats as `Float` objects when they are whole, so that they go back as floats. Default false. */
   readonly keepFloats?: boolean;
   /** The bytes come from a thread of this node: only then a `NodeLocal` arrives as one. Default false. */
   readonly isOwnNode?: boolean;
-  /** @internal The term is only encoded again: its regular expressions have a source and flags, and match nothing. */
-  readonly skimsPatterns?: boolean;
+  /**
+   * @internal The term is only encoded again: its regular expressions have a source and flags, and match nothing, and
+   * its new atoms are not interned.
+   */
+  readonly skims?: boolean;
   /** Replaces each decoded pid, for example by the one object of a process of this thread. */
   readonly pid?: (pid: Pid) => Pid;
 }
@@ -34,7 +37,6 @@ export const ELEMENT_COST = 16;
 /** Of each key of a map or set, for its time too: the engine's tables are slow beyond two million. */
 export const KEY_COST = 256;
 const PATTERN_CHARACTERS_MAX = 4096;
-const sharedAtoms = new AtomBudget();
 
 export abstract class ByteReader {
   /** @internal */
@@ -59,7 +61,9 @@ export abstract class ByteReader {
   memoryLeft = 0;
   patternsLeft = 0;
   /** @internal */
-  readonly skimsPatterns: boolean;
+  readonly skims: boolean;
+  /** @internal the atoms that were skimmed: within one term a name is still one object */
+  skimmed: Map<string, AtomValue> | null = null;
   /** @internal */
   isInFun = false;
   /** @internal */
@@ -74,10 +78,10 @@ export abstract class ByteReader {
     this.position = start;
     this.end = Math.min(end, bytes.length);
     this.depthMax = options?.depthMax ?? DEPTH_MAX;
-    this.atoms = options?.atoms ?? sharedAtoms;
+    this.atoms = options?.atoms ?? new AtomBudget();
     this.keepFloats = options?.keepFloats ?? false;
     this.trust(options?.isOwnNode ?? false);
-    this.skimsPatterns = options?.skimsPatterns ?? false;
+    this.skims = options?.skims ?? false;
     this.pid = options?.pid;
   }
 

@@ -16,6 +16,7 @@ const floatBytes = new DataView(new ArrayBuffer(8));
 export class KeySpread {
   readonly #keys: ReadonlySet<unknown> | ReadonlyMap<unknown, unknown>;
   #counts: Uint32Array | null = null;
+  #fullest = 0;
 
   /** Its buckets grow with what is in it, whatever size was announced. */
   constructor(keys: ReadonlySet<unknown> | ReadonlyMap<unknown, unknown>) {
@@ -28,21 +29,32 @@ export class KeySpread {
     if (size <= UNCHECKED_MAX || !isNumber(key)) return 0;
     if (this.#counts === null || size > 2 * this.#counts.length) {
       this.#counts = new Uint32Array(2 ** (Math.ceil(Math.log2(size)) - 1));
-      for (const known of this.#keys.keys()) if (isNumber(known)) count(this.#counts, known);
+      for (const known of this.#keys.keys()) if (isNumber(known)) this.#count(this.#counts, known);
     }
-    const unusual = count(this.#counts, key) - USUAL_MAX;
+    const unusual = this.#count(this.#counts, key) - USUAL_MAX;
     if (unusual <= 0) return 0;
     return unusual * Math.max(COMPARING_COST, typeof key === 'bigint' ? key.toString(16).length >> 1 : 0);
+  }
+
+  /**
+   * Of finding a key that is there already. Keys that are no numbers meet a crowded bucket only by chance, but one that
+   * has met it, as the text "0" does in every process, can come again and again.
+   */
+  get costOfRepeat(): number {
+    return COMPARING_COST * this.#fullest;
+  }
+
+  /** How many were in its bucket before. */
+  #count(counts: Uint32Array, key: number | bigint): number {
+    const bucket = hashOf(key) & (counts.length - 1);
+    const before = counts[bucket] as number;
+    counts[bucket] = before + 1;
+    this.#fullest = Math.max(this.#fullest, before);
+    return before;
   }
 }
 
 const isNumber = (key: unknown): key is number | bigint => typeof key === 'number' || typeof key === 'bigint';
-
-/** How many were in its bucket before. */
-function count(counts: Uint32Array, key: number | bigint): number {
-  const bucket = hashOf(key) & (counts.length - 1);
-  return (counts[bucket] = (counts[bucket] as number) + 1) - 1;
-}
 
 function hashOf(key: number | bigint): number {
   if (typeof key === 'bigint') return hashLong(BigInt.asUintN(64, key < 0n ? -key : key));

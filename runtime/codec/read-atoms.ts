@@ -1,11 +1,9 @@
 /** Atoms, by a cache over their raw bytes: the same few names make up nearly all traffic. */
-import { Atom, ATOM_CHARACTERS_MAX } from '../term/atom.ts';
+import { Atom, ATOM_CHARACTERS_MAX, peekAtom, type AtomValue } from '../term/atom.ts';
 import { ByteCache, CACHED_BYTES_MAX, slotOf } from './byte-cache.ts';
 import { readLatin1 } from './latin1.ts';
 import * as Tag from './tags.ts';
 import type { ByteReader } from './byte-reader.ts';
-
-export type AtomValue = Atom | boolean | null | undefined;
 
 const CODE_NAMES: ReadonlyMap<AtomValue, Atom> = new Map(
   [true, false, undefined, null].map((value) => [value, new Atom(value === null ? 'nil' : String(value))]),
@@ -30,7 +28,7 @@ export function readAtom(reader: ByteReader, tag: number): AtomValue {
     return known.value;
   }
   const value = intern(reader, nameText(reader, start, length), length);
-  cache.keep(slot, reader.bytes, start, length, value);
+  if (!reader.skims) cache.keep(slot, reader.bytes, start, length, value);
   return value;
 }
 
@@ -46,10 +44,17 @@ function intern(reader: ByteReader, name: string, length: number): AtomValue {
   if (name.length > ATOM_CHARACTERS_MAX && [...name].length > ATOM_CHARACTERS_MAX) {
     reader.fail(`an atom has more than ${ATOM_CHARACTERS_MAX} characters`);
   }
-  const made = reader.atoms.intern(name);
+  const made = reader.skims ? { value: skim(reader, name) } : reader.atoms.intern(name);
   if (made === null) return reader.fail(`more than ${reader.atoms.atomsMax} new atoms`);
   reader.position += length;
   return made.value;
+}
+
+/** An interned atom stays until the turn is over, and one turn may check the keys of a whole message. */
+function skim(reader: ByteReader, name: string): AtomValue {
+  const skimmed = (reader.skimmed ??= new Map<string, AtomValue>());
+  if (!skimmed.has(name)) skimmed.set(name, peekAtom(name));
+  return skimmed.get(name);
 }
 
 /**

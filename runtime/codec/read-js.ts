@@ -73,7 +73,8 @@ function buildSet(reader: ByteReader, items: readonly unknown[]): unknown {
   const spread = new KeySpread(set);
   for (const item of items) {
     reader.spend(spread.costOf(reader.asKey(item)));
-    set.add(item);
+    const { size } = set;
+    if (set.add(item).size === size) reader.spend(spread.costOfRepeat);
   }
   return set;
 }
@@ -84,8 +85,7 @@ function buildSet(reader: ByteReader, items: readonly unknown[]): unknown {
  */
 function buildRegExp(reader: ByteReader, source: unknown, flags: unknown): unknown {
   if (typeof source !== 'string' || typeof flags !== 'string') return NOT_A_FORM;
-  if (reader.skimsPatterns)
-    return Object.defineProperties(/(?!)/, { source: { value: source }, flags: { value: flags } });
+  if (reader.skims) return Object.defineProperties(/(?!)/, { source: { value: source }, flags: { value: flags } });
   reader.patternsLeft -= source.length;
   // there a property may stand for thousands of strings, which takes a hundred times as long
   if (reader.patternsLeft >= 0 && flags.includes('v')) reader.patternsLeft -= 500 * (source.split('\\p').length - 1);

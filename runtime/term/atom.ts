@@ -48,6 +48,9 @@ export type AtomOf<N extends string> = N extends 'true'
         ? null
         : Atom<N>;
 
+/** The same for any name. */
+export type AtomValue = Atom | boolean | null | undefined;
+
 const OWN_VALUES: readonly string[] = ['true', 'false', 'undefined', 'nil'];
 
 const interned = new Map<string, WeakRef<Atom>>();
@@ -87,6 +90,11 @@ export function nameAtom<const N extends string>(name: N): Atom<N> {
   const made = atom(name as string) as unknown;
   if (!(made instanceof Atom)) throw new BadArgumentError(`'${name}' cannot be used as a name`);
   return made as Atom<N>;
+}
+
+/** As `atom`, but one that is new is not interned, and so `===` to no other. @internal */
+export function peekAtom(name: string): AtomValue {
+  return OWN_VALUES.includes(name) ? atom(name) : (interned.get(name)?.deref() ?? new Atom(name));
 }
 
 /** Would `atom` take it? No atom is made. @internal */

@@ -335,6 +335,18 @@ test('whole floats that hash alike pay for it, however many other keys their map
   assert.ok(spent([...others, ...floats]) - spent(others) > spent(floats) / 2);
 });
 
+test('what comes again and again in a set pays for the numbers that it may be compared with', () => {
+  const alike: number[] = [];
+  for (let i = 0; alike.length < 4000; i++) if (hashInteger(i) % 2048 === 0) alike.push(i);
+  const read = (numbers: number[], repeats: number): number => {
+    const items = form(['0', ...numbers, ...new Array<string>(repeats).fill('0')]);
+    const bytes = Buffer.concat([hex('83 68 03'), form(atom('$js')), form(atom('set')), items]);
+    return (decodeTerm(bytes) as Set<unknown>).size;
+  };
+  assert.throws(() => read(alike, 50_000), isBad);
+  assert.deepEqual([read(alike, 10), read([...alike.keys()], 50_000)], [4001, 4001]);
+});
+
 test('keys whose names only join to the same text are two', () => {
   const keys = [new ExportFun(atom('a:b'), atom('c'), 0), new ExportFun(atom('a'), atom('b:c'), 0)];
   assert.equal((decodeTerm(encodeTerm(new Map(keys.map((key) => [key, 1])))) as Map<unknown, 1>).size, 2);

@@ -5,13 +5,15 @@ import fc from 'fast-check';
 import { learnedTerm, readLearned } from '../../kv/bucket/learner/feed-terms.ts';
 import { probeKeys } from '../../kv/bucket/routes.ts';
 import { assertStorable } from '../../kv/bucket/storable.ts';
-import { encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../kv/key.ts';
+import { decodeValue, encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../kv/key.ts';
 import { tokenOf, ZERO } from '../../kv/paxos/ballot.ts';
 import { fieldsOf, readAll, readCell, writeCell } from '../../kv/bucket/fields.ts';
 import { HISTORY_MAX } from '../../kv/paxos/change.ts';
 import type { Ballot, Bind, Cell } from '../../kv/paxos/messages.ts';
 import { hasCode } from '../../runtime/errors.ts';
+import { atom, internedAtomCount } from '../../runtime/term/atom.ts';
 import { anyTerm } from '../kit/arbitrary-terms.ts';
+import { unlessThorough } from '../kit/thorough.ts';
 
 const b: Ballot = { epoch: 1, round: 2, proposer: 3 };
 const TEXT = 'm\0\0\0\u0001k';
@@ -97,4 +99,22 @@ test('a watcher has a gap for what no member could hold, and for a key that he d
     const { list, count, fault } = readLearned(bytes, (key) => key.startsWith(TEXT));
     assert.deepEqual([list.length, count, typeof fault], [1, 3, 'string']);
   }
+});
+
+/** Encoded by hand, so that no atom is made. */
+const atomText = (name: string): string => `w${String.fromCharCode(name.length)}${name}`;
+
+test('checking a key leaves no atom behind, and still sees one that is there twice', () => {
+  const [one, other] = [atomText('never_made_1'), atomText('never_made_2')];
+  const mapOf = (...keys: string[]): string => `t\0\0\0\u0003${['a\0', ...keys].join('j')}j`;
+  const before = internedAtomCount();
+  assert.deepEqual([isTaken(mapOf(one, other)), isTaken(mapOf(one, one))], [true, false]);
+  assert.equal(internedAtomCount(), before);
+  assert.equal(decodeValue(one), atom('never_made_1'));
+});
+
+test('what is stored can be read, however many atoms were read before', { skip: unlessThorough }, () => {
+  const held = Array.from({ length: 1_000_001 }, (_, i) => decodeValue(atomText(`_${i}`)));
+  assert.ok(isTaken(atomText('one_more')));
+  assert.equal(held.at(-1), atom('_1000000'));
 });
