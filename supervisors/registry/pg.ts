@@ -163,7 +163,8 @@ export class Pg {
   }
 
   /**
-   * Ends a monitor and takes what it sent from the mailbox. False when there was none.
+   * Ends a monitor and takes what it sent from the mailbox. False when there was none. As in OTP that looks at all
+   * that came since the monitor began and is unread: read a backlog before you end thousands.
    *
    * ```ts
    * await Pg.demonitor(ref);

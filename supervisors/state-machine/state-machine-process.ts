@@ -65,6 +65,7 @@ const REPEAT: unique symbol = Symbol('repeat');
 const BAD_RETURN: Atom = nameAtom('bad_return_from_state_function');
 const BAD_ENTER_RETURN: Atom = nameAtom('bad_state_enter_return_from_state_function');
 const BAD_ACTION: Atom = nameAtom('bad_action_from_state_function');
+const BAD_REPLY_ACTION: Atom = nameAtom('bad_reply_action_from_state_function');
 const BAD_ENTER_ACTION: Atom = nameAtom('bad_state_enter_action_from_state_function');
 const BAD_INIT: Atom = nameAtom('bad_return_from_init');
 
@@ -245,7 +246,7 @@ export class StateMachineProcess implements ServerCallbacks {
 
   #stop(step: Step): Outcome {
     for (const action of step.actions) {
-      if (action.kind !== 'reply') throw new ProcessError(tuple2(BAD_ACTION, action.kind));
+      if (action.kind !== 'reply') throw new ProcessError(tuple2(BAD_REPLY_ACTION, action.kind));
       replyTo(this.#self, action.from, action.reply);
     }
     if (step.hasData) this.#data = step.data;

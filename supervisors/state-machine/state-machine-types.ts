@@ -147,7 +147,7 @@ export const Transition: {
   stop(reason: unknown): Step<'stop', undefined, undefined>;
   /** As `stop`, with other data for `terminate`. */
   stopWith<Data>(reason: unknown, data: Data): Step<'stop', undefined, Data>;
-  /** As `stop`, after those answers. */
+  /** As `stop`, after those answers. Any other action ends it with `{bad_reply_action_from_state_function, kind}`. */
   stopAndReply(reason: unknown, replies: Actions): Step<'stop', undefined, undefined>;
 } = {
   start: (state, data, actions) => new Step('start', state, data, undefined, actions),

@@ -275,6 +275,12 @@ test('stop runs terminate with the last state and data; stopAndReply answers bef
     assert.deepEqual(await log.until(1), ['terminate normal b 1']);
   }));
 
+test('stopAndReply takes no other action', () =>
+  node.run(async () => {
+    const probe = await Probe.start({ handle: () => Transition.stopAndReply(atom('normal'), Action.postpone()) });
+    await assert.rejects(GenStateMachine.call(probe, 'stop'), /bad_reply_action_from_state_function/);
+  }));
+
 test('a callback that fails in the middle of a chain ends the machine with the state from before that event', () =>
   node.run(async () => {
     const log = createLog();
