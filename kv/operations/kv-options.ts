@@ -61,7 +61,10 @@ export interface Lifetimes {
   readonly node?: Atom | string;
   /** The key goes when the present incarnation of that key of the same bucket goes. */
   readonly key?: unknown;
-  /** The key goes at that system time, in milliseconds. */
+  /**
+   * The key goes at that system time, in milliseconds; at once when that has passed. One before the year 2000, as is a
+   * time in seconds, is an `invalid_value`.
+   */
   readonly until?: number;
 }
 

@@ -125,6 +125,7 @@ test('a node without TLS says that the other may have it', { skip: skipWithoutOp
     () => waitsOf(node),
     PATIENCE_MS,
   );
+  assert.match(waitsOf(node), /start n2[^(]*\(n2\S*: something answers and hangs up/);
 });
 
 test('a node that dials itself for another does not ask for that to be started', async (t) => {
