@@ -1,10 +1,22 @@
 /**
  * The cookie that local nodes share. It is given by a file or the environment, as everybody on a machine can read the
  * arguments of a command, or else lies in the state folder, where the first start makes it: readable by its owner only,
- * and never read or written through a link.
+ * and no link itself, nor behind one that another user has made.
  */
-import { closeSync, constants, fstatSync, linkSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  linkSync,
+  lstatSync,
+  openSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, isAbsolute, join, sep } from 'node:path';
 import { showFileError, showPath } from '../../runtime/show-path.ts';
 import type { Env } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
@@ -45,6 +57,12 @@ function readGivenFile(file: string): string {
 /** The cookie that lies in the state folder; null when there is none. */
 export function keptCookie(folder: string): string | null {
   const file = join(folder, COOKIE_FILE);
+  const planted = plantedLinkIn(folder);
+  if (planted !== null)
+    throw new CommandError(
+      'state',
+      `no cookie is kept behind ${showPath(planted)}, a link of another user's: give the folder itself by --state-dir`,
+    );
   try {
     // a pipe in its place would hold up the opening for ever
     return readCookie(file, constants.O_NOFOLLOW | constants.O_NONBLOCK, (mode, uid) => {
@@ -58,6 +76,19 @@ export function keptCookie(folder: string): string | null {
     if (error instanceof CommandError && hasCode(error.cause, 'ENOENT')) return null;
     throw error;
   }
+}
+
+/** A link on the way to `path` that is neither this user's nor root's. */
+function plantedLinkIn(path: string): string | null {
+  const parent = dirname(path);
+  // what is not there, or goes round in circles, leads to no cookie
+  if (parent === path || !existsSync(path)) return null;
+  const entry = lstatSync(path);
+  if (!entry.isSymbolicLink()) return plantedLinkIn(parent);
+  if (entry.uid !== 0 && entry.uid !== process.getuid?.()) return path;
+  // not by `resolve`, which would drop a link before `..`; and a slash at the end has `lstat` follow one
+  const target = readlinkSync(path).replace(/(?<=.)\/+$/, '');
+  return plantedLinkIn(parent) ?? plantedLinkIn(isAbsolute(target) ? target : parent + sep + target);
 }
 
 /** Throws `state`, also when `refusal` gives a reason. */

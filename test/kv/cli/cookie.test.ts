@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import {
   chmodSync,
   chownSync,
+  lchownSync,
   linkSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   rmSync,
@@ -57,6 +59,17 @@ test('a link or the file of another user in its place is not read', (t) => {
   chownSync(planted, 12_345, 12_345);
   linkSync(planted, join(folder, 'cookie'));
   refuses(() => keepCookie(folder, realEnv), /another user's/);
+});
+
+test("nor one behind another user's link to a folder", { skip: process.getuid?.() !== 0 && 'needs root' }, (t) => {
+  const folder = folderFor(t);
+  mkdirSync(join(folder, 'real', 'state'), { recursive: true });
+  symlinkSync('real', join(folder, 'planted'));
+  symlinkSync('planted/', join(folder, 'own'));
+  const ways = ['planted', 'planted/state', 'own', 'own/state'].map((way) => join(folder, way));
+  for (const way of ways) keepCookie(way, realEnv);
+  lchownSync(join(folder, 'planted'), 12_345, 12_345);
+  for (const way of ways) refuses(() => keepCookie(way, realEnv), /planted, a link of another user's/);
 });
 
 test('the arguments go before the environment, and its empty variables count as not set', (t) => {
