@@ -58,7 +58,7 @@ export function obstaclesText(state: ClusterState, absent: readonly NodeName[]):
 
 /** What a dial finds when a machine is off, and also when the node runs. */
 const OBSTACLES: readonly (readonly [reasons: readonly string[], words: string])[] = [
-  [['closed'], 'something answers and hangs up, as a running node does when only it has TLS'],
+  [['closed'], 'something answers and hangs up, so it may run already'],
   [['host_unknown'], 'no address is found for the host, see DNS'],
   [['host_silent'], "the host does not answer at EPMD's port, see whether it is up and a firewall lets that in"],
   [

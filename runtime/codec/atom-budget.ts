@@ -2,7 +2,7 @@
  * How many atoms a peer may make us hold. Atoms are interned weakly: one that nobody refers to any more is given back
  * to the budget that paid for it. Atoms that existed already cost nothing.
  */
-import { atom, internedAtomCount, isAtom, type AtomValue } from '../term/atom.ts';
+import { atom, isKnownAtom, type AtomValue } from '../term/atom.ts';
 
 /**
  * New atoms that one connection may make one thread hold: as many as a large BEAM node has; 255 MB if all names are as
@@ -25,20 +25,12 @@ export class AtomBudget {
 
   /** The atom of that name (or the JavaScript value that it is), or null when it would be one atom too many. */
   intern(name: string): { readonly value: AtomValue } | null {
-    const before = internedAtomCount();
-    if (this.held >= this.atomsMax) return this.#known(name, before);
-    const value = atom(name) as AtomValue;
-    if (internedAtomCount() > before && isAtom(value)) {
-      this.held++;
-      finished.register(value, this);
-    }
+    if (isKnownAtom(name)) return { value: atom(name) };
+    if (this.held >= this.atomsMax) return null;
+    const value = atom(name);
+    this.held++;
+    finished.register(value, this);
     return { value };
-  }
-
-  /** Over the limit only names that exist pass. */
-  #known(name: string, before: number): { readonly value: AtomValue } | null {
-    const value = atom(name) as AtomValue;
-    return internedAtomCount() > before ? null : { value };
   }
 }
 

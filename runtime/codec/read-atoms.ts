@@ -1,5 +1,5 @@
 /** Atoms, by a cache over their raw bytes: the same few names make up nearly all traffic. */
-import { Atom, ATOM_CHARACTERS_MAX, peekAtom, type AtomValue } from '../term/atom.ts';
+import { atom, Atom, ATOM_CHARACTERS_MAX, isKnownAtom, type AtomValue } from '../term/atom.ts';
 import { ByteCache, CACHED_BYTES_MAX, slotOf } from './byte-cache.ts';
 import { readLatin1 } from './latin1.ts';
 import * as Tag from './tags.ts';
@@ -53,7 +53,7 @@ function intern(reader: ByteReader, name: string, length: number): AtomValue {
 /** An interned atom stays until the turn is over, and one turn may check the keys of a whole message. */
 function skim(reader: ByteReader, name: string): AtomValue {
   const skimmed = (reader.skimmed ??= new Map<string, AtomValue>());
-  if (!skimmed.has(name)) skimmed.set(name, peekAtom(name));
+  if (!skimmed.has(name)) skimmed.set(name, isKnownAtom(name) ? atom(name) : new Atom(name));
   return skimmed.get(name);
 }
 

@@ -92,9 +92,9 @@ export function nameAtom<const N extends string>(name: N): Atom<N> {
   return made as Atom<N>;
 }
 
-/** As `atom`, but one that is new is not interned, and so `===` to no other. @internal */
-export function peekAtom(name: string): AtomValue {
-  return OWN_VALUES.includes(name) ? atom(name) : (interned.get(name)?.deref() ?? new Atom(name));
+/** Would `atom` hold no more names for it? No atom is made. @internal */
+export function isKnownAtom(name: string): boolean {
+  return interned.has(name) || OWN_VALUES.includes(name);
 }
 
 /** Would `atom` take it? No atom is made. @internal */
@@ -107,7 +107,7 @@ export function canBeName(name: string): boolean {
   return !OWN_VALUES.includes(name) && isAtomName(name);
 }
 
-/** How many names are held now; the decoder bounds what a peer may add. */
+/** How many names are held now. */
 export function internedAtomCount(): number {
   return interned.size;
 }

@@ -76,7 +76,7 @@ export async function startClass(
   }
   const { module, exported } = moduleOf(behaviour);
   const packedName = packName(name);
-  const marks = marksOf([packedName, args]);
+  const marks = marksOf([packedName, args]); // nothing is looked into behind large arguments
   const spawn = (starter: Starter): Promise<[Pid, Ref]> =>
     self.spawnMonitor(import.meta.url, 'runPlaced', [module, exported, args, starter, packedName, marks], {
       thread,

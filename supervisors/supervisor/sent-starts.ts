@@ -64,7 +64,7 @@ export function unpack(sent: unknown): unknown {
 function packClass(start: ClassStart): Start {
   const { name, ...place } = placeOf(start);
   const named = name === undefined ? {} : { name: packName(name) as never };
-  return { ...moduleOf(start.server), args: [start.args], ...place, ...named };
+  return { ...moduleOf(start.server), ...place, ...named, args: [start.args] }; // last, for `marksOf`
 }
 
 /** Whether it is a function or a class, and no name of one. */

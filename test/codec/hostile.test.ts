@@ -176,6 +176,7 @@ test('a peer can make us hold only so many new atoms', () => {
   const held = decodeTerm(flood('first', 100), { atoms }) as unknown[];
   assert.equal(atoms.held, 100);
   assert.throws(() => decodeTerm(flood('second', 1), { atoms }), { code: 'bad_frame' });
+  assert.throws(() => decodeTerm(flood('second', 1), { atoms }), { code: 'bad_frame' }, 'nor at the next try');
   assert.deepStrictEqual(decodeTerm(flood('first', 100), { atoms }), held, 'known atoms are free');
   assert.deepStrictEqual(decodeTerm(encodeTerm([atom('ok'), true, null]), { atoms }), [atom('ok'), true, null]);
 });
