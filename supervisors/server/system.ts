@@ -38,6 +38,7 @@ import type { CallError, CallErrorCode } from '../errors.ts';
 import type { ServerRef } from './gen-server-types.ts';
 import { CHANGED, NOT_SENDABLE, REPLACE_STATE } from './system-requests.ts';
 
+const DEBUG: Atom = nameAtom('debug');
 const SYS: Atom = nameAtom('sys');
 const TERMINATE: Atom = nameAtom('terminate');
 const SYSTEM_TIMEOUT_MS = 5000;
@@ -187,7 +188,7 @@ function findState(misc: readonly unknown[]): unknown {
  * ```
  */
 export function trace(server: ServerRef, flag: boolean, options: SystemOptions = {}): Promise<void> {
-  const request = tuple2(nameAtom('debug'), tuple2(nameAtom('trace'), flag));
+  const request = tuple2(DEBUG, tuple2(nameAtom('trace'), flag));
   return inProcess(options, 'trace', CALL_OPTIONS, async (self) => {
     const answer = await askSystem(self, server, request, options);
     if (answer !== OK) throw createUnknownError('trace', server, answer);
@@ -208,12 +209,19 @@ async function askState(self: Self, server: ServerRef, options: SystemOptions): 
   return answer;
 }
 
+/** The function of `sys` that makes this request, and what it takes after the server: for an exit reason. */
+function callOf(request: unknown): readonly [Atom, ...unknown[]] {
+  if (isTagged(request, DEBUG, 2)) return request[1] as [Atom, unknown];
+  return [(isTuple(request) ? request[0] : request) as Atom];
+}
+
 /** `request`: a word, or a tuple that starts with one. */
 async function askSystem(self: Self, server: ServerRef, request: unknown, options: SystemOptions): Promise<unknown> {
-  const fn = isTuple(request) ? (request[0] as Atom) : (request as Atom);
+  const [fn, ...given] = callOf(request);
+  if (options.timeoutMs !== undefined) given.push(timeoutTerm(options.timeoutMs));
   const timeoutMs = options.timeoutMs ?? SYSTEM_TIMEOUT_MS;
   const answer = await requestReply(self, server, SYSTEM, request, timeoutMs, (failed) =>
-    createCallError(failed, server, { module: SYS, fn, args: [serverTerm(server)] }, timeoutMs),
+    createCallError(failed, server, { module: SYS, fn, args: [serverTerm(server), ...given] }, timeoutMs),
   );
   if (!isTagged(answer, ERROR, 2) || !isTagged(answer[1], NOT_SENDABLE, 2)) return answer;
   throw new QuorateError('not_sendable', `${fn.name} of ${describeTerm(serverTerm(server))}: ${textOf(answer[1][1])}`);

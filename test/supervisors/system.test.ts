@@ -19,6 +19,7 @@ import {
   resume,
   Supervisor,
   suspend,
+  trace,
 } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
@@ -169,4 +170,14 @@ test('a hand-over that runs out of time ends its server only, whatever is in the
       self.send(pid, mail);
       await self.receive(isDown(ref), { timeoutMs: 10_000 });
     }
+  }));
+
+test('exit reasons have what was given, as those of sys', () =>
+  node.run(async () => {
+    const failed = (fn: string, ...given: unknown[]): object => ({
+      reason: tuple(atom('noproc'), tuple(atom('sys'), atom(fn), [atom('nobody'), ...given])),
+    });
+    await assert.rejects(getState('nobody'), failed('get_state'));
+    await assert.rejects(getState('nobody', { timeoutMs: Infinity }), failed('get_state', atom('infinity')));
+    await assert.rejects(trace('nobody', true, { timeoutMs: 20 }), failed('trace', true, 20));
   }));
