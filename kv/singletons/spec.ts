@@ -8,7 +8,7 @@ import { isSendable } from '../../runtime/term/copy.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { ChildSpec, RunnableClass, Shutdown, Start, StartFunction } from '../../supervisors/index.ts';
 import { checkChildSpec } from '../../supervisors/start/child-spec.ts';
-import { isRunnable, STARTABLE } from '../../supervisors/start/start-class.ts';
+import { exportedOf, isRunnable, STARTABLE } from '../../supervisors/start/start-class.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
@@ -67,7 +67,7 @@ function toSent(of: string, start: Start): SentStart | null {
   const args = [start.args];
   if (!isSendable(args)) return null;
   const { server } = start;
-  const { exported = server.name } = server;
+  const exported = exportedOf(server);
   register(of, exported, server);
   return { module: STARTABLE, exported, args, thread };
 }

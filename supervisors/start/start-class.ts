@@ -21,9 +21,9 @@ import type { AwaitStartOptions, Starter, StartOptions, StartResult } from './st
 /** What all behaviours have in common: they can be run in a process that was made for them. */
 export interface RunnableClass {
   readonly name: string;
-  /** `import.meta.url` of the file that exports the class, for starts on other threads and nodes. */
+  /** `import.meta.url` of the file that exports the class, for starts on other threads. Not inherited. */
   readonly module?: string;
-  /** Under which name that file exports it; default: the name of the class. */
+  /** Under which name that file exports it; default: the name of the class. Not inherited. */
   readonly exported?: string;
   /** @internal runs an instance in the process `self` until it ends */
   runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void>;
@@ -65,9 +65,8 @@ export async function startClass(
     if (isThere) return alreadyStarted(holder);
   }
   if (node !== null) {
-    const { name: own, exported = own } = behaviour;
     const start = (starter: Starter): Promise<[Pid, Ref]> =>
-      self.spawnMonitor(STARTABLE, exported, [args, starter, packName(name)], { node, link });
+      self.spawnMonitor(STARTABLE, exportedOf(behaviour), [args, starter, packName(name)], { node, link });
     return startAndWait(self, start, link, options);
   }
   if (thread === undefined) {
@@ -104,7 +103,7 @@ export function startable(...classes: readonly RunnableClass[]): ModuleTable {
   for (const one of classes) {
     if (!isRunnable(one))
       throw new BadArgumentError(`startable: ${describeValue(one)} is not a server or supervisor class`);
-    functions[one.exported ?? one.name] = async (self: Self, args: unknown, starter: unknown, name: unknown) => {
+    functions[exportedOf(one)] = async (self: Self, args: unknown, starter: unknown, name: unknown) => {
       if (!isStarter(starter))
         throw new BadArgumentError(`the start of ${one.name} has no {Pid, Ref, Parent} to answer`);
       if (isReserved(textOf(name)))
@@ -168,11 +167,16 @@ export function isRunnable(value: unknown): value is RunnableClass {
   return typeof value === 'function' && typeof (value as { runIn?: unknown }).runIn === 'function';
 }
 
-/** Where a class can be found again. @throws `badarg` without `static module` */
+/** The name that other threads and nodes know a class by. An inherited one would have them run its base class. */
+export function exportedOf(startable: RunnableClass): string {
+  return (Object.hasOwn(startable, 'exported') ? startable.exported : undefined) ?? startable.name;
+}
+
+/** Where a class can be found again. @throws `badarg` without a `static module` of its own */
 export function moduleOf(startable: RunnableClass): ModuleStart {
-  const { module, name, exported = name } = startable;
-  if (module !== undefined) return { module, exported };
+  const { module, name } = startable;
+  if (module !== undefined && Object.hasOwn(startable, 'module')) return { module, exported: exportedOf(startable) };
   throw new BadArgumentError(
-    `${name} cannot be started on another thread: it needs 'static module = import.meta.url' and to be exported from that file`,
+    `${name} cannot be started on another thread: it needs 'static module = import.meta.url' of its own, and to be exported from that file`,
   );
 }

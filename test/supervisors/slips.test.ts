@@ -5,7 +5,9 @@ import { Exit, isDown, tuple, type Pid } from '../../runtime/index.ts';
 import { Agent, DynamicSupervisor, GenServer, Next, Pg, Registry, Supervisor, Task } from '../../supervisors/index.ts';
 import type { CastResult, InitResult } from '../../supervisors/index.ts';
 import { askToHandOver } from '../../supervisors/server/hand-over.ts';
+import { startable, STARTABLE } from '../../supervisors/start/start-class.ts';
 import { createTestNode } from './kit.ts';
+import * as placed from './placed-counter.ts';
 
 const node = createTestNode();
 
@@ -24,6 +26,16 @@ test('options in the place of the reason of a stop', () =>
     for (const options of [{ timeoutMs: 100 }, {}])
       await assert.rejects(Agent.stop(agent, options), { code: 'badarg' });
     await Agent.stop(agent, undefined, { timeoutMs: 60_000 });
+  }));
+
+test('a subclass is not taken for its base class elsewhere', () =>
+  node.run(async () => {
+    class PlacedEcho extends placed.PlacedEcho {
+      static readonly exported: string = 'PlacedEcho';
+    }
+    class Other extends PlacedEcho {}
+    await assert.rejects(PlacedEcho.start(1, { thread: 0 }), { code: 'badarg', message: /of its own/ });
+    assert.deepEqual(Object.keys(startable(Other)[STARTABLE] ?? {}), ['Other']);
   }));
 
 test('Registry itself as via, as Elixir has it', () =>
