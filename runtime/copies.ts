@@ -12,6 +12,7 @@ import { warnOrLose } from './log.ts';
 import { isRequired } from './required.ts';
 
 const COPIES: unique symbol = Symbol.for('quorate.copies');
+const SITES: unique symbol = Symbol.for('quorate.copies.sites');
 const INSTALLED_IN = /[\\/]dist[\\/](?:package[\\/])?runtime[\\/]copies\.js$/;
 /** What `require` gets where it cannot load a module. */
 const REQUIRED = /[\\/]dist[\\/]package[\\/]required\.cjs$/;
@@ -27,13 +28,28 @@ const places = ((globalThis as { [COPIES]?: string[] })[COPIES] ??= []);
 register(placeOf(import.meta.url));
 
 function register(place: string): void {
-  const isNew = places.length > 0 && !places.includes(place);
+  const isTwice = isTwiceInBundle(place);
+  const isNew = isTwice || (places.length > 0 && !places.includes(place));
   places.push(place);
   if (!isNew) return;
   const about =
-    `quorate is loaded from ${listed()}. Their nodes, pids and tuples are not each other's: ` +
+    `quorate is loaded ${isTwice ? 'twice ' : ''}from ${listed()}. Their nodes, pids and tuples are not each other's: ` +
     'self() finds no process and isDown() matches nothing of the other copy.';
   warnOrLose(WARNING, `${about} ${remedyOfWarning()} If both are meant: --disable-warning=${WARNING}`);
+}
+
+/** Two copies in one file come here on different lines of it; a file that is evaluated again, on the same. */
+function isTwiceInBundle(place: string): boolean {
+  if (!/\.[cm]?js$/.test(place) || REQUIRED.test(place)) return false;
+  const sites = ((globalThis as { [SITES]?: Record<string, Error> })[SITES] ??= {});
+  const here = new Error();
+  const first = (sites[place] ??= here);
+  // without the query by which a file is imported again
+  const siteOf = ({ stack }: Error): unknown =>
+    String(stack)
+      .split('\n')[1]
+      ?.replace(/\?[^:]*/, '');
+  return first !== here && siteOf(first) !== siteOf(here);
 }
 
 function remedyOfWarning(): string {

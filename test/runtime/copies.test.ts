@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { build } from 'esbuild';
 import { startProgram, type Program } from '../kit/programs.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -44,6 +45,22 @@ test('one copy loaded by two modules is not', async (t) => {
   const [program] = run(t, 'await first.LocalNode.start({ threads: 0 }).then((node) => node.stop());', { same: true });
   assert.equal(await program.ended(), 0);
   assert.equal(program.output(), 'done\n');
+});
+
+test('two in one bundle are warned of, but not a bundle that is evaluated again', async (t) => {
+  const [unbundled, places] = run(t, '');
+  await unbundled.ended();
+  for (const count of [1, 2]) {
+    const contents = places
+      .slice(0, count)
+      .map((place) => `import '${place}/dist/runtime/copies.js';`)
+      .join('');
+    const outfile = `${places[0]}/bundle.mjs`;
+    await build({ stdin: { contents, resolveDir: root }, outfile, bundle: true, platform: 'node', format: 'esm' });
+    const program = startProgram(t, process.execPath, ['--import', `${outfile}?before`, outfile]);
+    assert.equal(await program.ended(), 0, program.output());
+    assert.equal(/QUORATE_COPIES.*loaded twice/.test(program.output()), count === 2, program.output());
+  }
 });
 
 test('what fails because of it says so', async (t) => {
