@@ -1,4 +1,5 @@
 /** Options of store operations: a wrong one is an `invalid_value` that names it, and nothing is stored. */
+import { presentEnv } from '../../runtime/node/default.ts';
 import { isAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { createPrefix, type Selector } from '../bucket/selector.ts';
@@ -62,8 +63,8 @@ export interface Lifetimes {
   /** The key goes when the present incarnation of that key of the same bucket goes. */
   readonly key?: unknown;
   /**
-   * The key goes at that system time, in milliseconds; at once when that has passed. One before the year 2000, as is a
-   * time in seconds, is an `invalid_value`.
+   * The key goes at that system time, in milliseconds; at once when that has passed. One more than two years ago, as
+   * is a time in seconds, is an `invalid_value`.
    */
   readonly until?: number;
 }
@@ -97,8 +98,8 @@ export interface ReadLifetimes extends ReadGuarded {
 }
 
 const UNTIL_RULE = 'until must be a system time in milliseconds, as in now() + 60_000';
-/** Nobody means an earlier time; one in seconds is. */
-const YEAR_2000_MS = 946_684_800_000;
+/** Nobody means a time that is longer ago; one in seconds is. */
+const TWO_YEARS_MS = 730 * 86_400_000;
 const LAST_DATE_MS = 8.64e15;
 export const TIMEOUT_MS_DEFAULT = 10_000;
 const EVENTS_MAX_DEFAULT = 1000;
@@ -203,8 +204,8 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
   if (until !== undefined && (typeof until !== 'number' || !Number.isFinite(until))) {
     return invalid('options.until', UNTIL_RULE);
   }
-  if (until !== undefined && until < YEAR_2000_MS) {
-    const year = until > -YEAR_2000_MS ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';
+  if (until !== undefined && until < presentEnv().systemTime() - TWO_YEARS_MS) {
+    const year = until >= 0 ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';
     return invalid('options.until', `${UNTIL_RULE}; ${until} was ${year}: is it in seconds?`);
   }
   if (until !== undefined && until > LAST_DATE_MS)
