@@ -5,7 +5,7 @@ import { NotSendableError } from '../errors.ts';
 import { Atom, isAtomName, nameAtom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
-import { REFUSED, TOO_DEEP } from '../term/sendable.ts';
+import { isWrittenAsJs, REFUSED, TOO_DEEP } from '../term/sendable.ts';
 import { ByteWriter } from './byte-writer.ts';
 import * as Tag from './tags.ts';
 import { writeText } from './write-text.ts';
@@ -29,7 +29,7 @@ const jsAtom = nameAtom('$js');
 const tupleAtom = nameAtom('tuple');
 
 export function writeTuple(writer: ValueWriter, value: readonly unknown[], left: number): void {
-  if (value[0] === jsAtom) {
+  if (isWrittenAsJs(value[0])) {
     writeTupleHeader(writer, 3);
     writeAtom(writer, jsAtom);
     writeAtom(writer, tupleAtom);

@@ -6,13 +6,13 @@
  * nesting deeper than a decoder takes. Levels are counted as it does, those of the wire, on which some values nest
  * twice: what a process could receive it can send on.
  */
-import { isAtomName, nameAtom } from './atom.ts';
+import { isAtomName, type Atom } from './atom.ts';
 import { NotSendableError } from '../errors.ts';
 import { describeTerm } from './describe.ts';
 import { errorFields } from './error-fields.ts';
 import { kindOf } from './kind.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX, needsMark } from './map-keys.ts';
-import type { ImproperList } from './opaque.ts';
+import { ImproperList } from './opaque.ts';
 
 /** Deepest nesting of containers on the wire that is sent, and accepted. */
 export const DEPTH_MAX = 1100;
@@ -21,8 +21,6 @@ export const DEPTH_BEFORE_CHECK = 32;
 
 /** Characters of a key in a path. */
 const KEY_SHOWN_MAX = 300;
-
-const JS_ATOM = nameAtom('$js');
 
 /** Classes of terms: of these names, one that is not known is of another copy of this library. */
 const OURS: ReadonlySet<string> = new Set(['Atom', 'Pid', 'Ref']);
@@ -40,6 +38,15 @@ export function assertSendable(value: unknown, root: string): void {
 /** For a value that was refused by a quick walk and passes here: it changes while it is read. @internal */
 export function unstable(root: string): NotSendableError {
   return new NotSendableError('a value that changes while it is read', root);
+}
+
+/**
+ * Is it the atom `$js` on the wire? Not by identity: a tuple that begins with a clone of it, and is not escaped, would
+ * be read as one of our forms, a `NodeLocal` too. @internal
+ */
+export function isWrittenAsJs(value: unknown): boolean {
+  if (value instanceof ImproperList) return value.elements.length === 0 && isWrittenAsJs(value.tail);
+  return (value as Atom | null | undefined)?.name === '$js' && kindOf(value as object) === 'atom';
 }
 
 /** Something in a container, and how the path goes on to it. */
@@ -116,7 +123,7 @@ class Search {
 function levelsOf(kind: string, value: object): number {
   switch (kind) {
     case 'tuple':
-      return (value as readonly unknown[])[0] === JS_ATOM ? 2 : 1;
+      return isWrittenAsJs((value as readonly unknown[])[0]) ? 2 : 1;
     case 'map':
       return needsMark(value as ReadonlyMap<unknown, unknown>) ? 2 : 1;
     case 'set':

@@ -5,8 +5,9 @@ import { WireError } from '../../runtime/errors.ts';
 import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
 import { readControl } from '../../runtime/codec/control.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
-import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
-import { atom } from '../../runtime/term/atom.ts';
+import { decodeOwn, decodeTerm, encodeOwn, encodeTerm } from '../../runtime/codec/terms.ts';
+import { atom, Atom } from '../../runtime/term/atom.ts';
+import { ImproperList } from '../../runtime/term/opaque.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { anyTerm } from '../kit/arbitrary-terms.ts';
 import { times } from '../kit/thorough.ts';
@@ -250,4 +251,11 @@ test('whatever form a term came in, it is sent on in no more levels than were co
     }),
     { numRuns: times(20_000) },
   );
+});
+
+test('a tuple stays a tuple on another thread, whatever stands for its $js', () => {
+  const js = atom('$js');
+  const clone: unknown = Object.assign(Object.create(Atom.prototype), js);
+  for (const first of [js, clone, new ImproperList([], clone)])
+    assert.deepStrictEqual(decodeOwn(encodeOwn(tuple(first, atom('local'), 1))), tuple(js, atom('local'), 1));
 });
