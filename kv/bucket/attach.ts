@@ -67,6 +67,13 @@ export async function askAtStart<T>(self: Self, bucket: string, ask: (timeoutMs:
   }
 }
 
+/** For a bucket that names none. Rejects with `no_cluster`, and as `askAtStart` does. */
+export async function storageOfNode(self: Self, bucket: string): Promise<'memory' | 'disk'> {
+  const ask = (timeoutMs: number): Promise<boolean> =>
+    ClusterServer.call(clusterProcess(self, bucket), { kind: 'keepsByDefault' }, { self, timeoutMs });
+  return (await askAtStart(self, bucket, ask)) ? 'disk' : 'memory';
+}
+
 export class Attachment {
   readonly #self: Self;
   readonly #bucket: string;

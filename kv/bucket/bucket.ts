@@ -8,6 +8,7 @@ import type { Env } from '../../runtime/env.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { presentEnv, withScheduler } from '../../runtime/node/default.ts';
+import type { Self } from '../../runtime/process/self.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
@@ -15,6 +16,7 @@ import { PARTITIONS_MAX } from '../cluster/partitions.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { acceptorName } from '../cluster/messages/view.ts';
 import { destroyKept } from './acceptor/take-boot.ts';
+import { storageOfNode } from './attach.ts';
 import { foreignOf, INTENSITY, partitionSpecs, tripleOf } from './partition-tree.ts';
 import { hashOf } from './redis/client.ts';
 import { RedisMembers } from './redis/members.ts';
@@ -40,10 +42,10 @@ export interface BucketOptions {
    */
   readonly partitions?: number;
   /**
-   * Where the values are: in the memory of the members (`memory`, the default), so that they are there as long as
+   * Where the values are: in the memory of the members (`memory`), so that they are there as long as
    * some of them run; or on their disks too (`disk`), below `stateDir`, so that they are there when all were stopped,
    * or lost power; or in Redis or Valkey servers (`redis([...])`), and then this node is a client without a vote. The
-   * same on all nodes.
+   * same on all nodes. Default: the `storage` of `startQuorate`, else memory.
    */
   readonly storage?: BucketStorage | RedisStorage;
   /** @internal time and randomness, for tests: then all partitions run on the thread that starts the bucket */
@@ -66,9 +68,10 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
   static readonly module: string = import.meta.url;
   static readonly exported: string = 'BucketSupervisor';
 
-  override init(given: CheckedBucketOptions): SupervisorInit {
+  override async init(given: CheckedBucketOptions, self: Self): Promise<SupervisorInit> {
     const options = checkBucketOptions(given);
-    const { bucket, partitions = 1, storage = 'memory', env = presentEnv() } = options;
+    const { bucket, partitions = 1, env = presentEnv() } = options;
+    const storage = options.storage ?? (await storageOfNode(self, bucket));
     const { sweepTimes, more = () => [] } = options;
     if (storage instanceof RedisStorage)
       return foreignOf(bucket, () => new RedisMembers(bucket, storage.clients, env, sweepTimes), env);

@@ -34,6 +34,8 @@ export type ClusterCall =
   /** Why the boot record cannot be saved; null: it can. */
   | Call<{ readonly kind: 'unsaved' }, string | null>
   | Call<{ readonly kind: 'keeps'; readonly bucket: string }, Keeping>
+  /** See `ClusterArgs`. */
+  | Call<{ readonly kind: 'keepsByDefault' }, boolean>
   /** See `lackingWithoutThis`. */
   | Call<{ readonly kind: 'lacking'; readonly bucket: string }, readonly NodeName[] | null>
   /** Is this node that member, or was it before it lost its seat and took another id? */

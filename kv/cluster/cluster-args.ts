@@ -12,6 +12,8 @@ export interface ClusterArgs {
   readonly silenceMs?: Settings['silenceMs'];
   /** Those that are started after this process, whenever it is. */
   readonly buckets?: readonly string[];
+  /** The values of a bucket that names no storage are on the disk. */
+  readonly keepsByDefault?: boolean | undefined;
   readonly storage: RecordStorage;
   readonly env: Env;
   readonly log: (level: 'info' | 'error', text: string) => void;

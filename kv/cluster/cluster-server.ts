@@ -146,6 +146,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return Next.reply(lackingWithoutThis(this.#state, request.bucket), null);
       case 'keeps':
         return Next.reply(keeping(this.#state.record, request.bucket), null);
+      case 'keepsByDefault':
+        return Next.reply(this.#args.keepsByDefault === true, null);
       case 'isOwn':
         return Next.reply(isOwn(this.#state.record, request.member), null);
       case 'destroyBucket': {
@@ -369,6 +371,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     if (this.#sight === null || this.#state.isStopping) return;
     const line = this.#statusLog.line(this.#sight, this.#args.env.now());
     if (line !== null) this.#log('info', line);
+    const resized = this.#statusLog.missedResize(this.#sight);
+    if (resized !== null) this.#log(...resized);
   }
 
   #logSparingly(text: string): void {

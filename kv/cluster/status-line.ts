@@ -25,6 +25,18 @@ export class StatusLog {
   #told: Sight | null = null;
   /** Since when enough are connected, and the store does not work. */
   #stuckSinceMs: number | null = null;
+  #atStart: ClusterStatus | null = null;
+  #hasWorked = false;
+
+  /** At its start a node compares its `clusterSize` with its record, which may be old: again when the store works. */
+  missedResize({ status, works }: Sight): [level: 'info' | 'error', text: string] | null {
+    const atStart = (this.#atStart ??= status);
+    if (this.#hasWorked || !works) return null;
+    this.#hasWorked = true;
+    if (atStart.configuration === null || atStart.sizeDiffers === status.sizeDiffers) return null;
+    if (status.sizeDiffers !== undefined) return ['error', status.sizeDiffers];
+    return ['info', `the cluster was resized meanwhile: clusterSize ${status.clusterSize} is right, change nothing`];
+  }
 
   /** Null when there is nothing new, or it may pass before anybody could read it. */
   line(now: Sight, nowMs: number): string | null {

@@ -10,6 +10,7 @@ import { explainUnreachable } from './absent.ts';
 import { explainStorages } from './words/storages.ts';
 import { memberNamed } from './config.ts';
 import { isGuest, sizeDifference } from './messages/hello.ts';
+import { partitionsRefusal } from './partitions.ts';
 import { mergingMembers, type Merging } from './merging.ts';
 import { chainOf, newestOf } from './record/record.ts';
 import { ownSeat } from './plan.ts';
@@ -39,6 +40,8 @@ export interface BucketStatus extends ConfigStatus {
   readonly merging: readonly Merging[];
   /** This node does not run it: it has no part in whether this node has a quorum, and is not in `waits`. */
   readonly notRunHere?: true;
+  /** This node runs it with another number of partitions than it was founded with, and gets no answers from it. */
+  readonly refusedHere?: true;
 }
 
 export interface ClusterStatus extends ClusterCounts {
@@ -68,7 +71,8 @@ export interface ClusterStatus extends ClusterCounts {
 
 /** Do enough members vote, in the cluster and in every bucket of this node? */
 export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): boolean {
-  return hasQuorum && unfounded === undefined && !buckets.some((one) => one.notRunHere !== true && lacksVotes(one));
+  const isSilent = (one: BucketStatus): boolean => one.refusedHere ?? (one.notRunHere !== true && lacksVotes(one));
+  return hasQuorum && unfounded === undefined && !buckets.some(isSilent);
 }
 
 /** Of buckets without a quorum about which `waits` is silent, as they do not run on this node. */
@@ -152,10 +156,17 @@ function bucketStatuses(state: ClusterState, own: Config): BucketStatus[] {
       return isGone(state, own, bucket, m) ? 'restarted' : 'missing';
     };
     const merging = mergingMembers(state, own, bucket);
-    const status = { bucket, ...configStatus(newest, stateOf), merging };
+    const here = state.running.get(bucket);
+    const isRefused = here !== undefined && partitionsRefusal(newest, here.partitions) !== null;
+    const status: BucketStatus = {
+      bucket,
+      ...configStatus(newest, stateOf),
+      merging,
+      ...(isRefused && { refusedHere: true }),
+    };
     // a store does not begin to work by a stop; but nobody waits for a bucket that all have stopped
     const wasHere = state.leaving.has(bucket) && (state.isStopping || isRun(status));
-    const isHere = state.running.has(bucket) || wasHere || state.settings.ownBuckets?.includes(bucket);
+    const isHere = here !== undefined || wasHere || state.settings.ownBuckets?.includes(bucket);
     statuses.push(isHere ? status : { ...status, notRunHere: true });
   }
   return statuses;

@@ -51,6 +51,8 @@ export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'partitions'> & {
 export interface TreeOptions {
   readonly options: CheckedClusterOptions;
   readonly buckets: readonly BucketSpec[];
+  /** Of buckets that are started later, and name none. */
+  readonly storage?: BucketStorage | undefined;
   /** Null: this node keeps no locks. */
   readonly locks: LockTimes | null;
   readonly silenceMs?: number;
@@ -181,7 +183,8 @@ function startTree(self: Self, starter: Pid, tree: TreeOptions, storage: RecordS
   const ofLocks = { bucket: LOCK_BUCKET, takeoverMs: (locks ?? LOCK_TIMES).takeoverMs };
   // its log lines go to those who watch the cluster
   const args = { options, locks: ofLocks, silenceMs, storage, env, log: () => undefined, ...createKept() };
-  const cluster = clusterChild({ ...args, buckets: tree.buckets.map(({ bucket }) => bucket) }, (own) => {
+  const ofBuckets = { buckets: tree.buckets.map(({ bucket }) => bucket), keepsByDefault: tree.storage === 'disk' };
+  const cluster = clusterChild({ ...args, ...ofBuckets }, (own) => {
     guardSupervisor(own, 'the supervisor of the store');
     own.send(starter, own.pid);
     tellStep(innerOf(own).scheduler, `the boot record in ${storage.place}`);

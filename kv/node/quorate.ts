@@ -158,7 +158,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   const given = { clusterSize, founders, bootstrap, join: looksUp ? undefined : join, stateDir: folder };
   const checked = checkClusterOptions(options.name, given, looksUp);
   const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets, storage);
-  const tree: TreeOptions = { options: checked, buckets: own, locks: lockTimes(locks), silenceMs: silenceMsOf(more) };
+  const tree = { options: checked, buckets: own, storage, locks: lockTimes(locks), silenceMs: silenceMsOf(more) };
   const finder = looksUp ? finderOf(options.name, join) : null;
   assertNodeOptions(nodeOptions, 'startQuorate');
   for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);

@@ -48,7 +48,7 @@ const INIT = nameAtom('init');
 
 /** What the user's class has to say. */
 export interface SupervisorCallbacks {
-  init(args: unknown): unknown;
+  init(args: unknown, self: Self): unknown;
   /** What reports call it; default: the name of its class. */
   readonly name?: string;
 }
@@ -76,7 +76,7 @@ export class SupervisorProcess implements ServerCallbacks {
     const inner = innerOf(this.#self);
     descendFrom(inner.scheduler.find(inner.server?.parent ?? inner.pid), inner);
     if (inner.server !== null) inner.server.beforeEnd = () => bequeath(inner, () => this.childPids());
-    const returned = await this.#callbacks.init(args);
+    const returned = await this.#callbacks.init(args, this.#self);
     if (returned === IGNORE) return Next.ignore();
     const given = readInit(returned);
     if (given === undefined) {

@@ -91,8 +91,8 @@ export class Supervisor<Args = SupervisorInit> {
   /** What `init` returns when there is nothing to supervise: `startLink` rejects with `ignore`. */
   static readonly ignore: Atom = IGNORE;
 
-  /** Called first, in the new process. As it stands, the argument is the answer. */
-  init(args: Args): MaybePromise<SupervisorInit | Atom> {
+  /** Called first, in the new process, which it is given too. As it stands, `args` is the answer. */
+  init(args: Args, _self?: Self): MaybePromise<SupervisorInit | Atom> {
     return args as SupervisorInit;
   }
 

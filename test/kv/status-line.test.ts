@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StatusLog, type Sight } from '../../kv/cluster/status-line.ts';
 import { isAnswered } from '../../kv/cluster/status.ts';
-import { createMemoryStorage, type ClusterStatus, type MemberStatus } from '../../kv/index.ts';
+import { Cluster, createMemoryStorage } from '../../kv/index.ts';
+import type { BucketStatus, ClusterStatus, MemberStatus, Quorate } from '../../kv/index.ts';
 import { eventually, settled, withInside } from './kit/cluster-inside.ts';
 
 /** As n1 sees a cluster of three with these others, and these clients. */
@@ -75,6 +76,29 @@ test('a store that waits for good does not log quorum:yes, nor does one that can
       assert.doesNotMatch(told, /quorum:yes/);
     });
 });
+
+test('nor does a node that runs a bucket with other partitions than its founders', () =>
+  withInside(async (cluster) => {
+    const odd = await cluster.start(3, { buckets: [{ bucket: 'PaxosKV', partitions: 2 }] });
+    for (const node of await Promise.all([cluster.start(1), cluster.start(2)])) await node.ready();
+    const votes = ({ members }: BucketStatus): boolean => members.filter(({ state }) => state === 'active').length > 1;
+    await eventually(() => odd.status?.buckets.filter(votes).length === 2);
+    assert.doesNotMatch(cluster.log.join('\n'), /^3: .*quorum:yes/m);
+  }));
+
+for (const [clusterSize, words] of [
+  [3, /^3: this node was started with clusterSize 3, but .* agreed on 4/m],
+  [4, /^3: the cluster was resized meanwhile: clusterSize 4 is right/m],
+] as const)
+  test(`a node that has missed a resize to 4 is told whether clusterSize ${clusterSize} is right`, () =>
+    withInside(async (cluster) => {
+      const [first, , third] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
+      await cluster.start(4);
+      await cluster.crash(third);
+      await first.node.run(() => Cluster.resizeCluster(4));
+      await cluster.start(3, { clusterSize });
+      await eventually(() => words.test(cluster.log.join('\n')));
+    }));
 
 test('a bucket whose members are all missing counts when this node runs it, be it without a seat', () => {
   const { status } = sight([2, 3]);

@@ -1,12 +1,16 @@
 /** The line of the log that says what the values of a node survive. */
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
-import { redis } from '../../kv/index.ts';
+import { Bucket, PaxosKV, redis, startQuorate, waitForBucket } from '../../kv/index.ts';
 import type { TreeOptions } from '../../kv/node/cluster-tree.ts';
 import { nodeBuckets, type QuorateOptions } from '../../kv/node/quorate-options.ts';
 import { survivalLine } from '../../kv/node/survival.ts';
 import { checkClusterOptions } from '../../kv/cluster/options.ts';
 import { LOCK_TIMES } from '../../kv/locks/times.ts';
+import { freePort } from '../kit/ports.ts';
 import { settled, withInside } from './kit/cluster-inside.ts';
 
 type Given = Pick<QuorateOptions, 'storage' | 'buckets' | 'locks' | 'stateDir'>;
@@ -72,4 +76,35 @@ test('a client names the only member, and says that it goes by its own options',
     lineOf({}, 1, 'n2'),
     /^if the members have this node's storage, .* in memory until n1 ends; .* while n1 is stopped$/,
   );
+});
+
+test('it holds for a bucket that is started later, unless that names another storage', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-survival-'));
+  t.after(() => rmSync(stateDir, { recursive: true }));
+  const options = {
+    name: 'n1@127.0.0.1',
+    cookie: 'secret',
+    epmd: { port: await freePort() },
+    clusterSize: 1,
+    stateDir,
+  };
+  const found: unknown[] = [];
+  for (const life of [1, 2]) {
+    const quorate = await startQuorate({ ...options, storage: 'disk', logger: false, implicitSelf: life === 1 });
+    try {
+      for (const late of [
+        { bucket: 'a' },
+        { bucket: 'b', partitions: 2 },
+        { bucket: 'c', storage: 'memory' },
+      ] as const) {
+        await Bucket.startLink(late);
+        await waitForBucket(late.bucket);
+        const answer = await PaxosKV.put('key', life, { bucket: late.bucket });
+        found.push(answer.ok && answer.value);
+      }
+    } finally {
+      await quorate.stop();
+    }
+  }
+  assert.deepEqual(found.slice(3), [1, 1, 2]);
 });

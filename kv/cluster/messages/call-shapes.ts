@@ -35,6 +35,7 @@ export const isClusterCall: Shape = union({
   unsaved: {},
   lacking: { bucket: isText },
   keeps: { bucket: isText },
+  keepsByDefault: {},
   isOwn: { member: isIncarnation },
   destroyBucket: { bucket: isText },
   watchBucket: { bucket: isText, pid: isPid },
