@@ -38,17 +38,13 @@ function register(place: string): void {
   warnOrLose(WARNING, `${about} ${remedyOfWarning()} If both are meant: --disable-warning=${WARNING}`);
 }
 
-/** Two copies in one file come here on different lines of it; a file that is evaluated again, on the same. */
+/** Two copies in one file come here on different lines of it; one evaluated again on the same, or by a new URL. */
 function isTwiceInBundle(place: string): boolean {
   if (!/\.[cm]?js$/.test(place) || REQUIRED.test(place)) return false;
   const sites = ((globalThis as { [SITES]?: Record<string, Error> })[SITES] ??= {});
   const here = new Error();
-  const first = (sites[place] ??= here);
-  // without the query by which a file is imported again
-  const siteOf = ({ stack }: Error): unknown =>
-    String(stack)
-      .split('\n')[1]
-      ?.replace(/\?[^:]*/, '');
+  const first = (sites[import.meta.url] ??= here);
+  const siteOf = ({ stack }: Error): unknown => String(stack).split('\n')[1];
   return first !== here && siteOf(first) !== siteOf(here);
 }
 

@@ -78,16 +78,17 @@ export function keptCookie(folder: string): string | null {
   }
 }
 
-/** A link on the way to `path` that is neither this user's nor root's. */
-function plantedLinkIn(path: string): string | null {
+/** A link on that way that is neither this user's nor root's. */
+function plantedLinkIn(way: string): string | null {
+  const path = way.replace(/(?<=.)\/+$/, ''); // with a slash at its end `lstat` would follow it
   const parent = dirname(path);
   // what is not there, or goes round in circles, leads to no cookie
   if (parent === path || !existsSync(path)) return null;
   const entry = lstatSync(path);
   if (!entry.isSymbolicLink()) return plantedLinkIn(parent);
   if (entry.uid !== 0 && entry.uid !== process.getuid?.()) return path;
-  // not by `resolve`, which would drop a link before `..`; and a slash at the end has `lstat` follow one
-  const target = readlinkSync(path).replace(/(?<=.)\/+$/, '');
+  // not by `resolve`, which would drop a link before `..`
+  const target = readlinkSync(path);
   return plantedLinkIn(parent) ?? plantedLinkIn(isAbsolute(target) ? target : parent + sep + target);
 }
 

@@ -206,7 +206,8 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
   }
   if (until !== undefined && until < presentEnv().systemTime() - TWO_YEARS_MS) {
     const year = until >= 0 ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';
-    return invalid('options.until', `${UNTIL_RULE}; ${until} was ${year}: is it in seconds?`);
+    const hint = until < TWO_YEARS_MS ? 'is it in seconds?' : 'what has ended so long ago is not stored';
+    return invalid('options.until', `${UNTIL_RULE}; ${until} was ${year}: ${hint}`);
   }
   if (until !== undefined && until > LAST_DATE_MS)
     return invalid('options.until', `${UNTIL_RULE}; no date is as late as ${until}`);

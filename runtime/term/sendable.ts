@@ -12,7 +12,7 @@ import { describeTerm } from './describe.ts';
 import { errorFields } from './error-fields.ts';
 import { kindOf } from './kind.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX, needsMark } from './map-keys.ts';
-import { ImproperList } from './opaque.ts';
+import type { ImproperList } from './opaque.ts';
 
 /** Deepest nesting of containers on the wire that is sent, and accepted. */
 export const DEPTH_MAX = 1100;
@@ -45,8 +45,11 @@ export function unstable(root: string): NotSendableError {
  * be read as one of our forms, a `NodeLocal` too. @internal
  */
 export function isWrittenAsJs(value: unknown): boolean {
-  if (value instanceof ImproperList) return value.elements.length === 0 && isWrittenAsJs(value.tail);
-  return (value as Atom | null | undefined)?.name === '$js' && kindOf(value as object) === 'atom';
+  if (typeof value !== 'object' || value === null) return false;
+  // the fields first: this is asked for every tuple that is sent
+  const { name, elements, tail } = value as Partial<Atom & ImproperList>;
+  if (name === '$js' && kindOf(value) === 'atom') return true;
+  return elements?.length === 0 && kindOf(value) === 'improperList' && isWrittenAsJs(tail);
 }
 
 /** Something in a container, and how the path goes on to it. */

@@ -66,7 +66,8 @@ test("nor one behind another user's link to a folder", { skip: process.getuid?.(
   mkdirSync(join(folder, 'real', 'state'), { recursive: true });
   symlinkSync('real', join(folder, 'planted'));
   symlinkSync('planted/', join(folder, 'own'));
-  const ways = ['planted', 'planted/state', 'own', 'own/state'].map((way) => join(folder, way));
+  symlinkSync('planted//state', join(folder, 'deep'));
+  const ways = ['deep', 'planted', 'planted/state', 'own', 'own/state'].map((way) => join(folder, way));
   for (const way of ways) keepCookie(way, realEnv);
   lchownSync(join(folder, 'planted'), 12_345, 12_345);
   for (const way of ways) refuses(() => keepCookie(way, realEnv), /planted, a link of another user's/);
