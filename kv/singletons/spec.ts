@@ -8,7 +8,7 @@ import { isSendable } from '../../runtime/term/copy.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { ChildSpec, RunnableClass, Shutdown, Start, StartFunction } from '../../supervisors/index.ts';
 import { checkChildSpec } from '../../supervisors/start/child-spec.ts';
-import { exportedOf, isRunnable, STARTABLE } from '../../supervisors/start/start-class.ts';
+import { exportedOf, isLibraryModule, isRunnable, STARTABLE } from '../../supervisors/start/start-class.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
@@ -90,10 +90,8 @@ export function findStart(
   scheduler: Scheduler,
   { module, exported }: Pick<SentStart, 'module' | 'exported'>,
 ): SentAs | null {
-  // the node's own, which would run any registered function as the runner itself
-  if (module === 'erpc') return null;
   const registered = scheduler.spawner.registered(module, exported);
-  if (module !== STARTABLE) return registered === undefined ? null : { module, exported };
+  if (module !== STARTABLE) return registered === undefined || isLibraryModule(module) ? null : { module, exported };
   const server = named.get(exported);
   if (server !== undefined) return { server };
   return registered === undefined ? null : { server: { name: exported, runIn: registered as RunnableClass['runIn'] } };

@@ -54,10 +54,10 @@ const KEYED: readonly string[] = ['list', 'tuple', 'object', 'struct'];
 /** For `markCopy`: a copy has no marks. What has a foreign part, and is not looked into, is foreign as a whole. */
 export function marksOf(value: unknown): Marks {
   if (!isAny || !isContainer(value)) return false;
-  const holders = holdersOfForeign(value);
+  const own = ownPartsOf(value);
   let left = PARTS_MAX;
   const look = (item: unknown, depth: number): Marks => {
-    if (!isContainer(item) || !holders.has(item)) return false;
+    if (!isContainer(item) || own.has(item)) return false;
     if (Foreign.has(item) || depth === DEPTH_MAX || left <= 0 || !KEYED.includes(kindOf(item))) return true;
     const { length } = Array.isArray(item) ? item : Object.keys(item);
     left -= Math.min(length, WIDTH_MAX);
@@ -82,8 +82,11 @@ function isContainer(item: unknown): item is object {
   return !Array.isArray(item) || item.length > 0;
 }
 
-/** The outermost foreign containers in `value`, and all that lead to one. Linear, also with cycles and shared parts. */
-function holdersOfForeign(value: object): Set<object> {
+/**
+ * The containers in `value` that were seen to lead to nothing foreign: not one that a getter makes anew. Linear, also
+ * with cycles and shared parts.
+ */
+function ownPartsOf(value: object): Pick<ReadonlySet<object>, 'has'> {
   const holders = new Set<object>();
   const parents = new Map<object, object[]>([[value, []]]);
   for (const container of parents.keys()) {
@@ -91,7 +94,7 @@ function holdersOfForeign(value: object): Set<object> {
     else eachContainerIn(container, (part) => parents.get(part)?.push(container) ?? parents.set(part, [container]));
   }
   for (const holder of holders) parents.get(holder)?.forEach((parent) => holders.add(parent));
-  return holders;
+  return { has: (part) => parents.has(part) && !holders.has(part) };
 }
 
 /** One level down. */

@@ -36,7 +36,7 @@ import { Next, type Call, type CallResult, type CastResult, type From, type Init
 import type { MaybePromise, ServerRef } from './gen-server-types.ts';
 import { assertOwn, loadFunction, type ModuleStart } from '../start/load.ts';
 import type { DirectRef, GlobalName, ViaName } from '../start/names.ts';
-import { startClass } from '../start/start-class.ts';
+import { isLibraryModule, startClass } from '../start/start-class.ts';
 import { pidOf, START_OPTIONS, type StartOptions } from '../start/start.ts';
 import { stopServer } from './system.ts';
 
@@ -120,7 +120,7 @@ function applyTo(self: Self, sent: unknown, state: unknown): unknown {
   const { module, exported, args = [] } = isModuleStart(given) ? given : refuseShape(given);
   if (isOwn) return loadFunction(self, { module, exported }, 'agent').then((fn) => fn(state, ...args));
   const registered = innerOf(self).scheduler.spawner.registered(module, exported);
-  if (registered !== undefined) {
+  if (registered !== undefined && !isLibraryModule(module)) {
     markForeign(args);
     return registered(...([state, ...args] as never[]));
   }

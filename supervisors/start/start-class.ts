@@ -13,7 +13,7 @@ import { markCopy, marksOf, type Marks } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { stateOfHolder } from './holder.ts';
-import { loadFunction, type ModuleStart } from './load.ts';
+import { assertOwn, loadFunction, type ModuleStart } from './load.ts';
 import { isKeptName, packName, unpackName, type ServerName } from './names.ts';
 import { alreadyStarted, holderOf, isStarter, pidOf, startAndWait } from './start.ts';
 import type { AwaitStartOptions, Starter, StartOptions, StartResult } from './start.ts';
@@ -86,6 +86,9 @@ export async function startClass(
 
 /** Under which module name classes are registered for other nodes. */
 export const STARTABLE = '$startable';
+
+/** Among the `modules` of a node, but no functions of the application: they are for a new process alone. */
+export const isLibraryModule = (module: string): boolean => module === STARTABLE || module === 'erpc';
 
 /**
  * The classes as `modules` of a node takes them: other nodes may then start them here, with `{ node }`. They are known
@@ -172,8 +175,9 @@ export function exportedOf(startable: RunnableClass): string {
   return (Object.hasOwn(startable, 'exported') ? startable.exported : undefined) ?? startable.name;
 }
 
-/** Where a class can be found again. @throws `badarg` without a `static module` of its own */
+/** Where a class can be found again. @throws `badarg` without a `static module` of its own; `notsup` for a peer's data */
 export function moduleOf(startable: RunnableClass): ModuleStart {
+  assertOwn(startable, 'start');
   const { module, name } = startable;
   if (module !== undefined && Object.hasOwn(startable, 'module')) return { module, exported: exportedOf(startable) };
   throw new BadArgumentError(

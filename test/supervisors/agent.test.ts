@@ -1,9 +1,10 @@
 /** Agents: a state, and functions that run where it is. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { LocalNode } from '../../runtime/index.ts';
+import { atom, LocalNode, tuple } from '../../runtime/index.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { Agent, Supervisor, type CallError } from '../../supervisors/index.ts';
+import { Agent, GenServer, startable, Supervisor, type CallError } from '../../supervisors/index.ts';
+import { freePort } from '../kit/ports.ts';
 
 const node = await LocalNode.start({ threads: 1 });
 after(() => node.stop());
@@ -85,3 +86,18 @@ test('from another thread a function is refused and an exported one works', () =
     });
     assert.deepEqual(doubled, ['badarg', 40]);
   }));
+
+test("what the library has among the modules of a node does not get an agent's state", async (t) => {
+  const options = { name: 'agents@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, threads: 0 };
+  const named = await LocalNode.start({ ...options, logger: false, modules: startable(Supervisor) });
+  t.after(() => named.stop());
+  for (const [module, exported] of [
+    ['erpc', 'execute_call'],
+    ['$startable', 'Supervisor'],
+  ])
+    await named.run(async () => {
+      const agent = await Agent.start(() => ({ exit: () => 'a method of the state' }));
+      const asPeer = tuple(atom('get'), { module, exported, args: [1, atom('a'), atom('b'), []] });
+      await assert.rejects(GenServer.call(agent, asPeer), /not registered here/);
+    });
+});

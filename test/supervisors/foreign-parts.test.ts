@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { atom, LocalNode, struct, tuple, type Pid } from '../../runtime/index.ts';
 import { isForeign, markCopy, markForeign, marksOf } from '../../runtime/term/foreign.ts';
-import { DynamicSupervisor, Supervisor, type ChildSpec } from '../../supervisors/index.ts';
+import { DynamicSupervisor, startClass, Supervisor, type ChildSpec } from '../../supervisors/index.ts';
 import { anyName, PlacedDynamic, PlacedEcho, PlacedGiven } from './placed-counter.ts';
 
 const node = await LocalNode.start({ threads: 1, logger: false });
@@ -23,6 +23,15 @@ for (const thread of [0, 1]) {
   const inMap = (spec: ChildSpec): unknown => new Map(Object.entries(spec).map(([key, part]) => [atom(key), part]));
   const ways: Record<string, (children: ChildSpec[]) => Promise<unknown>> = {
     'a start': (children) => PlacedGiven.startLink({ children }, { thread }),
+    'a getter': (given) =>
+      PlacedGiven.startLink(
+        {
+          get children() {
+            return [...given];
+          },
+        },
+        { thread },
+      ),
     'a class': (children) => startChild(PlacedGiven.childSpec({ children })),
     'a module': (children) => startChild(child('PlacedGiven', { children })),
     'a struct': (children) => startChild(struct({ id: 1, start: tuple(module, 'PlacedGiven', [{ children }]) })),
@@ -44,6 +53,13 @@ for (const thread of [0, 1]) {
     await assert.rejects(startChild(inMap(child('PlacedGiven', fromPeer(init)))), /notsup/);
   });
 }
+
+test("a peer's data is no class", () =>
+  node.run((self) =>
+    assert.rejects(startClass(self, fromPeer({ module, exported: 'PlacedDynamic' }) as never, {}, { thread: 1 }), {
+      code: 'notsup',
+    }),
+  ));
 
 test('large arguments with a part from a peer do not make the name of a start foreign', async () => {
   const args = [fromPeer({}), Array.from({ length: 100 }, () => new Array<number>(500).fill(0))];

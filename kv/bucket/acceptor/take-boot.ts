@@ -147,6 +147,6 @@ async function refuseKept(server: Pid, bucket: string, caller: Caller): Promise<
   throw new QuorateError(
     'kept_on_disk',
     `bucket ${bucket} keeps its values on this node's disk: start it with storage: 'disk' (--disk), or give them up: ` +
-      `${resetCommandFor(stateDir)} makes this node forget its values and its cluster`,
+      `Bucket.destroy deletes those of one bucket, ${resetCommandFor(stateDir)} makes this node forget all its values and its cluster`,
   );
 }
