@@ -20,6 +20,8 @@ const REQUIRED = /[\\/]dist[\\/]package[\\/]required\.cjs$/;
 const COMPILED = ' as CommonJS';
 /** What the threads of a bundled program run (node/bundled.ts). */
 const THREADS = 'quorate:threads';
+/** A file, or no more than a scheme: a bundle of CommonJS has no `import.meta`. */
+const BUNDLE = /\.[cm]?js$|^quorate:$/;
 const WARNING = 'QUORATE_COPIES';
 
 /** Where each was loaded from, in that order; common to all of them. */
@@ -40,7 +42,7 @@ function register(place: string): void {
 
 /** Two copies in one file come here on different lines of it; one evaluated again on the same, or by a new URL. */
 function isTwiceInBundle(place: string): boolean {
-  if (!/\.[cm]?js$/.test(place) || REQUIRED.test(place)) return false;
+  if (!BUNDLE.test(place) || REQUIRED.test(place)) return false;
   const sites = ((globalThis as { [SITES]?: Record<string, Error> })[SITES] ??= {});
   const here = new Error();
   const first = (sites[import.meta.url] ??= here);
@@ -80,7 +82,7 @@ export function describeCopies(): string {
 }
 
 function listed(): string {
-  return [...new Set(places)].join(' and from ');
+  return [...new Set(places)].map((place) => (place === 'quorate:' ? 'this bundle' : place)).join(' and from ');
 }
 
 /** The folder of the installation, or the file that a bundler made of it. */

@@ -17,6 +17,7 @@ export interface LogMethods {
 /**
  * A function, or a logger as pino's. Where an option takes one, `false` is silence, and without it lines go to stderr.
  * Those are lost when its disk is full; `console.log` can end the program then, unless it listens for errors of stdout.
+ * The text has no control characters; the fields are data, and can have any that a peer has sent.
  *
  * ```ts
  * await startQuorate({ name, cookie, logger: (level, text) => console.log(level, text) });

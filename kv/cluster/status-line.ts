@@ -1,6 +1,6 @@
 /**
  * The line of the log about how a node sees its cluster: whether its store works, how many are there, who came and who
- * left.
+ * left, and whose the seats are now.
  */
 import { list } from './list-names.ts';
 import type { ClusterState } from './state.ts';
@@ -49,17 +49,27 @@ export class StatusLog {
 }
 
 function statusLine(before: Sight | null, { status, works }: Sight): string | null {
-  const { connected, clusterSize } = status;
+  const { connected, clusterSize, members } = status;
   const [were, are] = [before === null ? [] : peersOf(before.status), peersOf(status)];
-  const came = are.filter((name) => !were.includes(name));
-  const left = were.filter((name) => !are.includes(name));
-  const isSame = before?.works === works && before.status.connected === connected;
-  if (isSame && came.length + left.length === 0) return null;
-  const who = [came.length > 0 ? ` ${list(came)} came` : '', left.length > 0 ? ` ${list(left)} left` : ''];
+  // the seats that a node finds when it learns of its cluster are no change
+  const seated = before?.status.configuration == null ? members : before.status.members;
+  const who = [
+    ...namesOnlyIn(are, were, 'came'),
+    ...namesOnlyIn(were, are, 'left'),
+    ...namesOnlyIn(members, seated, 'took a seat'),
+    ...namesOnlyIn(seated, members, 'lost a seat'),
+  ];
+  const hasSameCounts = before?.status.connected === connected && before.status.clusterSize === clusterSize;
+  if (hasSameCounts && before.works === works && who.length === 0) return null;
   return (
     `${works && before?.works === false ? 'Quorum reached. ' : ''}[quorum:${works ? 'yes' : 'no'}] [cluster:${connected}/${clusterSize}]` +
-    who.filter(Boolean).join(',')
+    who.join(',')
   );
+}
+
+function namesOnlyIn(these: readonly string[], those: readonly string[], did: string): string[] {
+  const names = these.filter((name) => !those.includes(name));
+  return names.length === 0 ? [] : [` ${list(names)} ${did}`];
 }
 
 /** The others that are connected, with a seat or without. */

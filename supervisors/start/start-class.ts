@@ -175,7 +175,7 @@ export function exportedOf(startable: RunnableClass): string {
   return (Object.hasOwn(startable, 'exported') ? startable.exported : undefined) ?? startable.name;
 }
 
-/** Where a class can be found again. @throws `badarg` without a `static module` of its own; `notsup` for a peer's data */
+/** Where a class can be found again. @throws `badarg` without its own `static module`; `notsup` for a peer's data */
 export function moduleOf(startable: RunnableClass): ModuleStart {
   assertOwn(startable, 'start');
   const { module, name } = startable;

@@ -4,7 +4,7 @@ import { StatusLog, type Sight } from '../../kv/cluster/status-line.ts';
 import { isAnswered } from '../../kv/cluster/status.ts';
 import { Cluster, createMemoryStorage } from '../../kv/index.ts';
 import type { BucketStatus, ClusterStatus, MemberStatus, Quorate } from '../../kv/index.ts';
-import { eventually, settled, withInside } from './kit/cluster-inside.ts';
+import { eventually, PATIENT, settled, withInside } from './kit/cluster-inside.ts';
 
 /** As n1 sees a cluster of three with these others, and these clients. */
 function sight(others: readonly number[], clients: readonly string[] = [], isStuck = false): Sight {
@@ -44,6 +44,14 @@ test('the line says who came and who left', () => {
     null,
     '[quorum:yes] [cluster:2/3] n7 came',
   ]);
+});
+
+test('and who took a seat or lost one, and a new size', () => {
+  const before = sight([2, 3], ['n4']);
+  const after = (changes: Partial<ClusterStatus>): unknown =>
+    linesOf(before, { ...before, status: { ...before.status, ...changes } })[1];
+  assert.equal(after({ members: ['n1', 'n3', 'n4'] }), '[quorum:yes] [cluster:3/3] n4 took a seat, n2 lost a seat');
+  assert.equal(after({ clusterSize: 5 }), '[quorum:yes] [cluster:3/5]');
 });
 
 test('that connected members do not answer is told when it lasts', () => {
@@ -99,6 +107,14 @@ for (const [clusterSize, words] of [
       await cluster.start(3, { clusterSize });
       await eventually(() => words.test(cluster.log.join('\n')));
     }));
+
+test('the restart of an only member is no loss while its locks are waited for', () =>
+  withInside(async (cluster) => {
+    const options = { ...PATIENT, clusterSize: 1, founders: [cluster.name(1)] };
+    for (const node of await cluster.startSettledWith(options, 1, 2)) await cluster.crash(node);
+    const again = await cluster.start(1, options);
+    await eventually(() => /Paxtor has one member, which was started again/.test(again.status?.waits.join() ?? ''));
+  }));
 
 test('a bucket whose members are all missing counts when this node runs it, be it without a seat', () => {
   const { status } = sight([2, 3]);

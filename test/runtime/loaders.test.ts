@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test, type TestContext } from 'node:test';
@@ -116,6 +116,17 @@ describe('loaders', { skip: unlessThorough }, () => {
       const elsewhere = join(file, '..', 'elsewhere');
       mkdirSync(elsewhere);
       await (await start(t, elsewhere, file)).printed(DONE);
+    });
+
+    test(`two copies in such a file say so, and one does not (${format})`, async (t) => {
+      const modules = join(application.folder, 'node_modules');
+      cpSync(join(modules, 'quorate'), join(modules, 'another'), { recursive: true });
+      for (const second of ['quorate', 'another']) {
+        const text = `import * as a from 'quorate'; import * as b from '${second}'; globalThis.both = [a, b];`;
+        const program = await start(t, tmpdir(), bundle(t, text, format));
+        assert.equal(await program.ended(), 0, program.output());
+        assert.equal(program.output().includes('QUORATE_COPIES'), second === 'another', program.output());
+      }
     });
   }
 

@@ -265,7 +265,8 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
   }
   if (everyStateIsGone(state, own, bucket)) {
     const also = bucket === state.settings.locks?.bucket ? ' and whoever had a lock must have stopped' : '';
-    return `bucket ${bucket} was lost by all its members: it begins anew, empty, when ${counted(q, 'seated node runs', 'seated nodes run')} it${also}`;
+    const why = newest.seats === 1 ? 'has one member, which was started again' : 'was lost by all its members';
+    return `bucket ${bucket} ${why}: it begins anew, empty, when ${counted(q, 'seated node runs', 'seated nodes run')} it${also}`;
   }
   const holders = stateHolders(state, own, bucket);
   const absent = holders.filter((name) => !present.some((m) => m.name === name));
