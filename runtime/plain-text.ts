@@ -2,7 +2,7 @@
  * What others sent, in the log: on its line, of bounded length, and without characters that a terminal obeys or that
  * turn text round.
  */
-const OBEYED = /[\p{Cc}\p{Zl}\p{Zp}\u202a-\u202e\u2066-\u2069]/gu;
+const OBEYED = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
 const CHARACTERS_MAX = 1000;
 const LINES_MAX = 200;
 

@@ -25,15 +25,16 @@ export class StatusLog {
   #told: Sight | null = null;
   /** Since when enough are connected, and the store does not work. */
   #stuckSinceMs: number | null = null;
-  #atStart: ClusterStatus | null = null;
+  #first: ClusterStatus | null = null;
   #hasWorked = false;
 
-  /** At its start a node compares its `clusterSize` with its record, which may be old: again when the store works. */
+  /** A node compares its `clusterSize` with the first size it knows, which may be old: again when the store works. */
   missedResize({ status, works }: Sight): [level: 'info' | 'error', text: string] | null {
-    const atStart = (this.#atStart ??= status);
+    if (status.configuration === null) return null;
+    const first = (this.#first ??= status);
     if (this.#hasWorked || !works) return null;
     this.#hasWorked = true;
-    if (atStart.configuration === null || atStart.sizeDiffers === status.sizeDiffers) return null;
+    if (first.sizeDiffers === status.sizeDiffers) return null;
     if (status.sizeDiffers !== undefined) return ['error', status.sizeDiffers];
     return ['info', `the cluster was resized meanwhile: clusterSize ${status.clusterSize} is right, change nothing`];
   }

@@ -15,6 +15,7 @@
  *
  * Source: OTP 25, supervisor(3).
  */
+import { BadArgumentError } from '../../runtime/errors.ts';
 import { definedOf } from '../../runtime/process/assert-options.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -170,7 +171,7 @@ export class Supervisor<Args = SupervisorInit> {
    * const pid = await Supervisor.startDynamicChild(tree, ['lobby']);
    * ```
    *
-   * @throws SupervisorError, CallError
+   * @throws SupervisorError, CallError; `badarg` when `args` is no list
    */
   static startDynamicChild(
     supervisor: ServerRef,
@@ -178,6 +179,9 @@ export class Supervisor<Args = SupervisorInit> {
     options?: CallerOptions,
   ): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.startDynamicChild', CALLER_OPTIONS, async (self) => {
+      // a supervisor of another kind would take anything else for a specification of this node's own
+      if (!Array.isArray(args))
+        throw new BadArgumentError('Supervisor.startDynamicChild: the arguments are a list, as in [one]');
       const answer = await askToStart(self, supervisor, (place) => packData(place, args));
       const wantsSpec = isTagged(answer, ERROR, 2) && isTagged(answer[1], nameAtom('invalid_child_spec'), 2);
       return readPid(`startDynamicChild${wantsSpec ? ' (if that is no simpleOneForOne: use startChild)' : ''}`, answer);

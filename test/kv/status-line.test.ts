@@ -108,10 +108,19 @@ for (const [clusterSize, words] of [
       await eventually(() => words.test(cluster.log.join('\n')));
     }));
 
+test('so is a new node that first hears of the old size', () => {
+  const [log, { status }] = [new StatusLog(), sight([2])];
+  log.missedResize({ status: { ...status, configuration: null }, works: false });
+  log.missedResize({ status, works: false });
+  assert.deepEqual(log.missedResize({ status: { ...status, sizeDiffers: 'words' }, works: true }), ['error', 'words']);
+});
+
 test('the restart of an only member is no loss while its locks are waited for', () =>
   withInside(async (cluster) => {
     const options = { ...PATIENT, clusterSize: 1, founders: [cluster.name(1)] };
-    for (const node of await cluster.startSettledWith(options, 1, 2)) await cluster.crash(node);
+    const [member, client] = [await cluster.start(1, options), await cluster.start(2, options)];
+    await client.ready();
+    for (const node of [client, member]) await cluster.crash(node);
     const again = await cluster.start(1, options);
     await eventually(() => /Paxtor has one member, which was started again/.test(again.status?.waits.join() ?? ''));
   }));

@@ -11,6 +11,7 @@ import { plainLines, plainText } from '../../runtime/plain-text.ts';
 
 test('characters that a terminal obeys are shown by their number, others as they are', () => {
   assert.equal(plainText('a\u001b[2J\r\nb\u0085\u2028\u202ec'), 'a\\u001b[2J\\u000d\\u000ab\\u0085\\u2028\\u202ec');
+  assert.equal(plainText('\u200f\u061c'), '\\u200f\\u061c');
   assert.equal(plainText('größer als 5 € 👨‍👩‍👧'), 'größer als 5 € 👨‍👩‍👧');
 });
 

@@ -61,6 +61,11 @@ test("a peer's data is no class", () =>
     }),
   ));
 
+test('the arguments of a dynamic child are never taken for a specification', async () => {
+  const other = await PlacedGiven.startLink({ children: [] });
+  await assert.rejects(Supervisor.startDynamicChild(other, child('PlacedDynamic', {}) as never), { code: 'badarg' });
+});
+
 test('large arguments with a part from a peer do not make the name of a start foreign', async () => {
   const args = [fromPeer({}), Array.from({ length: 100 }, () => new Array<number>(500).fill(0))];
   const name = { via: anyName, name: 1 };
