@@ -2,13 +2,11 @@
 import { ExportFun, Fun, Port } from '../term/opaque.ts';
 import type { Atom } from '../term/atom.ts';
 import { isPid, Pid } from '../term/pid.ts';
-import { Ref } from '../term/ref.ts';
+import { Ref, REF_WORDS_MAX } from '../term/ref.ts';
 import { readName } from './read-atoms.ts';
 import { copyBytes } from './read-text.ts';
 import * as Tag from './tags.ts';
 import type { ByteReader } from './byte-reader.ts';
-
-const REF_WORDS_MAX = 5;
 
 export function readPid(reader: ByteReader, tag: number): Pid {
   const node = readName(reader);

@@ -4,7 +4,7 @@
 import { NotSendableError } from '../errors.ts';
 import { Atom, isAtomName, nameAtom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
-import type { Ref } from '../term/ref.ts';
+import { REF_WORDS_MAX, type Ref } from '../term/ref.ts';
 import { isWrittenAsJs, REFUSED, TOO_DEEP } from '../term/sendable.ts';
 import { ByteWriter } from './byte-writer.ts';
 import * as Tag from './tags.ts';
@@ -190,6 +190,8 @@ export function writePid(writer: ByteWriter, pid: Pid): void {
 export function writeRef(writer: ByteWriter, ref: Ref): void {
   if (ref.giver !== null && writer.toOwnNode) writeGiver(writer, ref.giver);
   const { size } = ref;
+  // as many words as are announced, whatever was written into its fields: more would be read as the next terms
+  if (!Number.isInteger(size) || size < 1 || size > REF_WORDS_MAX) throw REFUSED;
   writer.reserve(3);
   writer.u8(Tag.NEWER_REFERENCE);
   writer.u16(size);
@@ -200,6 +202,6 @@ export function writeRef(writer: ByteWriter, ref: Ref): void {
   writer.putU32((at += 4), ref.word0);
   if (size > 1) writer.putU32((at += 4), ref.word1);
   if (size > 2) writer.putU32((at += 4), ref.word2);
-  if (ref.more !== null) for (const word of ref.more) writer.putU32((at += 4), word);
+  for (let i = 3; i < size; i++) writer.putU32((at += 4), ref.more?.[i - 3] ?? 0);
   writer.position = at + 4;
 }

@@ -20,6 +20,8 @@ export class Atom<N extends string = string> {
   /** @internal use `atom(name)` */
   constructor(name: N) {
     this.name = name;
+    // all share it, and a deep merge of a peer's data would write into it
+    Object.freeze(this);
   }
 
   /** It is encoded once. The bytes are written unchecked: so they are private, where no data gets to. @internal */

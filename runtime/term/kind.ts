@@ -99,6 +99,7 @@ export function kindOf(value: object): ObjectKind {
   const own = OWN_KINDS.get(prototype);
   if (own === 'fun' && !isFunBytes((value as Fun).bytes)) return 'refused';
   if (own === 'bitString' && !isBitString(value as BitString)) return 'refused';
+  if (own === 'improperList' && !Array.isArray((value as ImproperList).elements)) return 'refused';
   if (own !== undefined) return own;
   if (isStruct(value)) return 'struct';
   return isPlain(value) ? 'object' : (builtInKind(value) ?? 'refused');
@@ -125,11 +126,11 @@ function builtInKind(value: object): ObjectKind | undefined {
 
 /** A closure's bytes begin with tag 112 and their own size; anything else would cost a connection. */
 function isFunBytes(bytes: Uint8Array): boolean {
-  if (bytes.length < 5 || bytes[0] !== 112) return false;
+  if (!types.isUint8Array(bytes) || bytes.length < 5 || bytes[0] !== 112) return false;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return view.getUint32(1) === bytes.length - 1;
 }
 
-function isBitString(value: BitString): boolean {
-  return value.bytes.length > 0 && Number.isInteger(value.bits) && value.bits >= 1 && value.bits <= 7;
+function isBitString({ bytes, bits }: BitString): boolean {
+  return types.isUint8Array(bytes) && bytes.length > 0 && Number.isInteger(bits) && bits >= 1 && bits <= 7;
 }

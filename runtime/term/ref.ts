@@ -7,6 +7,8 @@ import { showAs } from './show.ts';
 import type { Atom } from './atom.ts';
 import { THREADS_MAX } from './pid.ts';
 
+export const REF_WORDS_MAX = 5;
+
 export class Ref {
   /** `node` as terms have it. */
   readonly nodeAtom: Atom;

@@ -7,7 +7,9 @@ import { readControl } from '../../runtime/codec/control.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { decodeOwn, decodeTerm, encodeOwn, encodeTerm } from '../../runtime/codec/terms.ts';
 import { atom, Atom } from '../../runtime/term/atom.ts';
-import { ImproperList } from '../../runtime/term/opaque.ts';
+import { BitString, Float, ImproperList, Port } from '../../runtime/term/opaque.ts';
+import { Pid } from '../../runtime/term/pid.ts';
+import { Ref } from '../../runtime/term/ref.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { anyTerm } from '../kit/arbitrary-terms.ts';
 import { times } from '../kit/thorough.ts';
@@ -258,4 +260,28 @@ test('a tuple stays a tuple on another thread, whatever stands for its $js', () 
   const clone: unknown = Object.assign(Object.create(Atom.prototype), js);
   for (const first of [js, clone, new ImproperList([], clone)])
     assert.deepStrictEqual(decodeOwn(encodeOwn(tuple(first, atom('local'), 1))), tuple(js, atom('local'), 1));
+});
+
+test('a term whose fields were overwritten, as by a deep merge, is written as one term or not at all', () => {
+  const node = atom('a@b');
+  assert.equal(Reflect.set(node, 'name', '$js'), false);
+  const makers = [
+    () => new Ref(node, 1, [1, 2, 3, 4]),
+    () => new Pid(node, 1, 0, 1),
+    () => new Port(node, 1n, 1),
+    () => new Float(1),
+    () => new BitString(new Uint8Array(2), 3),
+    () => new ImproperList([1], 2),
+  ];
+  for (const make of makers)
+    for (const field of Object.keys(make()))
+      for (const junk of [null, 1, 2.5, 5, 65_537, '77', [1, 2, 3], new Set([1]), { length: 2 }]) {
+        let bytes: Uint8Array;
+        try {
+          bytes = encodeOwn([Object.assign(make(), { [field]: junk }), 'next']);
+        } catch {
+          continue;
+        }
+        assert.equal((decodeOwn(bytes) as unknown[])[1], 'next', field);
+      }
 });
