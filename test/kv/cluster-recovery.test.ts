@@ -202,3 +202,16 @@ test('a member that is back with another cookie is not advised to reset by force
 
 test('a name with a port is refused', () =>
   withInside((cluster) => assert.rejects(cluster.start(1, { name: 'n1@127.0.0.1:7001' }), /leave the port out/)));
+
+test('what is left on one member waits for others to run the bucket again, and says so', () =>
+  withInside(async (cluster) => {
+    const [a, b, c] = await startedThree(cluster);
+    await Promise.all([a, b, c].map((node) => startBucket(node, 'Mine')));
+    for (const node of [a, b, c]) await node.ready();
+    await Promise.all([a, b].map((node) => cluster.crash(node)));
+    const [again] = [await cluster.start(1), await cluster.start(2)];
+    const says = (words: RegExp) => () => c.status?.waits.some((text) => words.test(text)) === true;
+    await eventually(says(/Mine.*when 2 members run it; start the bucket on n1@\S+ and n2/));
+    await startBucket(again, 'Mine');
+    await eventually(says(/Mine.*in some seconds/));
+  }));

@@ -19,6 +19,7 @@ import {
   presentMembers,
   reachableFounders,
   reachableMembers,
+  salvagers,
   stateHolders,
   votingMembers,
 } from '../evidence.ts';
@@ -284,8 +285,17 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
   const needed = holders.length < newest.mergeSize ? `, ${newest.mergeSize} members are needed for that` : '';
   return (
     `${lost}, and ${list(holders)} alone cannot tell what was decided${needed}: ` +
-    `it goes on with what is left there ${countCluster(state).hasQuorum ? 'in some seconds' : 'when the cluster has a quorum'}`
+    `it goes on with what is left there ${whenSalvaged(state, own, bucket, q)}`
   );
+}
+
+function whenSalvaged(state: ClusterState, own: Config, bucket: string, quorum: number): string {
+  if (!countCluster(state).hasQuorum) return 'when the cluster has a quorum';
+  const runners = salvagers(state, own, bucket).map(({ name }) => name);
+  if (runners.length >= quorum) return 'in some seconds';
+  const idle = own.members.flatMap(({ name }) => (runners.includes(name) ? [] : name)).sort();
+  const remedy = idle.length === 0 ? '' : `; start the bucket on ${list(idle)}${UNLESS_READING}`;
+  return `when ${quorum} members run it${remedy}`;
 }
 
 function explainSeatless(state: ClusterState, own: Config, bucket: string, newest: Config): string | null {
