@@ -207,7 +207,7 @@ test('what is left on one member waits for others to run the bucket again, and s
   withInside(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     await Promise.all([a, b, c].map((node) => startBucket(node, 'Mine')));
-    for (const node of [a, b, c]) await node.ready();
+    await eventually(() => bucketOf(c, 'Mine')?.members.filter(({ state }) => state === 'active').length === 3);
     await Promise.all([a, b].map((node) => cluster.crash(node)));
     const [again] = [await cluster.start(1), await cluster.start(2)];
     const says = (words: RegExp) => () => c.status?.waits.some((text) => words.test(text)) === true;
