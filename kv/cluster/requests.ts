@@ -350,7 +350,7 @@ function explainGrowth(state: ClusterState, own: Config, what: string): string {
   }
   return (
     `${what} waits for a node to take the new seat: ${own.members.length} of ${own.seats} seats are taken, ` +
-    'too few to leave one more vacant; start the new node first'
+    'too few to leave one more vacant; start the new node first; if it runs, its log says what keeps it out'
   );
 }
 

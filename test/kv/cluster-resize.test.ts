@@ -77,7 +77,7 @@ test('a cluster of one grows when the second node is there, and shrinks to one a
     await PaxosKV.put('key', 'key');
     await assert.rejects(
       resize(a, 2, 300),
-      (e) => hasCode(e, 'timeout') && /start the new node first.*size is 1 now.*ask again/.test(String(e)),
+      (e) => hasCode(e, 'timeout') && /start the new node first; if it runs.*size is 1 now.*ask again/.test(String(e)),
     );
     const b = await cluster.start(2, { clusterSize: 1, founders: [cluster.name(1)], join: [cluster.name(1)] });
     await eventually(() => b.status?.waits.some((text) => text.includes('is a client')) === true);

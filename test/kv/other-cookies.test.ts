@@ -12,6 +12,7 @@ import { ERL_MISSING, startErl } from '../dist/erl-node.ts';
 import { makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
+import { withInside } from './kit/cluster-inside.ts';
 
 const [N1, N2] = ['n1@127.0.0.1', 'n2@127.0.0.1'] as const;
 const PATIENCE_MS = 60_000;
@@ -55,6 +56,14 @@ for (const threads of [0, 1]) {
     }
   });
 }
+
+test('nor is a founder to be started whose seat is kept while it runs with another cookie', () =>
+  withInside(async (cluster) => {
+    await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3, { cookie: 'another' })]);
+    const client = await cluster.start(4);
+    const words = /a seat is kept for the founder n3.*runs with another cookie.*quorate replace/;
+    await until(() => client.status?.waits.some((text) => words.test(text)) === true);
+  }));
 
 test('an Erlang node under the name of a founder is refused, and named', { skip: ERL_MISSING }, async (t) => {
   const port = await freePort();

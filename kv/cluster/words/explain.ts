@@ -32,7 +32,7 @@ import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.
 import { remembered, rememberedByBucket } from '../remembered.ts';
 import { explainRequest } from '../requests.ts';
 import type { ClusterState } from '../state.ts';
-import { aloneText, explainNoQuorum, obstaclesText, startText, toStart } from '../absent.ts';
+import { aloneText, explainAbsent, explainNoQuorum, obstaclesText, startText, toStart } from '../absent.ts';
 
 export interface ClusterCounts {
   readonly hasQuorum: boolean;
@@ -88,7 +88,7 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   }
   const kept = keptSeats(state).filter((founder) => founder !== name);
   if (!keptSeats(state).includes(name) && kept.length >= vacantSeats(own)) {
-    return `${name} is a client: ${keptText(kept[0] as NodeName, name)}${missedText(state, own)}`;
+    return `${name} is a client: ${keptText(state, kept[0] as NodeName, name)}${missedText(state, own)}`;
   }
   const buckets = isRetired(record) ? bucketsThatList(record) : [];
   if (buckets.length === 0) return `${name} is about to take a seat`;
@@ -113,11 +113,11 @@ export function explainKeptSeat(state: ClusterState, own: Config): string | null
   const [[founder], [client]] = [kept, newcomers(state, own)];
   if (founder === undefined || client === undefined || kept.length < vacantSeats(own)) return null;
   if (keptSeats(state).includes(client.name)) return null;
-  return keptText(founder, client.name);
+  return keptText(state, founder, client.name);
 }
 
-const keptText = (founder: NodeName, client: NodeName): string =>
-  `a seat is kept for the founder ${founder}, which has never run: start it, or quorate replace ${founder} ${client}`;
+const keptText = (state: ClusterState, founder: NodeName, client: NodeName): string =>
+  `a seat is kept for the founder ${founder}, which has never joined: ${explainAbsent(state, founder, 'start it')}, or quorate replace ${founder} ${client}`;
 
 function explainFounding(state: ClusterState): string {
   const { founders, clusterSize } = state.settings;
