@@ -20,17 +20,17 @@ const REQUIRED = /[\\/]dist[\\/]package[\\/]required\.cjs$/;
 const COMPILED = ' as CommonJS';
 /** What the threads of a bundled program run (node/bundled.ts). */
 const THREADS = 'quorate:threads';
-/** A file, or no more than a scheme: a bundle of CommonJS has no `import.meta`. */
-const BUNDLE = /\.[cm]?js$|^quorate:$/;
 const WARNING = 'QUORATE_COPIES';
 
 /** Where each was loaded from, in that order; common to all of them. */
 const places = ((globalThis as { [COPIES]?: string[] })[COPIES] ??= []);
 
-register(placeOf(import.meta.url));
+register(import.meta.url.startsWith('file:') ? fileURLToPath(import.meta.url) : import.meta.url);
 
-function register(place: string): void {
-  const isTwice = isTwiceInBundle(place);
+function register(path: string): void {
+  // the folder of the installation, or the file that a bundler made of it, whatever that is called
+  const place = path.replace(INSTALLED_IN, isRequired ? COMPILED : '');
+  const isTwice = !INSTALLED_IN.test(path) && !REQUIRED.test(path) && isTwiceInBundle();
   const isNew = isTwice || (places.length > 0 && !places.includes(place));
   places.push(place);
   if (!isNew) return;
@@ -41,8 +41,7 @@ function register(place: string): void {
 }
 
 /** Two copies in one file come here on different lines of it; one evaluated again on the same, or by a new URL. */
-function isTwiceInBundle(place: string): boolean {
-  if (!BUNDLE.test(place) || REQUIRED.test(place)) return false;
+function isTwiceInBundle(): boolean {
   const sites = ((globalThis as { [SITES]?: Record<string, Error> })[SITES] ??= {});
   const here = new Error();
   const first = (sites[import.meta.url] ??= here);
@@ -81,12 +80,7 @@ export function describeCopies(): string {
   return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${listed()}; ${remedyOfBothWays() ?? remedy}`;
 }
 
+/** A bundle of CommonJS has no `import.meta`, and so no more than a scheme for a place. */
 function listed(): string {
   return [...new Set(places)].map((place) => (place === 'quorate:' ? 'this bundle' : place)).join(' and from ');
-}
-
-/** The folder of the installation, or the file that a bundler made of it. */
-function placeOf(url: string): string {
-  const path = url.startsWith('file:') ? fileURLToPath(url) : url;
-  return path.replace(INSTALLED_IN, isRequired ? COMPILED : '');
 }

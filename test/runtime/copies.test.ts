@@ -50,12 +50,17 @@ test('one copy loaded by two modules is not', async (t) => {
 test('two in one bundle are warned of, but not a bundle that is evaluated again', async (t) => {
   const [unbundled, places] = run(t, '');
   await unbundled.ended();
-  for (const count of [1, 2]) {
+  for (const [count, file] of [
+    [1, 'bundle.mjs'],
+    [2, 'bundle.mjs'],
+    [1, 'command'],
+    [2, 'command'],
+  ] as const) {
     const contents = places
       .slice(0, count)
       .map((place) => `import '${place}/dist/runtime/copies.js';`)
       .join('');
-    const outfile = `${places[0]}/bundle.mjs`;
+    const outfile = `${places[0]}/${file}`;
     await build({ stdin: { contents, resolveDir: root }, outfile, bundle: true, platform: 'node', format: 'esm' });
     const program = startProgram(t, process.execPath, ['--import', `${outfile}?before`, outfile]);
     assert.equal(await program.ended(), 0, program.output());
