@@ -22,6 +22,11 @@ export function skipWithoutDrives(): string | false {
   return skipWithoutMounts() || skipWhenRefused(['sh', '-c', 'losetup --find && mkfs.ext4 -V'], 'a drive in a file');
 }
 
+/** For the `skip` option of a test. */
+export function skipWithoutOtherOwners(): string | false {
+  return skipWhenRefused(['sh', '-c', 'test "$(id -u)" = 0'], 'giving a file to another user');
+}
+
 /** Before a command: it counts process ids from 1, as in a container. */
 export const OWN_PIDS: readonly string[] = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc'];
 

@@ -105,7 +105,9 @@ test('what cannot be stored is an invalid_value that names the place, and nothin
   await refused('options.key.at', PaxosKV.put(key, 1, { key: { at: () => 1 } }));
   await refused('options.bucket', PaxosKV.get(key, { bucket: 'b'.repeat(250) }));
   await refused('options.signal', PaxosKV.put(key, 1, { signal: 'now' as unknown as AbortSignal }));
-  await refused('options.until', PaxosKV.put(key, 1, { until: PaxosKV.now() - 3 * 365 * 86_400_000 }));
+  const yearsAgo = PaxosKV.put(key, 1, { until: PaxosKV.now() - 3 * 365 * 86_400_000 });
+  await refused('options.until', yearsAgo);
+  assert.match(((await yearsAgo) as { message: string }).message, /was in 20\d\d: what has ended so long ago/);
   const inSeconds = await PaxosKV.put(key, 1, { until: PaxosKV.now() / 1000 + 60 });
   assert.match((inSeconds as { message: string }).message, /was in 1970: is it in seconds\?/);
   const { message } = (await PaxosKV.put(key, { users: [() => 1] })) as { message: string };

@@ -19,6 +19,7 @@ import { givenCookie, keepCookie, keptCookie } from '../../../kv/cli/cookie.ts';
 import { CommandError } from '../../../kv/cli/exit-codes.ts';
 import { withEnvironment } from '../../../kv/node/settings.ts';
 import { realEnv } from '../../../runtime/env.ts';
+import { skipWithoutOtherOwners } from '../../kit/machine.ts';
 
 const NOT_GIVEN = { cookie: undefined, cookieFile: undefined };
 
@@ -48,20 +49,24 @@ test('a cookie that others can read is refused', (t) => {
   refuses(() => keepCookie(folder, realEnv), /others than its owner can read \S+cookie: chmod 600/);
 });
 
-test('a link or the file of another user in its place is not read', (t) => {
+test('a link in its place is not read', (t) => {
   const folder = folderFor(t);
   const planted = join(folder, 'planted');
   writeFileSync(planted, 'planted', { mode: 0o600 });
   symlinkSync(planted, join(folder, 'cookie'));
   refuses(() => keepCookie(folder, realEnv), /it is a link/);
-  rmSync(join(folder, 'cookie'));
-  if (process.getuid?.() !== 0) return;
+});
+
+test('nor the file of another user', { skip: skipWithoutOtherOwners() }, (t) => {
+  const folder = folderFor(t);
+  const planted = join(folder, 'planted');
+  writeFileSync(planted, 'planted', { mode: 0o600 });
   chownSync(planted, 12_345, 12_345);
   linkSync(planted, join(folder, 'cookie'));
   refuses(() => keepCookie(folder, realEnv), /another user's/);
 });
 
-test("nor one behind another user's link to a folder", { skip: process.getuid?.() !== 0 && 'needs root' }, (t) => {
+test("nor one behind another user's link to a folder", { skip: skipWithoutOtherOwners() }, (t) => {
   const folder = folderFor(t);
   mkdirSync(join(folder, 'real', 'state'), { recursive: true });
   symlinkSync('real', join(folder, 'planted'));
