@@ -35,7 +35,6 @@ import { lackingWithoutThis } from './evidence.ts';
 import { Askers } from './askers.ts';
 import { Subscribers } from './subscribers.ts';
 import { explainOutOfHandles } from './absent.ts';
-import { sizeDifference } from './messages/hello.ts';
 import { nextLookMs } from './next-look.ts';
 import { joiningNames, knowPeer, lastingNames } from './peers.ts';
 import { randomId } from './random-id.ts';
@@ -124,8 +123,6 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       this.self.monitorNode(nameAtom(node), true);
       knowPeer(this.#state, node);
     }
-    const difference = sizeDifference(record, this.#state.settings);
-    if (difference !== null) this.#log('error', difference);
     await this.#tick();
     return Next.ok(null);
   }
@@ -369,10 +366,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   /** A node that stops no longer sees what its buckets waited for. */
   #logSight(): void {
     if (this.#sight === null || this.#state.isStopping) return;
+    const size = this.#statusLog.sizeLine(this.#sight);
+    if (size !== null) this.#log(...size);
     const line = this.#statusLog.line(this.#sight, this.#args.env.now());
     if (line !== null) this.#log('info', line);
-    const resized = this.#statusLog.missedResize(this.#sight);
-    if (resized !== null) this.#log(...resized);
   }
 
   #logSparingly(text: string): void {

@@ -26,14 +26,7 @@ import {
 import type { BootRecord } from './record/record.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { isSalvaged } from './config.ts';
-import {
-  helloRefusal,
-  sizeDifference,
-  type BucketHello,
-  type Hello,
-  type RunningBucket,
-  type Settings,
-} from './messages/hello.ts';
+import { helloRefusal, type BucketHello, type Hello, type RunningBucket, type Settings } from './messages/hello.ts';
 import { answerSnapshot, joinStep, takeSnapshot } from './join.ts';
 import { connectedHellos, hangsOnJoiner, hasMergedQuorum, hasVotingQuorum, isKept } from './evidence.ts';
 import { noteLate } from './late.ts';
@@ -246,7 +239,6 @@ function learn(state: ClusterState, chain: string, configs: readonly Config[], e
 }
 
 function learnOfCluster(state: ClusterState, configs: readonly Config[], effects: ClusterEffect[]): void {
-  const known = newestOf(state.record.system);
   for (const config of configs) {
     const next = recordDecided(state.record, CLUSTER_CHAIN, config);
     if (next === state.record) continue;
@@ -256,11 +248,6 @@ function learnOfCluster(state: ClusterState, configs: readonly Config[], effects
     refuseStrangers(state, effects);
     for (const member of config.members) knowPeer(state, member.name);
   }
-  // the size that a resize makes is no surprise
-  const newest = newestOf(state.record.system);
-  const isSurprise = newest !== known && (known === null || newest?.forced === true);
-  const difference = isSurprise ? sizeDifference(state.record, state.settings) : null;
-  if (difference !== null) effects.push({ kind: 'log', level: 'error', text: difference });
 }
 
 function learnOfBucket(

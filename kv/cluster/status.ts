@@ -108,8 +108,7 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
     ...explainUnreachable(state),
     ...buckets,
   ];
-  const others = connectedHellos(state).filter((hello) => !isGuest(hello));
-  const here = [record.name, ...others.map((h) => h.name)].sort();
+  const here = [record.name, ...peersOf(state)].sort();
   const unfounded = running.filter(
     (bucket) => state.settings.ownBuckets?.includes(bucket) && newestOf(chainOf(record, bucket)) === null,
   );
@@ -133,6 +132,13 @@ export const statusOf: (state: ClusterState) => ClusterStatus = remembered((stat
       .map((c) => ({ epoch: c.epoch, members: c.members.map((m) => m.name) })),
   };
 });
+
+/** The other nodes that are connected and fit, but for those of commands. */
+export function peersOf(state: ClusterState): NodeName[] {
+  return connectedHellos(state)
+    .flatMap((hello) => (isGuest(hello) ? [] : hello.name))
+    .sort();
+}
 
 /** Not while full disks keep it from that: it serves as a client then. */
 function takesSeat(state: ClusterState, own: Config): boolean {

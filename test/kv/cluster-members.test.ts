@@ -368,13 +368,6 @@ for (const request of [
     assert.deepEqual([world.answers, world.sites.get('n4')?.acceptor.active], [['ok'], true]);
   });
 
-test('a reset by force that leaves fewer seats than the node was started with says so', () => {
-  const world = withHeir();
-  for (const name of ['n2', 'n3', 'n4']) world.crash(name);
-  world.ask('n1', { kind: 'force', cluster: world.config('n1')?.cluster ?? '', members: ['n1'] });
-  assert.match(JSON.stringify(world.nodes.get('n1')?.log), /has agreed on 1.*quorate resize 3/);
-});
-
 test('where members have founded another cluster in empty folders, the advice is to give them their former ones', () => {
   const world = withHeir();
   for (const name of NAMES) world.crash(name);

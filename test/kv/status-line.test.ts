@@ -26,7 +26,7 @@ function sight(others: readonly number[], clients: readonly string[] = [], isStu
     buckets: [],
     resets: [],
   };
-  return { status, works: status.hasQuorum && !isStuck };
+  return { status, works: status.hasQuorum && !isStuck, peers: [...others.map((number) => `n${number}`), ...clients] };
 }
 
 /** The lines for these sights, which follow each other by 600 ms. */
@@ -53,6 +53,16 @@ test('and who took a seat or lost one, and a new size', () => {
   assert.equal(after({ members: ['n1', 'n3', 'n4'] }), '[quorum:yes] [cluster:3/3] n4 took a seat, n2 lost a seat');
   assert.equal(after({ clusterSize: 5 }), '[quorum:yes] [cluster:3/5]');
 });
+
+test('also before the founding, and it counts the founders that are here', () =>
+  withInside(async (cluster) => {
+    const logged = (line: string): Promise<unknown> => eventually(() => cluster.log.includes(line));
+    await cluster.start(1, { clusterSize: 5 });
+    const second = await cluster.start(2, { clusterSize: 5 });
+    await logged('1: [quorum:no] [cluster:2/5] n2@127.0.0.1 came');
+    await cluster.crash(second);
+    await logged('1: [quorum:no] [cluster:1/5] n2@127.0.0.1 left');
+  }));
 
 test('that connected members do not answer is told when it lasts', () => {
   const [well, stuck] = [sight([2]), sight([2], [], true)];
@@ -109,11 +119,25 @@ for (const [clusterSize, words] of [
     }));
 
 test('so is a new node that first hears of the old size', () => {
-  const [log, { status }] = [new StatusLog(), sight([2])];
-  log.missedResize({ status: { ...status, configuration: null }, works: false });
-  log.missedResize({ status, works: false });
-  assert.deepEqual(log.missedResize({ status: { ...status, sizeDiffers: 'words' }, works: true }), ['error', 'words']);
+  const [log, { status, peers }] = [new StatusLog(), sight([2])];
+  const lineOf = (changes: Partial<ClusterStatus>, works: boolean): unknown =>
+    log.sizeLine({ status: { ...status, ...changes }, works, peers });
+  assert.deepEqual([lineOf({ configuration: null }, false), lineOf({}, false)], [null, null]);
+  assert.deepEqual(lineOf({ sizeDiffers: 'words' }, true), ['error', 'words']);
+  assert.equal(lineOf({ sizeDiffers: 'other words' }, true), null, 'a resize that it sees is no surprise');
 });
+
+test('a reset by force that leaves fewer seats than the node was started with says so, once', () =>
+  withInside(async (cluster) => {
+    const nodes = await cluster.startSettled(1, 2, 3);
+    for (const node of nodes) await cluster.crash(node);
+    const first = await cluster.start(1);
+    await first.node.run(() =>
+      Cluster.forceReset({ cluster: first.status?.cluster ?? '', members: [cluster.name(1)] }),
+    );
+    await eventually(() => /yes\] \[cluster:1\/1/.test(cluster.log.join()));
+    assert.equal(cluster.log.filter((line) => /has agreed on 1.*quorate resize 3/.test(line)).length, 1);
+  }));
 
 test('the restart of an only member is no loss while its locks are waited for', () =>
   withInside(async (cluster) => {

@@ -36,7 +36,7 @@ import { aloneText, explainAbsent, explainNoQuorum, obstaclesText, startText, to
 
 export interface ClusterCounts {
   readonly hasQuorum: boolean;
-  /** Members of the configuration that are connected, this node included. */
+  /** Members of the configuration that are connected, this node included; before there is one, founders. */
   readonly connected: number;
   readonly clusterSize: number;
 }
@@ -44,7 +44,10 @@ export interface ClusterCounts {
 export function countCluster(state: ClusterState): ClusterCounts {
   const own = newestOf(state.record.system);
   const clusterSize = own?.seats ?? state.settings.clusterSize;
-  if (own === null) return { hasQuorum: false, connected: 1, clusterSize };
+  if (own === null) {
+    const connected = Math.min(Math.max(1, reachableFounders(state).length), clusterSize);
+    return { hasQuorum: false, connected, clusterSize };
+  }
   const connected = reachableMembers(state, own).length;
   return { hasQuorum: connected >= quorumSize(clusterSize), connected, clusterSize };
 }
