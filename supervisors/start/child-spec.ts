@@ -162,10 +162,11 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
     throw specError('start', fields['start'], right, NOTSUP, id);
   }
   const restart = readWord(RESTARTS, 'restart', fields, 'permanent', 'invalid_restart_type', id);
-  const significant = readSignificant(fields['significant'] ?? false, restart, autoShutdown, id);
+  const { significant: isSignificant = false, modules: named = modulesOf(start) } = fields;
+  const significant = readSignificant(isSignificant, restart, autoShutdown, id);
   const type = readWord(CHILD_TYPES, 'type', fields, 'worker', 'invalid_child_type', id);
   const shutdown = readShutdown(fields['shutdown'], type, id);
-  const modules = readModules(fields['modules'] ?? modulesOf(start), id);
+  const modules = readModules(named, id);
   return { id, start, restart, significant, type, shutdown, modules };
 }
 

@@ -104,8 +104,7 @@ export const isLibraryModule = (module: string): boolean => module === STARTABLE
 export function startable(...classes: readonly RunnableClass[]): ModuleTable {
   const functions: Record<string, PlacedFunction> = {};
   for (const one of classes) {
-    if (!isRunnable(one))
-      throw new BadArgumentError(`startable: ${describeValue(one)} is not a server or supervisor class`);
+    assertRunnable(one, 'startable');
     functions[exportedOf(one)] = async (self: Self, args: unknown, starter: unknown, name: unknown) => {
       if (!isStarter(starter))
         throw new BadArgumentError(`the start of ${one.name} has no {Pid, Ref, Parent} to answer`);
@@ -168,6 +167,12 @@ export async function runPlaced(
 
 export function isRunnable(value: unknown): value is RunnableClass {
   return typeof value === 'function' && typeof (value as { runIn?: unknown }).runIn === 'function';
+}
+
+/** @throws `badarg`: now, and not when another node asks for a start */
+export function assertRunnable(value: unknown, what: string): void {
+  if (!isRunnable(value))
+    throw new BadArgumentError(`${what}: ${describeValue(value)} is not a server or supervisor class`);
 }
 
 /** The name that other threads and nodes know a class by. An inherited one would have them run its base class. */

@@ -22,7 +22,7 @@ import { GenServer } from '../server/gen-server.ts';
 import { Next, type Call, type CallResult, type From, type InitResult } from '../server/gen-server-types.ts';
 import { reasonOf } from '../../runtime/process/exit.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { startClass, type RunnableClass } from '../start/start-class.ts';
+import { assertRunnable, startClass, type RunnableClass } from '../start/start-class.ts';
 import { startTerm } from '../start/start.ts';
 
 const START_LINK: Atom = nameAtom('start_link');
@@ -35,6 +35,7 @@ export class ChildStarter extends GenServer<null, Call<unknown, unknown>, never,
   #classes: StartableClasses = {};
 
   override init(classes: StartableClasses): InitResult<null> {
+    for (const one of Object.values(classes)) assertRunnable(one, 'ChildStarter');
     this.#classes = classes;
     return Next.ok(null);
   }

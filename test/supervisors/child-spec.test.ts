@@ -60,6 +60,8 @@ const wrong: [string, object, string, 'anySignificant'?][] = [
   ['start', { id: 'c', start: 5 }, '{invalid_mfa,5}'],
   ['restart', { id: 'c', start, restart: atom('always') }, '{invalid_restart_type,always}'],
   ['significant', { id: 'c', start, significant: 1 }, '{invalid_significant,1}'],
+  ['significant', { id: 'c', start, significant: null }, '{invalid_significant,nil}'],
+  ['modules', { id: 'c', start, modules: null }, '{invalid_modules,nil}'],
   [
     'significant',
     { id: 'c', start, restart: 'permanent', significant: true },

@@ -6,7 +6,16 @@ import assert from 'node:assert/strict';
 import { inspect } from 'node:util';
 import { after, before, beforeEach, test } from 'node:test';
 import { errorOf, isDown, LocalNode, run, type Logger, type Pid } from '../../runtime/index.ts';
-import { Agent, DynamicSupervisor, GenServer, Next, startable, Supervisor, Task } from '../../supervisors/index.ts';
+import {
+  Agent,
+  ChildStarter,
+  DynamicSupervisor,
+  GenServer,
+  Next,
+  startable,
+  Supervisor,
+  Task,
+} from '../../supervisors/index.ts';
 import type { StartOptions } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { type DbError, Failing, failingTask } from './failing.ts';
@@ -140,6 +149,11 @@ test('what is wrong after the state in Next is shown as it was given', async () 
   }
 });
 
-test('what could never be started is refused by startable, and not when another node asks for it', () => {
-  assert.throws(() => startable(Agent as never), { code: 'badarg', message: /is not a server or supervisor class/ });
+test('what could never be started is refused by startable or a starter, and not when another node asks for it', async () => {
+  const message = /is not a server or supervisor class/;
+  assert.throws(() => startable(Agent as never), { code: 'badarg', message });
+  await assert.rejects(
+    here.run(() => ChildStarter.start({ agent: Agent as never })),
+    { message },
+  );
 });
