@@ -63,7 +63,7 @@ export function noBucket(bucket: string): StoreError {
     bucket === 'Paxtor'
       ? 'locks, singletons and schedules need a node of startQuorate, without locks: false'
       : `name it in buckets of startQuorate, or start it with Bucket.startLink({ bucket: '${bucket}' })`;
-  const message = `this node does not run bucket ${bucket}, or stops: ${remedy}`;
+  const message = `this node stops, or does not run bucket ${bucket}; unless it stops: ${remedy}`;
   return new StoreError('no_bucket', 'not-applied', message);
 }
 

@@ -60,7 +60,10 @@ export function obstaclesText(state: ClusterState, absent: readonly NodeName[]):
 const OBSTACLES: readonly (readonly [reasons: readonly string[], words: string])[] = [
   [['closed'], 'something answers and hangs up, so it may run already'],
   [['host_unknown'], 'no address is found for the host, see DNS'],
-  [['host_silent'], "the host does not answer at EPMD's port, see whether it is up and a firewall lets that in"],
+  [
+    ['host_silent'],
+    "the host does not answer at EPMD's port, see whether it is up, a firewall lets that in, and the node that serves EPMD is not paused",
+  ],
   [
     ['setup_timeout', 'timeout', 'unreachable'],
     "no answer at the node's own port, see whether it is paused, and a firewall lets that in",
@@ -95,6 +98,8 @@ const MISFITS: readonly string[] = ['other_version', 'missing_flags', 'bad_hands
 function unreachableText(state: ClusterState, name: NodeName): string | null {
   const reason = state.unreachable.get(name) ?? '';
   if (reason === 'bad_cookie') return `${name} runs with another cookie: start all nodes with the same one`;
+  if (reason === 'dials_with_bad_cookie')
+    return `what calls itself ${name} dials with another cookie: start all nodes with the same one`;
   if (reason === 'reserved_name') return `what runs as ${name} is no node of quorate: end it, or give it another name`;
   if (reason === 'name_twice')
     return `two nodes run as ${name} and oust each other: stop one, the log says where they are`;

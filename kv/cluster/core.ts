@@ -284,7 +284,9 @@ function forcedText(config: Config): string {
 
 /** All who held the values have ended since, and no disk has them. Who runs a single node knows that. */
 function freshText(state: ClusterState, config: Config): string {
-  const onDisk = isKept(state, config.bucket ?? '') ? ', and has found none of its values on the disk' : '';
+  const onDisk = isKept(state, config.bucket ?? '')
+    ? ', and has found none of its values on the disk, as when they were kept in memory so far'
+    : '';
   if (config.seats === 1)
     return `bucket ${config.bucket ?? ''} begins empty: its only member was started again${onDisk}`;
   const names = (config.prev ?? config).members.map((m) => m.name).join(', ');

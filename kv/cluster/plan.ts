@@ -62,7 +62,10 @@ function foundingPlan(state: ClusterState): Plan {
 
 /** From nodes that this one does not know, or from one to join that has neither answered nor been found away. */
 export function mayHearOfCluster({ join, listensFirst, peers, unreachable }: ClusterState): boolean {
-  return listensFirst || join.some((name) => peers.get(name)?.hello === null && !unreachable.has(name));
+  // anybody can dial under its name
+  const isFoundAway = (name: NodeName): boolean =>
+    unreachable.has(name) && unreachable.get(name) !== 'dials_with_bad_cookie';
+  return listensFirst || join.some((name) => peers.get(name)?.hello === null && !isFoundAway(name));
 }
 
 function mayFoundNow(state: ClusterState): boolean {

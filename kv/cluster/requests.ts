@@ -341,7 +341,8 @@ function explainGrowth(state: ClusterState, own: Config, what: string): string {
   const reachable = reachableMembers(state, own);
   const q = quorumSize(own.seats + 1);
   if (own.members.length >= q) {
-    if (reachable.length >= q) return `${what} waits for the votes of the members: see whether they can write to disk`;
+    if (reachable.length >= q)
+      return `${what} waits for the votes of the members: if that lasts, see whether they can write to disk`;
     const missing = own.members.map((m) => m.name).filter((name) => !reachable.includes(name));
     const counts = `${reachable.length} are connected, ${own.seats + 1} seats need ${q}`;
     return [`${what} waits for members: ${counts}${startText(state, missing)}`, ...explainUnreachable(state)].join(

@@ -60,15 +60,12 @@ export class StatusLog {
 }
 
 function statusLine(before: Sight | null, { status, works, peers }: Sight): string | null {
-  const { connected, clusterSize, members } = status;
+  const { connected, clusterSize } = status;
   const were = before?.peers ?? [];
-  // the seats that a node finds when it learns of its cluster are no change
-  const seated = before?.status.configuration == null ? members : before.status.members;
   const who = [
     ...namesOnlyIn(peers, were, 'came'),
     ...namesOnlyIn(were, peers, 'left'),
-    ...namesOnlyIn(members, seated, 'took a seat'),
-    ...namesOnlyIn(seated, members, 'lost a seat'),
+    ...(before === null ? [] : seatChanges(before.status, status)),
   ];
   const hasSameCounts = before?.status.connected === connected && before.status.clusterSize === clusterSize;
   if (hasSameCounts && before.works === works && who.length === 0) return null;
@@ -78,6 +75,17 @@ function statusLine(before: Sight | null, { status, works, peers }: Sight): stri
     `${works && before?.works === false ? 'Quorum reached. ' : ''}[quorum:${works ? 'yes' : 'no'}] [cluster:${connected}/${clusterSize}]` +
     [who.join(','), ...why].join('; ')
   );
+}
+
+function seatChanges(before: ClusterStatus, now: ClusterStatus): string[] {
+  // the seats that a node finds when it learns of its cluster are no change; but a founder without one was counted
+  if (before.configuration === null)
+    return now.connected < before.connected ? namesOnlyIn(now.clients, [], 'without a seat so far') : [];
+  const namesIn = ({ configuration }: ClusterStatus, ...states: readonly string[]): string[] =>
+    configuration?.members.flatMap(({ name, state }) => (states.includes(state) ? name : [])) ?? [];
+  const again = namesIn(before, 'restarted').filter((name) => namesIn(now, 'active', 'merging').includes(name));
+  const kept = before.members.filter((name) => !again.includes(name));
+  return [...namesOnlyIn(now.members, kept, 'took a seat'), ...namesOnlyIn(before.members, now.members, 'lost a seat')];
 }
 
 function namesOnlyIn(these: readonly string[], those: readonly string[], did: string): string[] {

@@ -206,7 +206,8 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
   }
   if (until !== undefined && until < presentEnv().systemTime() - TWO_YEARS_MS) {
     const year = until >= 0 ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';
-    const hint = until < TWO_YEARS_MS ? 'is it in seconds?' : 'what has ended so long ago is not stored';
+    const hint =
+      until < TWO_YEARS_MS ? 'is it a duration, or is it in seconds?' : 'what has ended so long ago is not stored';
     return invalid('options.until', `${UNTIL_RULE}; ${until} was ${year}: ${hint}`);
   }
   if (until !== undefined && until > LAST_DATE_MS)
@@ -233,7 +234,7 @@ function readCommon(options: CommonOptions, known: ReadonlySet<string>): Checked
   const name = isAtom(bucket) ? bucket.name : bucket;
   // its processes have longer names
   if (typeof name !== 'string' || name === '' || !isName(acceptorName(name)))
-    return invalid('options.bucket', 'bucket must be the name of a bucket');
+    return invalid('options.bucket', "bucket must be the name of a bucket, a text such as 'jobs'");
   if (signal !== undefined && !(signal instanceof AbortSignal))
     return invalid('options.signal', 'signal must be an AbortSignal');
   if (noQuorum !== 'return' && noQuorum !== 'retry' && noQuorum !== 'fail') {

@@ -15,7 +15,7 @@ import type { Env } from '../env.ts';
 import { QuorateError, toPlainError } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import { ELSEWHERE, GONE } from '../process/place.ts';
-import { nameAtom, type Atom } from '../term/atom.ts';
+import type { Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import { refThread } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
@@ -25,10 +25,8 @@ import type { NodeThread } from '../thread/node-thread.ts';
 import { createTlsTransport } from '../transport/tls.ts';
 import type { Unreachable } from '../process/outside.ts';
 import type { Transport } from '../transport/transport.ts';
+import { Absences } from './absences.ts';
 import { startNetKernel } from './net-kernel.ts';
-
-/** Two nodes of one name oust each other far more often. */
-const TWINS_MS = 15_000;
 
 /** What the thread that started the node is told. */
 type NetworkEvents = Omit<NodeControl, 'report'>;
@@ -54,8 +52,7 @@ export async function startNetwork(
   const { scheduler } = thread;
   const pid = (found: Pid): Pid => scheduler.canonical(found);
   const decodes = new Map<number, DecodeOptions>();
-  const reserved: Reserved = new Map();
-  const twinsAtMs = new Map<string, number>();
+  const absences = new Absences(env);
   const { name } = scheduler.nodeName;
   const report = (code: string, message: string): void =>
     distChannel.publish({ node: name, peer: name, code, message });
@@ -71,7 +68,7 @@ export async function startNetwork(
     onUp(peer) {
       // Of a node of ours a whole float was a `Float`, since its plain numbers are integers when they are whole.
       decodes.set(peer.connectionId, { pid, keepFloats: keepFloats || isOurKind(peer), atoms: peer.atoms });
-      if (reserved.has(peer.node)) reserved.set(peer.node, null);
+      absences.onTried(peer.node.name, null);
       thread.onConnected(peer.node, (peer.flags & flagBit('SPAWN')) !== 0n);
       thread.mesh.flush(); // who hears the event finds it in `nodes()`
       events.nodeUp(peer.node.name, peer.hidden, isOurKind(peer));
@@ -83,14 +80,14 @@ export async function startNetwork(
       events.nodeDown(peer.node.name, reason);
     },
     onUnreachable(node, reason) {
-      if (reserved.has(node)) reserved.set(node, reason);
+      absences.onTried(node.name, reason);
       thread.onNodeLost(node);
       events.unreachable(node.name, reason);
     },
     onError(error) {
       const { code, message, details } = error;
       const peer = String(details['node'] ?? details['remote'] ?? '');
-      if (code === 'name_twice' && reserved.has(nameAtom(peer))) twinsAtMs.set(peer, env.now());
+      absences.onError(peer, code);
       distChannel.publish({ node: name, peer, code, message });
       events.refused(toPlainError(error));
     },
@@ -98,10 +95,9 @@ export async function startNetwork(
     await directory.close();
     throw error;
   });
-  thread.network = createNetwork(dist, reserved, events, () => [
-    ...(directory.wasOutOfReach?.() ? [[name, 'out_of_reach'] as const] : []),
-    ...[...twinsAtMs].flatMap(([node, atMs]) => (env.now() - atMs < TWINS_MS ? [[node, 'name_twice'] as const] : [])),
-  ]);
+  thread.network = createNetwork(dist, absences, events, () =>
+    directory.wasOutOfReach?.() ? [[name, 'out_of_reach']] : [],
+  );
   startNetKernel(scheduler);
   return {
     port: dist.port,
@@ -113,19 +109,8 @@ export async function startNetwork(
   };
 }
 
-/**
- * Names that are reserved for nodes of our kind, each with the reason why it could not be connected when that was last
- * tried.
- */
-type Reserved = Map<Atom, string | null>;
-
-/** `further`: what is wrong with this node, and with names that two nodes have. */
-function createNetwork(
-  dist: Distribution,
-  reserved: Reserved,
-  events: NetworkEvents,
-  further: () => Unreachable,
-): Network {
+/** `own`: what is wrong with this node. */
+function createNetwork(dist: Distribution, absences: Absences, events: NetworkEvents, own: () => Unreachable): Network {
   return {
     send: (node, signal) => dist.send(node, signal),
     sendEncoded: (node, control, payload) => dist.sendEncoded(node, control, payload),
@@ -141,12 +126,9 @@ function createNetwork(
     queuedBytes: () => dist.queuedBytes(),
     reserveNames(names) {
       dist.reserve(names);
-      const isSame = names.length === reserved.size && names.every((node) => reserved.has(node));
-      if (!isSame) events.reserved(names.map(({ name }) => name));
-      for (const node of reserved.keys()) if (!names.includes(node)) reserved.delete(node);
-      for (const node of names) if (!reserved.has(node)) reserved.set(node, null);
-      const others = [...reserved].flatMap(([node, reason]) => (reason === null ? [] : [[node.name, reason] as const]));
-      return [...others, ...further()];
+      const texts = names.map(({ name }) => name);
+      if (absences.reserve(texts)) events.reserved(texts);
+      return [...absences.reasons(), ...own()];
     },
   };
 }

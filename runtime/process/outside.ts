@@ -43,7 +43,8 @@ export interface Outside {
   watchNode(node: Atom): void;
   /**
    * From now on only nodes of our kind may use these names, and other names are free. Gives for those that could not be
-   * connected when that was last tried the reason, a code such as `refused` or `bad_cookie`.
+   * connected when that was last tried the reason, a code such as `refused` or `bad_cookie`. The reason
+   * `dials_with_bad_cookie` is of somebody who has not proved the name: it is good for words, and for no decision.
    */
   reserveNames(names: readonly Atom[]): Promise<Unreachable>;
   /** Ends the connection to a node, after what this thread has sent to it; false when there was none. */

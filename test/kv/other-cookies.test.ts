@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { startQuorate, type Quorate } from '../../kv/index.ts';
+import { startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
 import { askRegister } from '../../runtime/dist/epmd-client.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { LocalNode } from '../../runtime/index.ts';
@@ -56,6 +56,41 @@ for (const threads of [0, 1]) {
     }
   });
 }
+
+test('nor is one to be started that can dial and cannot be dialled, as behind NAT, until it is gone', async (t) => {
+  const port = await freePort();
+  const common = { stateDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2, threads: 0 } as const;
+  const startAs = async (name: string, options: Partial<QuorateOptions>): Promise<Quorate> => {
+    const quorate = await startQuorate({
+      name,
+      cookie: name,
+      logger: false,
+      globalNames: false,
+      ...common,
+      ...options,
+    });
+    t.after(() => quorate.stop());
+    return quorate;
+  };
+  const first = await startAs(N1, { listen: { port }, resolve: () => null });
+  const second = await startAs(N2, { resolve: () => ({ host: '127.0.0.1', port }) });
+  const waits = (): string => waitsOf({ quorate: first, lines: [] });
+  await until(() => waits().includes(`what calls itself ${N2} dials with another cookie`), waits, PATIENCE_MS);
+  assert.doesNotMatch(waits(), /; start n/);
+  await second.stop();
+  await until(() => /; start n2/.test(waits()) && !waits().includes('cookie'), waits, PATIENCE_MS);
+});
+
+for (const others of [[], [3]])
+  test(`who listens to the log of the store hears of it, ${others.length > 0 ? 'with' : 'without'} a quorum`, () =>
+    withInside(async (cluster) => {
+      const [first] = await Promise.all([1, ...others].map((number) => cluster.start(number)));
+      const heard: string[] = [];
+      first?.on('log', (_level, text) => void heard.push(text));
+      await cluster.start(2, { cookie: 'another' });
+      const lines = (): string => heard.join('\n');
+      await until(() => lines().includes(`${N2} runs with another cookie`), lines, PATIENCE_MS);
+    }));
 
 test('nor is a founder to be started whose seat is kept while it runs with another cookie', () =>
   withInside(async (cluster) => {

@@ -1,6 +1,8 @@
 /** What an operator is told whose change of the cluster has to wait. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { mayHearOfCluster } from '../../kv/cluster/plan.ts';
+import { sightOf, StatusLog } from '../../kv/cluster/status-line.ts';
 import { Cluster, createMemoryStorage, startQuorate } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { freePort } from '../kit/ports.ts';
@@ -199,7 +201,17 @@ test('a node that finishes the founding of its former run says that the size is 
   alone.nodes.set('n1', first);
   alone.start('n1');
   alone.run(5000);
-  assert.match(first.log.join(), /started with clusterSize 1, but .* agreed on 3/);
+  const told = new StatusLog().sizeLine(sightOf(first.state ?? assert.fail()));
+  assert.match(String(told), /started with clusterSize 1, but .* agreed on 3/);
+});
+
+test('a stranger who dials as a node to join does not make a founder stop waiting for that one', () => {
+  const world = new World({ seed: 1 });
+  world.start('n1');
+  const state = world.nodes.get('n1')?.state ?? assert.fail();
+  const mayHear = (reason: string): boolean =>
+    mayHearOfCluster({ ...state, join: ['n2'], unreachable: new Map([['n2', reason]]) });
+  assert.deepEqual([mayHear('refused'), mayHear('dials_with_bad_cookie')], [false, true]);
 });
 
 test('a reset by force does not delete the bucket of the locks either, with what once remembers', () => {

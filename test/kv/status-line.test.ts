@@ -54,6 +54,27 @@ test('and who took a seat or lost one, and a new size', () => {
   assert.equal(after({ clusterSize: 5 }), '[quorum:yes] [cluster:3/5]');
 });
 
+test('a count that changes at the founding, or with a seat that is taken again, has its name too', () => {
+  const all = sight([2, 3]);
+  const seen = (changes: Partial<ClusterStatus>): Sight => ({ ...all, status: { ...all.status, ...changes } });
+  const [unfounded, founded] = [seen({ configuration: null }), seen({ connected: 2, clients: ['n3'] })];
+  assert.equal(linesOf(unfounded, founded)[1], '[quorum:yes] [cluster:2/3] n3 without a seat so far');
+  const members = [{ name: 'n3', state: 'restarted' }] as const;
+  const blank = seen({ connected: 2, configuration: { epoch: 1, seats: 3, quorum: 2, members } });
+  assert.equal(linesOf(blank, all)[1], '[quorum:yes] [cluster:3/3] n3 took a seat');
+});
+
+test('a node without a folder that meets another size is told where a reset belongs', () =>
+  withInside(async (cluster) => {
+    await cluster.start(1, { clusterSize: 1 });
+    await cluster.start(2);
+    await eventually(() => cluster.log.some((line) => line.includes('agreed on 1')));
+    assert.match(
+      cluster.log.join(),
+      /stop all its nodes.*quorate reset --state-dir.*with stateDir: null its stop does that/,
+    );
+  }));
+
 test('also before the founding, and it counts the founders that are here', () =>
   withInside(async (cluster) => {
     const logged = (line: string): Promise<unknown> => eventually(() => cluster.log.includes(line));

@@ -239,14 +239,14 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
   return (
     `this node was started with clusterSize ${clusterSize}, but the cluster it belongs to has agreed on ${own.seats}, and that counts: ` +
     `if that is meant, start it with ${own.seats} from now on; to change it, ` +
-    `resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); to found another, forget this one on each node ` +
-    `(here: ${howToForget(settings)})`
+    `resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); to found another, stop all its nodes, and have each forget this one ` +
+    `(${settings.resetCommand === undefined ? 'quorate reset --state-dir, where there is a folder; ' : ''}here: ${howToForget(settings)})`
   );
 }
 
 /** Not a plain `quorate reset`, which would forget the other nodes of this user. */
 export function howToForget({ resetCommand }: Settings): string {
-  return resetCommand ?? 'it has no state folder: start it with an empty record';
+  return resetCommand ?? 'with stateDir: null its stop does that, a recordStorage has to be emptied';
 }
 
 /** A node of a command, which is gone again soon: it knows no founders, and never gets a seat. */

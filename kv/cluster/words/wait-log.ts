@@ -3,6 +3,7 @@
  * over. Whoever starts the first of three nodes reads here which ones are missing.
  */
 import { quorumSize } from '../../paxos/quorum.ts';
+import { explainUnreachable } from '../absent.ts';
 import { reachableMembers, votingMembers } from '../evidence.ts';
 import { explainBucket, explainCluster, explainKeptSeat } from './explain.ts';
 import { list } from '../list-names.ts';
@@ -52,11 +53,17 @@ const waitsOf: (state: ClusterState) => readonly { readonly what: string; readon
   (state) => {
     const own = newestOf(state.record.system);
     const hasQuorum = own !== null && reachableMembers(state, own).length >= quorumSize(own.seats);
-    if (!hasQuorum) return [{ what: CLUSTER, text: explainCluster(state) }];
+    if (!hasQuorum) return [{ what: CLUSTER, text: withUnreachable(state, explainCluster(state)) }];
     const buckets = [...state.running.keys()].map((bucket) => ({ what: bucket, text: explainBucket(state, bucket) }));
-    return [{ what: CLUSTER, text: explainKeptSeat(state, own) }, ...buckets];
+    return [{ what: CLUSTER, text: withUnreachable(state, explainKeptSeat(state, own)) }, ...buckets];
   },
 );
+
+/** Other words leave out those that run and cannot be connected. */
+function withUnreachable(state: ClusterState, text: string | null): string | null {
+  const untold = explainUnreachable(state).filter((why) => text?.includes(why) !== true);
+  return [text ?? [], untold].flat().join('; ') || null;
+}
 
 function overText(state: ClusterState, bucket: string): string | null {
   const newest = newestOf(chainOf(state.record, bucket));
