@@ -24,6 +24,8 @@ const WARNING = 'QUORATE_COPIES';
 
 /** Where each was loaded from, in that order; common to all of them. */
 const places = ((globalThis as { [COPIES]?: string[] })[COPIES] ??= []);
+/** By the URL of each bundle that has a copy: where in it the first one came here. */
+const sites = ((globalThis as { [SITES]?: Record<string, Error> })[SITES] ??= {});
 
 register(import.meta.url.startsWith('file:') ? fileURLToPath(import.meta.url) : import.meta.url);
 
@@ -37,47 +39,40 @@ function register(path: string): void {
   const about =
     `quorate is loaded ${isTwice ? 'twice ' : ''}from ${listed()}. Their nodes, pids and tuples are not each other's: ` +
     'self() finds no process and isDown() matches nothing of the other copy.';
-  warnOrLose(WARNING, `${about} ${remedyOfWarning()} If both are meant: --disable-warning=${WARNING}`);
+  warnOrLose(WARNING, `${about} ${remedy()}. If both are meant: --disable-warning=${WARNING}`);
 }
 
 /** Two copies in one file come here on different lines of it; one evaluated again on the same, or by a new URL. */
 function isTwiceInBundle(): boolean {
-  const sites = ((globalThis as { [SITES]?: Record<string, Error> })[SITES] ??= {});
   const here = new Error();
   const first = (sites[import.meta.url] ??= here);
   const siteOf = ({ stack }: Error): unknown => String(stack).split('\n')[1];
   return first !== here && siteOf(first) !== siteOf(here);
 }
 
-function remedyOfWarning(): string {
+/** What helps, by where the copies are from. */
+function remedy(): string {
   if (places.includes(THREADS))
     return (
       'For code of a bundled program on other threads give `threadEntry: import.meta.url`, and in the same file ' +
-      '`export default createThreadEntry()`.'
+      '`export default createThreadEntry()`'
     );
-  const oneWay = remedyOfBothWays();
-  return oneWay === null
-    ? 'Install one for all: `npm ls quorate` shows who brings which; a library has it in its peerDependencies.'
-    : `It is both imported and required: ${oneWay}.`;
-}
-
-/** Null unless one installation is both imported and required. */
-function remedyOfBothWays(): string | null {
+  const both = 'It is both imported and required:';
   if (places.some((place) => places.includes(place + COMPILED)))
-    return 'under tsx all files have to be of one kind, so put "type": "module" into package.json, and have no .cts or .cjs use it';
+    return `${both} under tsx all files have to be of one kind, so put "type": "module" into package.json, and have no .cts or .cjs use it`;
   if (places.some((place) => REQUIRED.test(place) && places.includes(place.replace(REQUIRED, ''))))
-    return 'use only one of import and require, or Node 20.19, 22.12 or newer';
-  return null;
+    return `${both} use only one of import and require, or Node 20.19, 22.12 or newer`;
+  const loaded = 'Have it loaded by Node (esbuild: --external:quorate, Next.js: serverExternalPackages)';
+  if (Object.keys(sites).length > 0)
+    return `Each bundle has a copy of its own, and two if it both imports and requires quorate. ${loaded}, and install only one (npm ls quorate)`;
+  if (new Set(places).size === 1) return `It was evaluated again, as when modules are reset. ${loaded}`;
+  return 'Install one for all: `npm ls quorate` shows who brings which; a library has it in its peerDependencies';
 }
 
 /** For the end of a message about something that another copy may have made; empty when there is none. */
 export function describeCopies(): string {
   if (places.length < 2) return '';
-  const remedy =
-    new Set(places).size > 1
-      ? 'install one for all (npm ls quorate)'
-      : 'have it loaded by Node, not bundled or reset (in Next.js: serverExternalPackages), and install only one (npm ls quorate)';
-  return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${listed()}; ${remedyOfBothWays() ?? remedy}`;
+  return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${listed()}. ${remedy()}`;
 }
 
 /** A bundle of CommonJS has no `import.meta`, and so no more than a scheme for a place. */

@@ -130,6 +130,13 @@ describe('loaders', { skip: unlessThorough }, () => {
     });
   }
 
+  test('such a file that imports and requires one installation is told of that', async (t) => {
+    const text = "import * as a from 'quorate'; globalThis.both = [a, require('quorate')];";
+    const program = await start(t, tmpdir(), bundle(t, text, 'cjs'));
+    assert.equal(await program.ended(), 0, program.output());
+    assert.match(program.output(), /QUORATE_COPIES.*both imports and requires.*--external:quorate/);
+  });
+
   test('one file made by esbuild whose own code runs on all threads', async (t) => {
     const program = await start(t, tmpdir(), bundle(t, PLACED, 'esm'));
     assert.equal(await program.ended(), 0, program.output());

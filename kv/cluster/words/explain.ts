@@ -281,7 +281,10 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
     const idle = toStart(state, away);
     if (idle.length === 0) return waits;
     const down = idle.filter((name) => !reachableMembers(state, own).includes(name));
-    const start = down.length === 0 ? `the bucket on ${list(idle)}${UNLESS_READING}` : `${list(down)} if not done yet`;
+    const start =
+      down.length === 0
+        ? `the bucket on ${list(idle)}${UNLESS_READING}`
+        : `${list(down)} if not done yet${obstaclesText(state, down)}`;
     return `${waits}: start ${start}. Only if lost for good: go on without what was there (quorate force-reset)`;
   }
   // or there are enough of them, who have yet to merge from a larger configuration
