@@ -10,12 +10,14 @@ import type { ChildCounts, ChildKeeper, KeeperContext } from './child-keeper.ts'
 import { checkChildSpec, specTerm, type CheckedSpec, type Start } from '../start/child-spec.ts';
 import { ChildSpecError } from '../errors.ts';
 import { PidChildren } from './pid-children.ts';
+import { caughtAsInElixir, type Caught } from './start-child.ts';
 import { startTerm } from '../start/start.ts';
 
 const NOT_FOUND: Atom = nameAtom('not_found');
 const MAX_CHILDREN: Atom = nameAtom('max_children');
 
 export class BoundedChildren extends PidChildren implements ChildKeeper {
+  protected override readonly caught: Caught = caughtAsInElixir;
   readonly #maxChildren: number;
   readonly #extraArguments: readonly unknown[];
 

@@ -13,7 +13,7 @@ import type { KeeperContext } from './child-keeper.ts';
 import { CHILD_TYPES, type CheckedSpec, type Restart, type Start } from '../start/child-spec.ts';
 import { planExit, type PlannedChild } from './plan.ts';
 import { isEndReported, isShutdownError } from './report.ts';
-import { endChild, endChildren, startChildProcess } from './start-child.ts';
+import { caughtAsInErlang, endChild, endChildren, startChildProcess, type Caught } from './start-child.ts';
 import type { StartResult } from '../start/start.ts';
 
 const RESTARTING: Atom = nameAtom('restarting');
@@ -54,6 +54,7 @@ export class PidChildren {
   protected readonly self: Self;
   protected readonly context: KeeperContext;
   protected readonly children: Map<string, PidChild> = new Map();
+  protected readonly caught: Caught = caughtAsInErlang;
 
   constructor(context: KeeperContext) {
     this.self = context.self;
@@ -113,7 +114,7 @@ export class PidChildren {
       this.context.report('shutdown', TOO_MANY_RESTARTS, spec.id, pid);
       return true;
     }
-    const result = await startChildProcess(this.self, spec.start, extra);
+    const result = await startChildProcess(this.self, spec.start, extra, this.caught);
     if (result.kind === 'ok') this.#keep(result.pid, spec, extra, false);
     else if (result.kind === 'error') {
       this.context.report('start_error', result.reason, spec.id, undefined);
@@ -128,7 +129,7 @@ export class PidChildren {
   }
 
   protected async add(spec: CheckedSpec, extra: readonly unknown[]): Promise<StartResult> {
-    const result = await startChildProcess(this.self, spec.start, extra);
+    const result = await startChildProcess(this.self, spec.start, extra, this.caught);
     if (result.kind === 'ok') this.#keep(result.pid, spec, extra, false);
     return result;
   }

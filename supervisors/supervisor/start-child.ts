@@ -1,6 +1,7 @@
 /**
  * Starting and ending one child, from within its supervisor's process. A start function that throws is an error of
- * OTP's reason `{'EXIT', {Error, Stack}}`; one that lets a StartError pass gives that error's own reason.
+ * OTP's reason `{'EXIT', {Error, Stack}}`, in a dynamic supervisor of Elixir's `{Error, Stack}`; one that lets a
+ * StartError pass gives that error's own reason.
  */
 import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
 import { assertAlive, innerOf } from '../../runtime/process/inner.ts';
@@ -31,6 +32,7 @@ export async function startChildProcess(
   self: Self,
   start: Start,
   extra: readonly unknown[] = [],
+  caught: Caught = caughtAsInErlang,
 ): Promise<StartResult> {
   innerOf(self).noteLinks(true);
   try {
@@ -47,7 +49,8 @@ export async function startChildProcess(
     }
     return readStartTerm(await exported(self, ...(start.args ?? []), ...extra));
   } catch (thrown) {
-    return resultOfThrow(thrown);
+    if (!(thrown instanceof StartError)) return caught(thrown);
+    return thrown.code === 'ignore' ? { kind: 'ignore' } : failedStart(thrown.reason);
   } finally {
     innerOf(self).noteLinks(false);
   }
@@ -63,11 +66,18 @@ function startClassChild(self: Self, start: ClassStart, extra: readonly unknown[
   return startClass(self, start.server, args, placeOf(start));
 }
 
-function resultOfThrow(thrown: unknown): StartResult {
-  if (thrown instanceof StartError) return thrown.code === 'ignore' ? { kind: 'ignore' } : failedStart(thrown.reason);
-  // `catch F()` gives a thrown value as it is, and {'EXIT', Reason} for exits and errors.
+/** What a supervisor makes of what a start function threw. */
+export type Caught = (thrown: unknown) => StartResult;
+
+/** `catch F()` gives a thrown value as it is, and `{'EXIT', Reason}` for exits and errors. */
+export function caughtAsInErlang(thrown: unknown): StartResult {
   if (!(thrown instanceof Error)) return readStartTerm(thrown);
   return failedStart(tuple2(EXIT, thrown instanceof ProcessExit ? thrown.reason : reasonOf(thrown)));
+}
+
+/** The reason that a process would have ended with. */
+export function caughtAsInElixir(thrown: unknown): StartResult {
+  return failedStart(thrown instanceof ProcessExit ? thrown.reason : reasonOf(thrown));
 }
 
 /**

@@ -1,12 +1,14 @@
 /** DynamicSupervisor: children on demand, bounded, each with its own spec. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { describeTerm, ProcessExit } from '../../runtime/index.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { DynamicSupervisor, type ChildSpec, type DynamicSupervisorInit } from '../../supervisors/index.ts';
+import type { SupervisorError } from '../../supervisors/index.ts';
 import { createLog, createTestNode } from './kit.ts';
 import { beforeTimer } from '../kit/wait.ts';
 
@@ -44,6 +46,21 @@ test('children start on demand, ids may repeat, and all are listed and counted',
       supervisors: 1,
       workers: 1,
     });
+    await DynamicSupervisor.stop(supervisor);
+  }));
+
+test("a start that exits or throws has Elixir's reasons, and not those of Erlang's catch", () =>
+  node.run(async () => {
+    const supervisor = await DynamicSupervisor.startLink();
+    const failure = async (thrown: unknown): Promise<SupervisorError> => {
+      const starting = startChild(supervisor, idleSpec({ start: () => Promise.reject(thrown as Error) }));
+      return (await starting.catch((error: unknown) => error)) as SupervisorError;
+    };
+    assert.equal((await failure(new ProcessExit(atom('boom')))).reason, atom('boom'));
+    assert.match(describeTerm((await failure(atom('ignore'))).reason), /^\{\{nocatch, ignore\}, \[/);
+    const { code, cause, reason } = await failure(new Error('no room'));
+    assert.deepEqual([code, String(cause)], ['start_failed', 'Error: no room']);
+    assert.ok((reason as readonly unknown[])[0] instanceof Error);
     await DynamicSupervisor.stop(supervisor);
   }));
 
