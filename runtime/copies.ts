@@ -65,7 +65,8 @@ function remedy(): string {
   const loaded = 'Have it loaded by Node (esbuild: --external:quorate, Next.js: serverExternalPackages)';
   if (Object.keys(sites).length > 0)
     return `Each bundle has a copy of its own, and two if it both imports and requires quorate. ${loaded}, and install only one (npm ls quorate)`;
-  if (new Set(places).size === 1) return `It was evaluated again, as when modules are reset. ${loaded}`;
+  if (new Set(places).size === 1)
+    return `It was evaluated again: do not reset it with the modules of a test. ${loaded}`;
   return 'Install one for all: `npm ls quorate` shows who brings which; a library has it in its peerDependencies';
 }
 

@@ -1,5 +1,5 @@
 /** Why nodes are missing, in words for a person: nobody is told to start one that runs. */
-import { isOutOfHandles } from '../../runtime/transport/transport.ts';
+import { isOutOfHandles, KEPT_IN } from '../../runtime/transport/transport.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import { memberNamed } from './config.ts';
@@ -59,6 +59,7 @@ export function obstaclesText(state: ClusterState, absent: readonly NodeName[]):
 /** What a dial finds when a machine is off, and also when the node runs. */
 const OBSTACLES: readonly (readonly [reasons: readonly string[], words: string])[] = [
   [['closed'], 'something answers and hangs up, so it may run already'],
+  [KEPT_IN, 'this machine does not let the dial out, see its firewall and routes'],
   [['host_unknown'], 'no address is found for the host, see DNS'],
   [
     ['host_silent'],

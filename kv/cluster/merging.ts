@@ -82,6 +82,16 @@ function keepsVoting(state: ClusterState, bucket: string, newest: Config, name: 
   return bucketThere(state, bucket, member)?.unwritable !== true;
 }
 
+/** One that merges is asked for its Hello twice a second, so whom it talks to is known. */
+function apartText(state: ClusterState, merging: readonly Merging[], voting: readonly NodeName[]): string {
+  const apart = merging.flatMap(({ name }) => {
+    const knows = helloOf(state, name)?.knows;
+    const far = voting.filter((one) => one !== state.record.name && knows?.includes(one) === false);
+    return far.length === 0 ? [] : `${name} is not connected to ${list(far)}`;
+  });
+  return apart.length === 0 ? '' : `; ${apart.join(', ')}: if that lasts, see what keeps them apart`;
+}
+
 /** Nobody else holds anything. */
 function isOnly({ members, prev }: Config, name: NodeName): boolean {
   return [...members, ...(prev?.members ?? [])].every((member) => member.name === name);
@@ -108,7 +118,7 @@ export function explainMerging(state: ClusterState, own: Config, bucket: string)
     return `bucket ${bucket} is about to answer`;
   const awaited = awaitedSources(state, own, bucket, newest);
   const advice = awaited.length === 0 ? '' : `, and for that ${list(awaited)} may be needed: start what is down`;
-  const what = `bucket ${bucket}: ${whyNotVoting(state, bucket, merging)}${advice}`;
+  const what = `bucket ${bucket}: ${whyNotVoting(state, bucket, merging)}${advice}${apartText(state, merging, voting)}`;
   const spare = voting.length - quorumSize(newest.seats);
   if (spare < 0) return `${what}; until then nothing is answered`;
   if (voting.length === 1) return `${what}; until then ${list(voting)} must not be lost`;

@@ -61,7 +61,7 @@ function noNode(): QuorateError {
 }
 
 export function explainNoNode(howToStart: string): string {
-  const ifStopped = hasOneStopped ? 'one was stopped; end what uses it before that, or ' : '';
+  const ifStopped = hasOneStopped ? 'one was stopped, or failed to start; end what uses it before that, or ' : '';
   return `no node runs in this thread: ${ifStopped}${howToStart}${describeCopies()}`;
 }
 

@@ -15,6 +15,7 @@ const REASONS: Readonly<Record<string, CloseReason>> = {
   EPIPE: 'reset',
   ENOTFOUND: 'host_unknown',
   EAI_AGAIN: 'host_unknown',
+  EHOSTDOWN: 'unreachable',
   EHOSTUNREACH: 'unreachable',
   ENETUNREACH: 'unreachable',
   ETIMEDOUT: 'timeout',

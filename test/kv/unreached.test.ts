@@ -1,19 +1,25 @@
 /** A node that reaches nobody says what its dials have found: the others may well run. */
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { statusOf } from '../../kv/cluster/status.ts';
 import { startQuorate } from '../../kv/index.ts';
+import { simulate } from '../../kv/testing/index.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import type { Transport } from '../../runtime/transport/transport.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
+import { World } from './kit/cluster-world.ts';
 
 const COMMON = { name: 'n1@127.0.0.1', cookie: 'secret', stateDir: null, bootstrap: 'new', threads: 0 } as const;
 
 for (const [reason, hasEpmd, words] of [
   ['host_unknown', true, 'no address is found for the host'],
   ['timeout', true, "the host does not answer at EPMD's port"],
+  ['eacces', true, 'this machine does not let the dial out'],
+  ['einval', false, 'this machine does not let the dial out'],
   ['timeout', false, "no answer at the node's own port"],
 ] as const) {
-  test(words, async (t) => {
+  test(`${words} (${reason})`, async (t) => {
     const nobody = { host: '127.0.0.1', port: await freePort() };
     const transport: Transport = {
       listen: (address, onConnection) => tcpTransport.listen(address, onConnection),
@@ -30,6 +36,7 @@ for (const [reason, hasEpmd, words] of [
     await until(
       () => log.join().includes(`start n2@far (n2@far: ${words}`),
       () => log.join('\n'),
+      30_000,
     );
   });
 }
@@ -43,4 +50,32 @@ test('one that has dialled itself says so', async (t) => {
     () => log.join().includes('has dialled itself'),
     () => log.join('\n'),
   );
+});
+
+test('one that reaches both says that a member cannot merge as it is cut off from another', () =>
+  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    cluster.cut(n1, n3);
+    cluster.crash(n3);
+    const restarting = cluster.restart(n3);
+    await cluster.advance(30_000);
+    assert.match(String(n2.quorate.status?.waits), /n3\S* is not connected to n1\S*: .*see what keeps them apart/);
+    cluster.heal();
+    await restarting;
+    await cluster.advance(5000);
+    assert.deepEqual(n2.quorate.status?.waits, []);
+  }));
+
+test('and that a founder runs that cannot take its seat for the same reason', () => {
+  const world = new World({ seed: 1 });
+  const waits = (): string => statusOf(world.nodes.get('n2')?.state ?? assert.fail()).waits.join();
+  for (const name of ['n1', 'n2']) world.start(name);
+  world.run(10_000);
+  world.cut('n1', 'n3', true);
+  world.start('n3');
+  world.run(30_000);
+  assert.match(waits(), /n3 runs and has yet to take its seat, for which it has to reach 2 members/);
+  world.cut('n1', 'n3', false);
+  world.run(30_000);
+  assert.equal(waits(), '');
 });

@@ -79,7 +79,7 @@ function explainSeat(state: ClusterState, own: Config): string | null {
   const { record } = state;
   const { name } = record;
   if (hasRecord(own, record)) {
-    return record.active ? explainKeptSeat(state, own) : `${name} took a seat and merges what was decided before`;
+    return record.active ? explainOtherSeats(state, own) : `${name} took a seat and merges what was decided before`;
   }
   const listed = memberNamed(own, name);
   if (listed !== undefined) return `${name} lost its boot record and is about to take its seat again`;
@@ -109,8 +109,23 @@ function missedText(state: ClusterState, own: Config): string {
   return `; it does not reach ${list(missed)}: if it is not ready yet, it waits for that, or for the seat`;
 }
 
-/** With a client beside it the cluster looks whole, and is a member short. */
-export function explainKeptSeat(state: ClusterState, own: Config): string | null {
+/** With a node beside it that has no seat the cluster looks whole, and is a member short. */
+export function explainOtherSeats(state: ClusterState, own: Config): string | null {
+  const kept = keptSeats(state);
+  const hasRoom = (name: NodeName): boolean => vacantSeats(own) > (kept.includes(name) ? 0 : kept.length);
+  const blank = own.members.filter(({ name, id }) => (helloOf(state, name)?.id ?? id) !== id);
+  const names = [...newcomers(state, own).filter(({ name }) => hasRoom(name)), ...blank]
+    .map(({ name }) => name)
+    .filter((name) => name !== state.record.name && helloOf(state, name)?.unsaved !== true);
+  if (names.length === 0) return explainKeptSeat(state, own);
+  const who =
+    names.length === 1
+      ? 'runs and has yet to take its seat, for which it has'
+      : 'run and have yet to take a seat, for which each has';
+  return `${list(names)} ${who} to reach ${counted(quorumSize(own.seats), 'member', 'members')}: if that lasts, the log there says why`;
+}
+
+function explainKeptSeat(state: ClusterState, own: Config): string | null {
   if (vacantSeats(own) === 0) return null;
   const kept = keptSeats(state).filter((name) => helloOf(state, name) === null);
   const [[founder], [client]] = [kept, newcomers(state, own)];

@@ -5,7 +5,7 @@
 import { quorumSize } from '../../paxos/quorum.ts';
 import { explainUnreachable } from '../absent.ts';
 import { reachableMembers, votingMembers } from '../evidence.ts';
-import { explainBucket, explainCluster, explainKeptSeat } from './explain.ts';
+import { explainBucket, explainCluster, explainOtherSeats } from './explain.ts';
 import { list } from '../list-names.ts';
 import { chainOf, newestOf } from '../record/record.ts';
 import { remembered } from '../remembered.ts';
@@ -55,7 +55,7 @@ const waitsOf: (state: ClusterState) => readonly { readonly what: string; readon
     const hasQuorum = own !== null && reachableMembers(state, own).length >= quorumSize(own.seats);
     if (!hasQuorum) return [{ what: CLUSTER, text: withUnreachable(state, explainCluster(state)) }];
     const buckets = [...state.running.keys()].map((bucket) => ({ what: bucket, text: explainBucket(state, bucket) }));
-    return [{ what: CLUSTER, text: withUnreachable(state, explainKeptSeat(state, own)) }, ...buckets];
+    return [{ what: CLUSTER, text: withUnreachable(state, explainOtherSeats(state, own)) }, ...buckets];
   },
 );
 
