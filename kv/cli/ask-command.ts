@@ -3,7 +3,7 @@ import { realEnv } from '../../runtime/env.ts';
 import { counted } from '../cluster/list-names.ts';
 import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
-import { demand, startAsking, statusAt, type Asking } from './asking.ts';
+import { demand, findCuts, startAsking, statusAt, type Asking } from './asking.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { AskCommand, ReplaceCommand } from './commands.ts';
 import { describeStatus } from './status-text.ts';
@@ -20,7 +20,7 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
     if (asked !== null) await demand(asking, asked.request, asked.timeoutMs).finally(tellWaits(asking));
     const status = await statusAt(asking);
     if (command.json) printJson(status);
-    else printLines(describeStatus(status));
+    else printLines(describeStatus(status, asked === null ? await findCuts(asking, status) : []));
     if (command.command === 'force-reset' && !command.json)
       printLines([
         `it has ${counted(status.clusterSize, 'seat', 'seats')} now: if it had more, quorate resize <seats> gives them back`,

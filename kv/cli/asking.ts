@@ -15,6 +15,7 @@ import { tuple2, type TupleOf } from '../../runtime/term/tuple.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
+import { list } from '../cluster/list-names.ts';
 import { randomId } from '../cluster/random-id.ts';
 import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
@@ -28,6 +29,8 @@ import { runShielded } from '../server/gate.ts';
 
 const HOST = '127.0.0.1';
 const STATUS_MS = 5000;
+/** For those that are asked besides: the command may well not reach them. */
+const BESIDES_MS = 1500;
 
 export interface Asking {
   readonly node: LocalNode;
@@ -134,12 +137,26 @@ function nobody(
   return new CommandError('unreachable', `no running node answers (${tried}): ${remedy}`);
 }
 
-export function statusAt({ node, name }: Asking): Promise<ClusterStatus> {
+export function statusAt({ node, name }: Asking, timeoutMs: number = STATUS_MS): Promise<ClusterStatus> {
   return calling(name, () =>
-    runShielded(node.scheduler, (self) =>
-      ClusterServer.call(serverAt(name), { kind: 'status' }, { self, timeoutMs: STATUS_MS }),
-    ),
+    runShielded(node.scheduler, (self) => ClusterServer.call(serverAt(name), { kind: 'status' }, { self, timeoutMs })),
   );
+}
+
+/** A node knows only its own connections: a cut between two members that it reaches is told by these, in words. */
+export async function findCuts(asking: Asking, status: ClusterStatus): Promise<string[]> {
+  const others = status.members.filter((name) => name !== status.node && !missedBy(status).includes(name));
+  if (others.length < 2) return [];
+  await asking.node.scheduler.outside.reserveNames([asking.name, ...others].map(nameAtom));
+  const seen = await Promise.all(others.map((name) => statusAt({ ...asking, name }, BESIDES_MS).catch(() => null)));
+  return seen.flatMap((there) => {
+    const far = there === null ? [] : missedBy(there).filter((name) => others.includes(name));
+    return far.length === 0 ? [] : `${there?.node} is not connected to ${list(far)}: see what keeps them apart`;
+  });
+}
+
+function missedBy({ configuration }: ClusterStatus): string[] {
+  return configuration?.members.flatMap(({ name, state }) => (state === 'missing' ? name : [])) ?? [];
 }
 
 /** Resolves when it is done. Rejects with `refused`. */

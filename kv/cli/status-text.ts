@@ -8,7 +8,8 @@ import {
   type ConfigStatus,
 } from '../cluster/status.ts';
 
-export function describeStatus(status: ClusterStatus): string[] {
+/** `cuts`: what other members say of their connections. */
+export function describeStatus(status: ClusterStatus, cuts: readonly string[] = []): string[] {
   const { configuration, connected, clusterSize, buckets } = status;
   const lines = [
     `[quorum:${isAnswered(status) ? 'yes' : 'no'}] [cluster:${connected}/${clusterSize}] seen by ${status.node}`,
@@ -22,7 +23,7 @@ export function describeStatus(status: ClusterStatus): string[] {
     lines.push(`reset by force to ${members.join(', ')} (epoch ${epoch}): values may be missing or back since then`);
   }
   for (const text of status.waits) lines.push(`waits: ${text}`);
-  const differences = [status.sizeDiffers ?? [], status.storageDiffers ?? []].flat();
+  const differences = [status.sizeDiffers ?? [], status.storageDiffers ?? [], cuts].flat();
   const stuck = explainStuck(status);
   lines.push(...stuck);
   if (status.waits.length + stuck.length === 0)

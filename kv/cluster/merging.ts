@@ -4,6 +4,7 @@
  */
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { quorumSize, sameIncarnation } from '../paxos/quorum.ts';
+import { obstaclesText } from './absent.ts';
 import { hasMember } from './config.ts';
 import { awaitedSources, bucketRunners, bucketThere, helloOf, presentMembers, votingMembers } from './evidence.ts';
 import { mergedOf, troubleOf } from './messages/hello.ts';
@@ -84,9 +85,11 @@ function keepsVoting(state: ClusterState, bucket: string, newest: Config, name: 
 
 /** One that merges is asked for its Hello twice a second, so whom it talks to is known. */
 function apartText(state: ClusterState, merging: readonly Merging[], voting: readonly NodeName[]): string {
-  const apart = merging.flatMap(({ name }) => {
+  const names = merging.map(({ name }) => name);
+  const apart = names.flatMap((name, i) => {
     const knows = helloOf(state, name)?.knows;
-    const far = voting.filter((one) => one !== state.record.name && knows?.includes(one) === false);
+    const others = new Set([...voting, ...names.slice(i + 1)]);
+    const far = [...others].filter((one) => ![name, state.record.name].includes(one) && knows?.includes(one) === false);
     return far.length === 0 ? [] : `${name} is not connected to ${list(far)}`;
   });
   return apart.length === 0 ? '' : `; ${apart.join(', ')}: if that lasts, see what keeps them apart`;
@@ -117,7 +120,8 @@ export function explainMerging(state: ClusterState, own: Config, bucket: string)
   if (merging.every(({ name, unwritable }) => unwritable !== true && isOnly(newest, name)))
     return `bucket ${bucket} is about to answer`;
   const awaited = awaitedSources(state, own, bucket, newest);
-  const advice = awaited.length === 0 ? '' : `, and for that ${list(awaited)} may be needed: start what is down`;
+  const remedy = `start what is down, and see what keeps apart what runs${obstaclesText(state, awaited)}`;
+  const advice = awaited.length === 0 ? '' : `, and for that ${list(awaited)} may be needed: ${remedy}`;
   const what = `bucket ${bucket}: ${whyNotVoting(state, bucket, merging)}${advice}${apartText(state, merging, voting)}`;
   const spare = voting.length - quorumSize(newest.seats);
   if (spare < 0) return `${what}; until then nothing is answered`;

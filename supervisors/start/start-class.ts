@@ -186,6 +186,7 @@ export function moduleOf(startable: RunnableClass): ModuleStart {
   const { module, name } = startable;
   if (module !== undefined && Object.hasOwn(startable, 'module')) return { module, exported: exportedOf(startable) };
   throw new BadArgumentError(
-    `${name} cannot be started on another thread: it needs 'static module = import.meta.url' of its own, and to be exported from that file; of a class that is not yours make a subclass`,
+    `${name} cannot be started on another thread: it needs 'static module = import.meta.url' of its own, ` +
+      `and to be exported from that file; of a class that is not yours make a subclass`,
   );
 }

@@ -66,6 +66,23 @@ test('one that reaches both says that a member cannot merge as it is cut off fro
     assert.deepEqual(n2.quorate.status?.waits, []);
   }));
 
+test('and that two are cut apart that both merge, and these do not only say to start each other', () =>
+  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    cluster.cut(n1, n2);
+    const restarts: Promise<void>[] = [];
+    for (const node of [n1, n3]) {
+      cluster.crash(node);
+      restarts.push(cluster.restart(node));
+      await cluster.advance(5000);
+    }
+    await cluster.advance(60_000);
+    assert.match(String(n3.quorate.status?.waits), /n1\S* is not connected to n2/);
+    assert.match(String(n1.quorate.status?.waits), /n2\S* may be needed: .*see what keeps apart what runs \(n2/);
+    cluster.heal();
+    await Promise.all(restarts);
+  }));
+
 test('and that a founder runs that cannot take its seat for the same reason', () => {
   const world = new World({ seed: 1 });
   const waits = (): string => statusOf(world.nodes.get('n2')?.state ?? assert.fail()).waits.join();

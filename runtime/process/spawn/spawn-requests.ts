@@ -216,6 +216,9 @@ export function createSpawnError(what: string, result: Atom): QuorateError {
   if (result === Exit.noconnection) {
     return new QuorateError('noconnection', `spawn of ${what}: its thread or node cannot be reached`);
   }
-  const why = result === NOTSUP ? 'its application has not registered that module and function' : 'it refused';
+  const why =
+    result === NOTSUP
+      ? 'its application has not registered that module and function, or it takes no spawns'
+      : 'it refused';
   return new QuorateError(result.name, `spawn of ${what} there: ${result.name}; ${why}`);
 }
