@@ -83,16 +83,18 @@ function keepsVoting(state: ClusterState, bucket: string, newest: Config, name: 
   return bucketThere(state, bucket, member)?.unwritable !== true;
 }
 
-/** One that merges is asked for its Hello twice a second, so whom it talks to is known. */
+/** One that merges is asked for its Hello twice a second, so whom it talks to is known; unless it has just gone silent. */
 function apartText(state: ClusterState, merging: readonly Merging[], voting: readonly NodeName[]): string {
   const names = merging.map(({ name }) => name);
   const apart = names.flatMap((name, i) => {
     const knows = helloOf(state, name)?.knows;
     const others = new Set([...voting, ...names.slice(i + 1)]);
     const far = [...others].filter((one) => ![name, state.record.name].includes(one) && knows?.includes(one) === false);
-    return far.length === 0 ? [] : `${name} is not connected to ${list(far)}`;
+    return far.length === 0 ? [] : `${name} was not connected to ${list(far)}`;
   });
-  return apart.length === 0 ? '' : `; ${apart.join(', ')}: if that lasts, see what keeps them apart`;
+  return apart.length === 0
+    ? ''
+    : `; when last heard of, ${apart.join(', ')}: if that lasts, see what keeps them apart`;
 }
 
 /** Nobody else holds anything. */

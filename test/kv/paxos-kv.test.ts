@@ -109,7 +109,7 @@ test('what cannot be stored is an invalid_value that names the place, and nothin
   await refused('options.until', yearsAgo);
   assert.match(((await yearsAgo) as { message: string }).message, /was in 20\d\d: what has ended so long ago/);
   const inSeconds = await PaxosKV.put(key, 1, { until: PaxosKV.now() / 1000 + 60 });
-  assert.match((inSeconds as { message: string }).message, /was in 1970: is it in seconds\?/);
+  assert.match((inSeconds as { message: string }).message, /was in 1970: is it a duration, or is it in seconds\?/);
   const { message } = (await PaxosKV.put(key, { users: [() => 1] })) as { message: string };
   assert.match(message, /a function at value\.users\[0\]/, 'the message names the same place');
   assertAnswer(await PaxosKV.get(key), NOT_FOUND);

@@ -59,7 +59,10 @@ test('one that reaches both says that a member cannot merge as it is cut off fro
     cluster.crash(n3);
     const restarting = cluster.restart(n3);
     await cluster.advance(30_000);
-    assert.match(String(n2.quorate.status?.waits), /n3\S* is not connected to n1\S*: .*see what keeps them apart/);
+    assert.match(
+      String(n2.quorate.status?.waits),
+      /last heard of, n3\S* was not connected to n1\S*: .*see what keeps them apart/,
+    );
     cluster.heal();
     await restarting;
     await cluster.advance(5000);
@@ -77,7 +80,7 @@ test('and that two are cut apart that both merge, and these do not only say to s
       await cluster.advance(5000);
     }
     await cluster.advance(60_000);
-    assert.match(String(n3.quorate.status?.waits), /n1\S* is not connected to n2/);
+    assert.match(String(n3.quorate.status?.waits), /n1\S* was not connected to n2/);
     assert.match(String(n1.quorate.status?.waits), /n2\S* may be needed: .*see what keeps apart what runs \(n2/);
     cluster.heal();
     await Promise.all(restarts);
@@ -95,4 +98,14 @@ test('and that a founder runs that cannot take its seat for the same reason', ()
   world.cut('n1', 'n3', false);
   world.run(30_000);
   assert.equal(waits(), '');
+});
+
+test('one without a quorum does not say that a bucket of which it has not heard is not founded', () => {
+  const world = new World({ seed: 1 });
+  for (const name of ['n1', 'n2', 'n3']) world.start(name);
+  world.run(10_000);
+  for (const name of ['n1', 'n2']) world.cut(name, 'n3', true);
+  world.input('n3', { kind: 'bucketUp', bucket: 'jobs', partitions: 1, boot: null });
+  world.run(10_000);
+  assert.match(statusOf(world.nodes.get('n3')?.state ?? assert.fail()).waits.join(), /jobs is not known here yet/);
 });

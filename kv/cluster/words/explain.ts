@@ -197,6 +197,8 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
     if (newest === null) {
       const q = quorumSize(own.seats);
       if (bucketRunners(state, own, bucket).length >= q) return `bucket ${bucket} is about to be founded`;
+      if (!countCluster(state).hasQuorum)
+        return `bucket ${bucket} is not known here yet: whether it is founded this node learns with a quorum of the cluster`;
       const members = list(own.members.map(({ name }) => name));
       const needed = `${counted(q, 'node', 'nodes')} with a seat (${members}) ${q === 1 ? 'has' : 'have'}`;
       return `bucket ${bucket} is not founded: ${needed} to run it (a new one: see docs/deploy.md)`;
