@@ -4,7 +4,7 @@ import { hostOf, parseNodeName } from '../../runtime/dist/node-name.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { isLoopback } from '../../runtime/transport/loopback.ts';
 import type { NodeName } from '../paxos/messages.ts';
-import { quorumSize, SEATS_MAX } from '../paxos/quorum.ts';
+import { SEATS_MAX } from '../paxos/quorum.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 
 export interface ClusterOptions {
@@ -15,6 +15,7 @@ export interface ClusterOptions {
   readonly clusterSize?: number;
   /**
    * The nodes that may found the cluster, the same list on all of them: `clusterSize` names or more, or exactly one.
+   * The list stays when the cluster grows; too few for a quorum found nothing, and say so.
    * Default, for a name that ends in a number: the numbers from 1 to `clusterSize` with the same rest of the name.
    * With `clusterSize: 1` and no `join` it is this node: each instance is a cluster then, with its own locks and jobs.
    */
@@ -83,11 +84,8 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   const isJoiner = options.founders === undefined && joinsOthers(nodeName, join);
   const founders =
     options.founders ?? (isJoiner ? [...new Set(join)] : isAlone ? [nodeName] : defaultFounders(nodeName, clusterSize));
-  if (!isJoiner && founders.length !== 1 && founders.length < quorumSize(clusterSize)) {
-    throw new BadArgumentError(
-      `founders [${founders.join(', ')}] cannot found a cluster of ${clusterSize}: give one designated founder, or at least ${quorumSize(clusterSize)}`,
-    );
-  }
+  // too few for `clusterSize` may be right: the cluster may have grown since they founded it
+  if (founders.length === 0) throw new BadArgumentError('founders is empty: name at least one, or leave it out');
   if (new Set(founders).size !== founders.length)
     throw new BadArgumentError(`founders [${founders.join(', ')}] names a node twice`);
   if (stateDir === null && bootstrap === undefined) {

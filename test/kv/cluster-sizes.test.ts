@@ -73,7 +73,7 @@ test('options that could not work are refused before anything starts', async () 
       assert.rejects(cluster.start(1, options), (e) => hasCode(e, 'badarg') && words.test(String(e)));
     await refused({ clusterSize: 0 }, /clusterSize/);
     await refused({ founders: ['n1@127.0.0.1', 'n1@127.0.0.1'] }, /twice/);
-    await refused({ clusterSize: 5, founders: ['n1@127.0.0.1', 'n2@127.0.0.1'] }, /at least 3/);
+    await refused({ founders: [] }, /founders is empty/);
     await refused({ name: 'one@127.0.0.1' }, /give them, or end the names in numbers/);
     await refused({ threads: 1 }, /threads: 0/);
     await refused({ founders: 'n1@127.0.0.1' as never }, /founders must be an array of node names/);

@@ -139,6 +139,24 @@ for (const [clusterSize, words] of [
       await eventually(() => words.test(cluster.log.join('\n')));
     }));
 
+test('a member starts with the size that it is told to, although its founders are too few for that', () =>
+  withInside(async (cluster) => {
+    const founders = [cluster.name(1), cluster.name(2)];
+    const [first, second] = (await cluster.startSettledWith({ founders }, 1, 2, 3)) as [Quorate, Quorate];
+    await cluster.start(4, { founders, clusterSize: 4 });
+    await first.node.run(() => Cluster.resizeCluster(4));
+    await cluster.crash(second);
+    await (await cluster.start(2, { founders, clusterSize: 4 })).ready();
+  }));
+
+test('where there is no cluster such founders found none, and say why', () =>
+  withInside(async (cluster) => {
+    const options = { founders: [cluster.name(1), cluster.name(2)], clusterSize: 4 };
+    const [first] = await Promise.all([cluster.start(1, options), cluster.start(2, options)]);
+    await eventually(() => first.status?.connected === 2 && cluster.log.join().includes('cannot found one of 4'));
+    assert.equal(first.status?.cluster, null);
+  }));
+
 test('so is a new node that first hears of the old size', () => {
   const [log, { status, peers }] = [new StatusLog(), sight([2])];
   const lineOf = (changes: Partial<ClusterStatus>, works: boolean): unknown =>

@@ -154,6 +154,11 @@ function explainFounding(state: ClusterState): string {
     return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet${obstaclesText(state, known)}${hint}`;
   }
   const needed = quorumSize(clusterSize);
+  if (founders.length > 1 && founders.length < needed)
+    return (
+      `no cluster is known yet, and ${list(founders)} cannot found one of ${clusterSize}: ` +
+      `unless there is one that has grown since, give one designated founder, or at least ${needed}`
+    );
   const there = `no cluster yet: ${here.length} of ${founders.length} founders are here`;
   const unless = mayHearOfCluster(state) ? ', unless one that runs already is heard of within three seconds' : '';
   if (here.length >= needed) return `${there}, and ${explainUnsaved(state) ?? `about to found it${unless}`}`;
