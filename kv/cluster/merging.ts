@@ -83,7 +83,7 @@ function keepsVoting(state: ClusterState, bucket: string, newest: Config, name: 
   return bucketThere(state, bucket, member)?.unwritable !== true;
 }
 
-/** One that merges is asked for its Hello twice a second, so whom it talks to is known; unless it has just gone silent. */
+/** One that merges is asked for its Hello twice a second: whom it talks to is known, unless it has gone silent. */
 function apartText(state: ClusterState, merging: readonly Merging[], voting: readonly NodeName[]): string {
   const names = merging.map(({ name }) => name);
   const apart = names.flatMap((name, i) => {
