@@ -18,7 +18,7 @@ import { ClusterServer } from '../cluster/cluster-server.ts';
 import { list } from '../cluster/list-names.ts';
 import { randomId } from '../cluster/random-id.ts';
 import type { Request } from '../cluster/state.ts';
-import type { ClusterStatus } from '../cluster/status.ts';
+import { membersIn, type ClusterStatus } from '../cluster/status.ts';
 import { readVariable, tlsOf } from '../node/settings.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { givenCookie, keptCookie } from './cookie.ts';
@@ -145,18 +145,16 @@ export function statusAt({ node, name }: Asking, timeoutMs: number = STATUS_MS):
 
 /** A node knows only its own connections: a cut between two members that it reaches is told by these, in words. */
 export async function findCuts(asking: Asking, status: ClusterStatus): Promise<string[]> {
-  const others = status.members.filter((name) => name !== status.node && !missedBy(status).includes(name));
+  const others = membersIn(status.configuration, 'active', 'merging', 'restarted').filter((one) => one !== status.node);
   if (others.length < 2) return [];
   await asking.node.scheduler.outside.reserveNames([asking.name, ...others].map(nameAtom));
   const seen = await Promise.all(others.map((name) => statusAt({ ...asking, name }, BESIDES_MS).catch(() => null)));
-  return seen.flatMap((there) => {
-    const far = there === null ? [] : missedBy(there).filter((name) => others.includes(name));
-    return far.length === 0 ? [] : `${there?.node} is not connected to ${list(far)}: see what keeps them apart`;
+  const missed = seen.map((there) => membersIn(there?.configuration ?? null, 'missing'));
+  return others.flatMap((name, i) => {
+    // each cut once, although both its ends tell of it
+    const far = others.filter((other, j) => missed[i]?.includes(other) && (i < j || !missed[j]?.includes(name)));
+    return far.length === 0 ? [] : `${name} is not connected to ${list(far)}: see what keeps them apart`;
   });
-}
-
-function missedBy({ configuration }: ClusterStatus): string[] {
-  return configuration?.members.flatMap(({ name, state }) => (state === 'missing' ? name : [])) ?? [];
 }
 
 /** Resolves when it is done. Rejects with `refused`. */

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createEpmd } from '../../runtime/node/open-directory.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { realEnv } from '../../runtime/env.ts';
-import { KEPT_IN } from '../../runtime/transport/transport.ts';
+import { BLOCKED_HERE } from '../../runtime/transport/transport.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import * as runtime from '../../runtime/index.ts';
 import * as supervisors from '../../supervisors/index.ts';
@@ -94,7 +94,7 @@ async function openSession(quorate: Quorate, events: SessionEvents, historyFile:
 
 /** How often a newcomer asks again when its attempt and the other's met. */
 const PROBES_MAX = 3;
-const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknown', 'host_silent', ...KEPT_IN];
+const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknown', 'host_silent', ...BLOCKED_HERE];
 
 /**
  * A newcomer whose cookie none of the others takes gives up. Only a newcomer, and only by those whom it has dialled: no

@@ -3,6 +3,7 @@ import { counted } from '../cluster/list-names.ts';
 import {
   explainStuck,
   isAnswered,
+  membersIn,
   type BucketStatus,
   type ClusterStatus,
   type ConfigStatus,
@@ -35,12 +36,12 @@ export function describeStatus(status: ClusterStatus, cuts: readonly string[] = 
 /** Nothing is waited for, and yet one more loss may be too many. */
 function missing({ configuration, buckets }: ClusterStatus): string | undefined {
   const members = configuration?.members ?? [];
-  const away = members.filter(({ state }) => state === 'missing').map(({ name }) => name);
-  const idle = buckets.flatMap(({ bucket, members: its }) => {
-    const voting = its.filter(({ state }) => state === 'active').map(({ name }) => name);
+  const away = membersIn(configuration, 'missing');
+  const idle = buckets.flatMap((one) => {
+    const voting = membersIn(one, 'active');
     // one that nobody runs has nothing to lose
     const others = voting.length === 0 ? [] : members.filter(({ name }) => ![...voting, ...away].includes(name));
-    return others.map(({ name }) => `${name} in bucket ${bucket}`);
+    return others.map(({ name }) => `${name} in bucket ${one.bucket}`);
   });
   const free = (configuration?.seats ?? 0) - members.length;
   const all = [...away, ...idle];

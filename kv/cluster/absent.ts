@@ -1,5 +1,5 @@
 /** Why nodes are missing, in words for a person: nobody is told to start one that runs. */
-import { isOutOfHandles, KEPT_IN } from '../../runtime/transport/transport.ts';
+import { isOutOfHandles, BLOCKED_HERE } from '../../runtime/transport/transport.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import { memberNamed } from './config.ts';
@@ -30,7 +30,7 @@ export function explainNoQuorum(state: ClusterState, own: Config, connected: rea
 }
 
 /** It runs, with another boot record than the one that has its seat. */
-function isBlank(state: ClusterState, name: NodeName): boolean {
+export function isBlank(state: ClusterState, name: NodeName): boolean {
   const own = newestOf(state.record.system);
   const id = name === state.record.name ? state.record.id : helloOf(state, name)?.id;
   return own !== null && id !== undefined && (memberNamed(own, name)?.id ?? id) !== id;
@@ -59,7 +59,7 @@ export function obstaclesText(state: ClusterState, absent: readonly NodeName[]):
 /** What a dial finds when a machine is off, and also when the node runs. */
 const OBSTACLES: readonly (readonly [reasons: readonly string[], words: string])[] = [
   [['closed'], 'something answers and hangs up, so it may run already'],
-  [KEPT_IN, 'this machine does not let the dial out, see its firewall and routes'],
+  [BLOCKED_HERE, 'this machine does not let the dial out, see its firewall and routes'],
   [['host_unknown'], 'no address is found for the host, see DNS'],
   [
     ['host_silent'],

@@ -133,8 +133,13 @@ export function ownSeat(state: ClusterState, own: Config): ConfigStep | null {
   if (state.isStopping || isGuest(state.settings) || hasRecord(own, record) || isRetired(record)) return null;
   const member = systemMember(record);
   if (memberNamed(own, record.name) !== undefined) return { kind: 'replace', member };
+  return hasSeatFor(state, own, record.name) ? { kind: 'fill', member } : null;
+}
+
+/** Is a seat vacant that is not kept for somebody else? */
+export function hasSeatFor(state: ClusterState, own: Config, name: NodeName): boolean {
   const kept = keptSeats(state);
-  return vacantSeats(own) > (kept.includes(record.name) ? 0 : kept.length) ? { kind: 'fill', member } : null;
+  return vacantSeats(own) > (kept.includes(name) ? 0 : kept.length);
 }
 
 /** Founders that never had a seat: one is kept for each, unless an operator gave it away. */

@@ -4,7 +4,7 @@
  */
 import { list } from './list-names.ts';
 import type { ClusterState } from './state.ts';
-import { explainStuck, isAnswered, peersOf, statusOf, type ClusterStatus } from './status.ts';
+import { explainStuck, isAnswered, membersIn, peersOf, statusOf, type ClusterStatus } from './status.ts';
 
 /** Members that are connected do not vote for a moment at each start, and when a seat changes hands. */
 const PASSING_MS = 1000;
@@ -81,9 +81,8 @@ function seatChanges(before: ClusterStatus, now: ClusterStatus): string[] {
   // the seats that a node finds when it learns of its cluster are no change; but a founder without one was counted
   if (before.configuration === null)
     return now.connected < before.connected ? namesOnlyIn(now.clients, [], 'without a seat so far') : [];
-  const namesIn = ({ configuration }: ClusterStatus, ...states: readonly string[]): string[] =>
-    configuration?.members.flatMap(({ name, state }) => (states.includes(state) ? name : [])) ?? [];
-  const again = namesIn(before, 'restarted').filter((name) => namesIn(now, 'active', 'merging').includes(name));
+  const seated = membersIn(now.configuration, 'active', 'merging');
+  const again = membersIn(before.configuration, 'restarted').filter((name) => seated.includes(name));
   const kept = before.members.filter((name) => !again.includes(name));
   return [...namesOnlyIn(now.members, kept, 'took a seat'), ...namesOnlyIn(before.members, now.members, 'lost a seat')];
 }

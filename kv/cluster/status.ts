@@ -69,6 +69,11 @@ export interface ClusterStatus extends ClusterCounts {
   readonly resets: readonly { readonly epoch: number; readonly members: readonly NodeName[] }[];
 }
 
+/** The names of the members that are in one of these states. */
+export function membersIn(config: ConfigStatus | null, ...states: readonly MemberStatus['state'][]): NodeName[] {
+  return config?.members.flatMap(({ name, state }) => (states.includes(state) ? name : [])) ?? [];
+}
+
 /** Do enough members vote, in the cluster and in every bucket of this node? */
 export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): boolean {
   const isSilent = (one: BucketStatus): boolean => one.refusedHere ?? (one.notRunHere !== true && lacksVotes(one));
@@ -78,22 +83,18 @@ export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): bo
 /** Of buckets without a quorum about which `waits` is silent, as they do not run on this node. */
 export function explainStuck({ buckets, waits }: ClusterStatus): string[] {
   const untold = buckets.filter((one) => isStuck(one) && (one.notRunHere === true || waits.length === 0));
-  return untold.map(({ bucket, members, merging }) => {
-    const runner = members.find(runs) ?? merging[0];
-    return `bucket ${bucket} has no quorum: ask ${runner?.name}, which runs it, why`;
-  });
+  return untold.map((one) => `bucket ${one.bucket} has no quorum: ask ${runnerOf(one)}, which runs it, why`);
 }
 
-const runs = ({ state }: MemberStatus): boolean => state === 'active' || state === 'merging';
+const runnerOf = (one: BucketStatus): NodeName | undefined =>
+  membersIn(one, 'active', 'merging')[0] ?? one.merging[0]?.name;
 
-const isRun = ({ members, merging }: BucketStatus): boolean => merging.length > 0 || members.some(runs);
+const isRun = (one: BucketStatus): boolean => runnerOf(one) !== undefined;
 
 /** Somebody runs it, and too few vote. */
 const isStuck = (one: BucketStatus): boolean => isRun(one) && lacksVotes(one);
 
-function lacksVotes({ members, quorum }: BucketStatus): boolean {
-  return members.filter(({ state }) => state === 'active').length < quorum;
-}
+const lacksVotes = (one: BucketStatus): boolean => membersIn(one, 'active').length < one.quorum;
 
 /** The same object while nothing of it has changed. */
 export const statusOf: (state: ClusterState) => ClusterStatus = remembered((state) => {

@@ -3,7 +3,7 @@
  * the user's. The other implementation is EPMD (epmd-directory.ts).
  */
 import { parseNodeName } from './node-name.ts';
-import { isOutOfHandles, KEPT_IN, type Address, type CloseReason } from '../transport/transport.ts';
+import { isOutOfHandles, BLOCKED_HERE, type Address, type CloseReason } from '../transport/transport.ts';
 import type { Atom } from '../term/atom.ts';
 import type { EpmdName } from './epmd-messages.ts';
 
@@ -59,7 +59,7 @@ export function createResolveDirectory(resolve: ResolveNode): NodeDirectory {
 /** Where to dial, or why that is not known. */
 export async function findAddress(directory: NodeDirectory, node: Atom): Promise<Address | CloseReason> {
   const found = await directory.lookup(node);
-  if (typeof found !== 'string' || isOutOfHandles(found) || KEPT_IN.includes(found) || found === 'host_unknown')
+  if (typeof found !== 'string' || isOutOfHandles(found) || BLOCKED_HERE.includes(found) || found === 'host_unknown')
     return found;
   // a host without an EPMD has no nodes
   return found === 'timeout' || found === 'unreachable' ? 'host_silent' : UNKNOWN_NODE;

@@ -28,8 +28,8 @@ export function isOutOfHandles(reason: CloseReason): boolean {
   return reason === 'emfile' || reason === 'enfile';
 }
 
-/** Nor does one that this machine keeps in: by a rule of its firewall, a route that forbids, a network that is down. */
-export const KEPT_IN: readonly CloseReason[] = ['eacces', 'eperm', 'einval', 'enetdown'];
+/** Nor does one that this machine blocks: by a rule of its firewall, a route that forbids, a network that is down. */
+export const BLOCKED_HERE: readonly CloseReason[] = ['eacces', 'eperm', 'einval', 'enetdown'];
 
 export interface ConnectionEvents {
   /** A dialled connection is there. Not called for accepted ones. */

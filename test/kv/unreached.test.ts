@@ -16,6 +16,8 @@ for (const [reason, hasEpmd, words] of [
   ['host_unknown', true, 'no address is found for the host'],
   ['timeout', true, "the host does not answer at EPMD's port"],
   ['eacces', true, 'this machine does not let the dial out'],
+  ['eperm', false, 'this machine does not let the dial out'],
+  ['enetdown', true, 'this machine does not let the dial out'],
   ['einval', false, 'this machine does not let the dial out'],
   ['timeout', false, "no answer at the node's own port"],
 ] as const) {
@@ -95,6 +97,22 @@ test('and that a founder runs that cannot take its seat for the same reason', ()
   world.start('n3');
   world.run(30_000);
   assert.match(waits(), /n3 runs and has yet to take its seat, for which it has to reach 2 members/);
+  world.cut('n1', 'n3', false);
+  world.run(30_000);
+  assert.equal(waits(), '');
+});
+
+test('and that a member cannot take its seat again, after it has lost its boot record', () => {
+  const world = new World({ seed: 1 });
+  const waits = (): string => statusOf(world.nodes.get('n2')?.state ?? assert.fail()).waits.join();
+  for (const name of ['n1', 'n2', 'n3']) world.start(name);
+  world.run(10_000);
+  world.crash('n3');
+  (world.nodes.get('n3') ?? assert.fail()).disk = null;
+  world.cut('n1', 'n3', true);
+  world.start('n3');
+  world.run(30_000);
+  assert.match(waits(), /n3 runs and has yet to take its seat/);
   world.cut('n1', 'n3', false);
   world.run(30_000);
   assert.equal(waits(), '');

@@ -26,13 +26,13 @@ import {
 import { counted, list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
 import { partitionsRefusal } from '../partitions.ts';
-import { keptSeats, mayHearOfCluster } from '../plan.ts';
+import { hasSeatFor, keptSeats, mayHearOfCluster } from '../plan.ts';
 import { isFounder, howToForget } from '../messages/hello.ts';
 import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.ts';
 import { remembered, rememberedByBucket } from '../remembered.ts';
 import { explainRequest } from '../requests.ts';
 import type { ClusterState } from '../state.ts';
-import { aloneText, explainAbsent, explainNoQuorum, obstaclesText, startText, toStart } from '../absent.ts';
+import { aloneText, explainAbsent, explainNoQuorum, isBlank, obstaclesText, startText, toStart } from '../absent.ts';
 
 export interface ClusterCounts {
   readonly hasQuorum: boolean;
@@ -89,10 +89,8 @@ function explainSeat(state: ClusterState, own: Config): string | null {
     const size = Math.max(own.seats + 1, takesAnySize === true ? 0 : clusterSize);
     return `${name} is a client: ${seats} taken by ${list(own.members.map((m) => m.name))}; quorate resize ${size} gives it one${missedText(state, own)}`;
   }
-  const kept = keptSeats(state).filter((founder) => founder !== name);
-  if (!keptSeats(state).includes(name) && kept.length >= vacantSeats(own)) {
-    return `${name} is a client: ${keptText(state, kept[0] as NodeName, name)}${missedText(state, own)}`;
-  }
+  if (!hasSeatFor(state, own, name))
+    return `${name} is a client: ${keptText(state, keptSeats(state)[0] as NodeName, name)}${missedText(state, own)}`;
   const buckets = isRetired(record) ? bucketsThatList(record) : [];
   if (buckets.length === 0) return `${name} is about to take a seat`;
   return (
@@ -111,10 +109,8 @@ function missedText(state: ClusterState, own: Config): string {
 
 /** With a node beside it that has no seat the cluster looks whole, and is a member short. */
 export function explainOtherSeats(state: ClusterState, own: Config): string | null {
-  const kept = keptSeats(state);
-  const hasRoom = (name: NodeName): boolean => vacantSeats(own) > (kept.includes(name) ? 0 : kept.length);
-  const blank = own.members.filter(({ name, id }) => (helloOf(state, name)?.id ?? id) !== id);
-  const names = [...newcomers(state, own).filter(({ name }) => hasRoom(name)), ...blank]
+  const blank = own.members.filter(({ name }) => isBlank(state, name));
+  const names = [...newcomers(state, own).filter(({ name }) => hasSeatFor(state, own, name)), ...blank]
     .map(({ name }) => name)
     .filter((name) => name !== state.record.name && helloOf(state, name)?.unsaved !== true);
   if (names.length === 0) return explainKeptSeat(state, own);

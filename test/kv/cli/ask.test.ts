@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { startQuorate, type ClusterStatus } from '../../../kv/index.ts';
+import { startQuorate, type ClusterStatus, type Quorate } from '../../../kv/index.ts';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import { COMMAND } from '../../kit/package.ts';
 import { unlessThorough } from '../../kit/thorough.ts';
+import { until } from '../../kit/wait.ts';
 import { Machine, type RunningCommand } from './command.ts';
 
 const SETTLED_MS = 120_000;
@@ -149,4 +150,31 @@ test('a node that is paused is not taken for one that has to be started', async 
   await node.until(/quorum:/);
   node.kill('SIGSTOP');
   assert.match((await machine.run(['status', '--name', 'n1@127.0.0.1'])).stderr, /says nothing: it is paused/);
+});
+
+test('status tells of a cut between two members that the asked one reaches, once', async (context) => {
+  const machine = await Machine.create(context);
+  const common = { cookie: 'secret', epmd: { port: machine.epmdPort }, threads: 0, logger: false } as const;
+  const start = (n: number): Promise<Quorate> =>
+    startQuorate({ ...common, name: `n${n}@127.0.0.1`, stateDir: null, bootstrap: 'new' });
+  const nodes = [await start(1), await start(2), await start(3)] as const;
+  context.after(() => Promise.all(nodes.map((node) => node.stop())));
+  const ask = ['status', '--name', 'n3@127.0.0.1', '--cookie', 'secret'];
+  const says = (end: RegExp) => async (): Promise<boolean> => end.test((await machine.run(ask)).stdout);
+  await until(says(/all is well\n$/), undefined, SETTLED_MS);
+  await nodes[0].node.setCookie('n2@127.0.0.1', 'another');
+  await nodes[0].node.disconnect('n2@127.0.0.1');
+  const cut = /all is served\nn\d\S* is not connected to n\d\S*: see what keeps them apart\n$/;
+  await until(says(cut), undefined, SETTLED_MS);
+});
+
+test('a member that is paused does not keep status from telling what another knows', async (context) => {
+  const machine = await Machine.create(context);
+  await machine.start(['node', '1', '--no-repl']).until(/quorum:no/); // it serves the EPMD
+  const others = [2, 3].map((number) => machine.start(['node', String(number), '--no-repl']));
+  await untilStatus(machine, 1, ({ connected, waits }) => connected === 3 && waits.length === 0);
+  others[1]?.kill('SIGSTOP');
+  const { status, stdout, stderr } = await machine.run(['status', '--name', 'n1@127.0.0.1']);
+  assert.equal(status, 0, stderr);
+  assert.match(stdout, /^\[quorum:yes\] .* seen by n1@/);
 });

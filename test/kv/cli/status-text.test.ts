@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findCuts } from '../../../kv/cli/asking.ts';
 import { describeStatus } from '../../../kv/cli/status-text.ts';
 import { Bucket, Cluster, type ClusterStatus, type MemberStatus, type Quorate } from '../../../kv/index.ts';
 import { adviceFor } from '../../../kv/observe/advice.ts';
@@ -31,24 +30,6 @@ test('nor where a member does not run a bucket that the others do', () => {
   assert.equal(lastWith(all.slice(1)), 'all is served; missing: n1 in bucket jobs');
   assert.deepEqual([lastWith(all), lastWith([])], ['all is well', 'all is well']);
 });
-
-test('nor where two members that the asked one reaches do not reach each other', () =>
-  withInside(async (cluster) => {
-    const [n1, n2, n3] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
-    await eventually(() => [n1, n2, n3].every(({ status }) => status?.connected === 3));
-    const node = await cluster.stranger('asks@127.0.0.1');
-    const asking = { node, name: n3.node.name, stop: () => node.stop() };
-    const cuts = (): Promise<string[]> => findCuts(asking, n3.status as ClusterStatus);
-    const whole = await cuts();
-    await n1.node.setCookie(n2.node.name, 'another');
-    await n1.node.disconnect(n2.node.name);
-    await eventually(async () => (await cuts()).length === 2);
-    const told = describeStatus(n3.status as ClusterStatus, await cuts()).join('\n');
-    await asking.stop();
-    assert.deepEqual(whole, []);
-    assert.match(told, /^n1\S* is not connected to n2\S*: see what keeps them apart$/m);
-    assert.doesNotMatch(told, /all is well/);
-  }));
 
 test('nor where nodes were started with another size than the cluster has', () =>
   simulate({}, async (cluster) => {
