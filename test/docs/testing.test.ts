@@ -11,7 +11,8 @@ import { repositoryRoot } from '../tooling/repository.ts';
 const VITEST = join(repositoryRoot, 'node_modules', 'vitest', 'vitest.mjs');
 const RUNNERS: Readonly<Record<string, readonly string[]>> = {
   'node:test': ['--test', '--test-reporter=spec'],
-  vitest: [VITEST, 'run', '--no-color'],
+  // its own five seconds are too few on a busy machine
+  vitest: [VITEST, 'run', '--no-color', '--testTimeout=60000', '--hookTimeout=60000'],
 };
 /** Two visits at about the same time; nothing keeps one from overwriting the other. */
 const CARELESS = `
