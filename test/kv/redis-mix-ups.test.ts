@@ -103,7 +103,7 @@ test('a server of others that has restarted is left alone too, and the log says 
 test('who waits for the first start is told which server is missing', { skip }, async (t) => {
   const { servers, clients } = await startThree(t);
   await servers[1].kill();
-  await assert.rejects(startClient(t, clients, 300), /all its servers for its first start: 1 of 3 .*; server 2: /);
+  await assert.rejects(startClient(t, clients, 300), /all its servers, as it is new .*: 1 of 3 .*; server 2: /);
 });
 
 test('a first start during which a server is flushed is made again', { skip }, async (t) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Standing } from '../../kv/bucket/redis/client.ts';
-import { newestSeen, planStep, type Seen, type Step } from '../../kv/bucket/redis/plan.ts';
+import { newestSeen, planStep, waitsOf, type Seen, type Step } from '../../kv/bucket/redis/plan.ts';
 import { configText, firstConfig, nextConfig } from '../../kv/bucket/redis/texts.ts';
 
 const FIRST = firstConfig(['a', 'b', 'c', 'd', 'e']);
@@ -58,4 +58,15 @@ test('of two such buckets a server of the other is left alone, however far on th
     assert.equal(newestSeen(all, null)?.epoch, 1);
     assert.deepEqual(plan(...all), { kind: 'rest', waits: null });
   }
+});
+
+test('servers that are away or come back are not told as a first start, nor as a quorum that is there', () => {
+  const [a, b] = [restarted('a', 'a2'), restarted('b', 'b2')];
+  const waits = (...seen: Seen[]): string => waitsOf(plan(...seen)) ?? '';
+  assert.equal(waits(AWAY, AWAY, AWAY, AWAY, AWAY), 'its servers: 5 of 5 cannot be used');
+  assert.match(waits(empty('new'), AWAY, AWAY, AWAY, AWAY), /^all its servers, .* or they have lost it: 4 of 5/);
+  assert.match(waits(a, b, restarted('c', 'c2'), d, AWAY), /^all its servers, as 3 were restarted or emptied: 1 of 5/);
+  assert.match(waits(a, AWAY, AWAY, d, e), /^a quorum of its servers: 2 of 5 cannot be used, and 1 more cannot vote/);
+  assert.equal(waits(AWAY, AWAY, AWAY, d, e), 'a quorum of its servers: 3 of 5 cannot be used');
+  assert.match(waits(a, b, restarted('c', 'c2'), d, e), /^servers that were restarted to go on with their files/);
 });

@@ -22,7 +22,7 @@ import { Lives } from './lives.ts';
 import { agreedOn, namesAfter, type Holders } from './listing.ts';
 import { mergeInto, readHeld, type Source } from './merging.ts';
 import { StepQueue, type Listener } from './step-queue.ts';
-import { isOfOthers, isOutdated, isReplaced, newestSeen, planStep, type Step } from './plan.ts';
+import { isOfOthers, isOutdated, isReplaced, newestSeen, planStep, waitsOf, type Step } from './plan.ts';
 import { OWN } from './scripts.ts';
 import { outcomeOf, RedisUpkeep, type Swept } from './upkeep.ts';
 import { ballotText, configText, countText, epochText, idsOf, nextConfig, readConfigText } from './texts.ts';
@@ -229,7 +229,7 @@ export class RedisMembers implements ForeignMembers {
       const text = JSON.stringify([step, config?.cluster, config?.epoch, leftAlone]);
       const isNew = text !== this.#lastStep;
       this.#lastStep = text;
-      const waits = step.kind === 'rest' ? step.waits : `its servers to be set up, which is under way (${step.kind})`;
+      const waits = waitsOf(step);
       this.waits = waits === null ? null : [waits, ...this.#troubles(({ whyNoVote }) => whyNoVote)].join('; ');
       this.#show();
       // some answers may be older than others: nobody is blamed, or loses his place, before a second look

@@ -7,6 +7,7 @@
  * next configuration is the value of a write-once register of the present one. Where too few have their memory, and
  * all are there, those that were restarted go on with what their files brought back.
  */
+import { counted } from '../../cluster/list-names.ts';
 import type { Config } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { Standing } from './client.ts';
@@ -83,9 +84,11 @@ export function planStep(all: readonly Seen[], config: Config | null): Step {
   );
   const away = seen.filter(({ standing }) => standing === null).length;
   const missing = `${away} of ${seen.length} cannot be used`;
-  const notAll = away > 0 ? rest(`all its servers for its first start: ${missing}`) : null;
-  if (config === null)
-    return notAll ?? { kind: 'found', config: firstConfig(seen.map(({ standing }) => standing?.claim ?? '')) };
+  if (away === seen.length) return rest(`its servers: ${missing}`);
+  if (config === null) {
+    if (away > 0) return rest(`all its servers, as it is new to those that answer, or they have lost it: ${missing}`);
+    return { kind: 'found', config: firstConfig(seen.map(({ standing }) => standing?.claim ?? '')) };
+  }
   if (config.members.length !== seen.length) {
     return rest(
       `all its servers to be named: it was founded with ${config.members.length}, and this node names ${seen.length}`,
@@ -96,9 +99,33 @@ export function planStep(all: readonly Seen[], config: Config | null): Step {
     seen
       .flatMap(({ standing }, i) => (standing !== null && is(standing) ? [i] : []))
       .toSorted((a, b) => (idAt(a) < idAt(b) ? -1 : 1));
+  const notAll = away > 0 ? rest(`all its servers for its first start: ${missing}`) : null;
   const step = (config.epoch === 1 ? planFounding(find, config, notAll) : null) ?? planRepair(seen, find, config, away);
-  const why = away > 0 ? missing : 'too many have lost their data, and what was decided with it';
-  return step ?? rest(`a quorum of its servers: ${why}`);
+  if (step !== null) return step;
+  if (away === 0) return rest('a quorum of its servers: too many have lost their data, and what was decided with it');
+  const voteless = find(({ isAwake, isActive }) => !isAwake || !isActive).length;
+  if (seen.length - voteless < quorumSize(config.seats))
+    return rest(`all its servers, as ${counted(voteless, 'was', 'were')} restarted or emptied: ${missing}`);
+  const also = voteless === 0 ? '' : `, and ${voteless} more cannot vote since a restart or a loss of data`;
+  return rest(`a quorum of its servers: ${missing}${also}`);
+}
+
+/** What a bucket without a quorum waits for while this step is due, in words. */
+export function waitsOf(step: Step): string | null {
+  switch (step.kind) {
+    case 'rest':
+      return step.waits;
+    case 'found':
+    case 'activate':
+    case 'clear':
+      return 'its servers to be set up, which is under way';
+    case 'trust':
+      return 'servers that were restarted to go on with their files, which is under way';
+    case 'adopt':
+    case 'merge':
+    case 'decide':
+      return 'a server to get its vote back, which is under way';
+  }
 }
 
 /** `notAll`: what to do while a server is away. */
