@@ -46,6 +46,7 @@ import { copyState, type ClusterEffect, type ClusterInput, type ClusterState } f
 import { sightOf, StatusLog, type Sight } from './status-line.ts';
 import { statusOf, type ClusterStatus } from './status.ts';
 import { isSystemTerm, readSystemTerm, systemTerm, type SystemMessage } from './messages/system-messages.ts';
+import { Tickets } from './messages/tickets.ts';
 import { viewOf } from './view-of.ts';
 import { WaitLog } from './words/wait-log.ts';
 import { acceptorName, type ClusterCast } from './messages/view.ts';
@@ -78,6 +79,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #limit!: LogLimit;
   readonly #waits: WaitLog = new WaitLog();
   #askers!: Askers;
+  #tickets!: Tickets;
   /** The names of the cluster that were told to the runtime; null: they are to be told again. */
   #reserved: string | null = null;
   /** Buckets that wait for the number of their boot, which cannot be saved. */
@@ -93,6 +95,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     this.#subscribers = new Subscribers(this.self);
     this.#askers = new Askers(this.self);
     const { env, options, storage } = args;
+    this.#tickets = new Tickets(env);
     this.#limit = new LogLimit(() => env.now());
     const name = this.self.node;
     const record = (await storage.load()) ?? (await this.#firstRecord(name));
@@ -291,7 +294,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       return this.#logSparingly((error as Error).message);
     }
     const { from, message } = read;
-    if (from === this.self.node) return;
+    if (from === this.self.node || !this.#tickets.admits(from, message)) return;
     if (!this.#args.heard.has(from)) {
       this.#args.heard.add(from);
       this.self.monitorNode(nameAtom(from), true);
@@ -337,9 +340,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   #carryOut(effect: ClusterEffect): void {
     switch (effect.kind) {
-      case 'send':
-        this.self.send(tuple2(CLUSTER, nameAtom(effect.to)), systemTerm(this.self.pid, effect.message));
-        return;
+      case 'send': {
+        const message = this.#tickets.stamp(effect.to, effect.message);
+        return this.self.send(tuple2(CLUSTER, nameAtom(effect.to)), systemTerm(this.self.pid, message));
+      }
       case 'log':
         return this.#log(effect.level, effect.text);
       case 'dataLost':

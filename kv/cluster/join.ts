@@ -59,7 +59,7 @@ export function answerSnapshot(
   effects.push({
     kind: 'send',
     to: from,
-    message: { kind: 'snapshotGiven', epoch, id: record.id, buckets: record.buckets },
+    message: { kind: 'snapshotGiven', epoch, id: record.id, buckets: record.buckets, ticket: message.ticket },
   });
 }
 

@@ -4,3 +4,6 @@ import type { Env } from '../../runtime/env.ts';
 export function randomId(env: Env, bytes = 16): string {
   return Buffer.from(env.randomBytes(bytes)).toString('hex');
 }
+
+/** Nobody can guess it. */
+export const randomSecret = (env: Env): string => randomId(env, 32);

@@ -251,11 +251,11 @@ export function answerVote(
     return;
   }
   if (reply.kind === 'decided' || reply.kind === 'behind') sayHello(state, peer, reply.kind === 'behind', effects);
-  const { chain, epoch, ballot } = message;
+  const { chain, epoch, ballot, ticket } = message;
   effects.push({
     kind: 'send',
     to: peer.name,
-    message: { kind: 'voted', chain, epoch, ballot, id: state.record.id, reply },
+    message: { kind: 'voted', chain, epoch, ballot, id: state.record.id, reply, ticket },
   });
 }
 

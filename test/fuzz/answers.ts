@@ -79,7 +79,11 @@ export function createFeeds(): Target {
 export function createPages(judge: (one: KeyedEntry) => void = assertEntry): Target {
   const me = { name: 'n1@h', id: 'r1', boot: 1 };
   const pageOf = (entries: readonly KeyedEntry[]): unknown[] =>
-    pageTerm({ me }, { id: 1, state: { epoch: 1, floor: ZERO, clock: 2, entries }, starts: [0, 0] }, 1) as unknown[];
+    pageTerm(
+      { me },
+      { id: 1, state: { epoch: 1, floor: ZERO, clock: 2, entries }, starts: [0, 0] },
+      { page: 1, ticket: 't' },
+    ) as unknown[];
   const head = pageOf([['', CHOSEN]]).slice(0, 3);
   return answers(
     'pages of snapshots',

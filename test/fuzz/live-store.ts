@@ -268,7 +268,7 @@ function samplesFor({ node }: Quorate): unknown[] {
   return [
     ...batches,
     ...systemMessages(config, b).map((message) => systemTerm(peer, message)),
-    tuple(PROTOCOL_VERSION, a('snapshotAsk'), peer, { config, page: 0 }),
+    tuple(PROTOCOL_VERSION, a('snapshotAsk'), peer, { config, page: 0, ticket: 't' }),
     beatTerm({ from: peer, seal, ticket: 1, epoch: b.epoch, number: 1, known: 0 }),
     movedTerm({ proof: seal, config }),
     beatenTerm({ ticket: 1, place: 0, epoch: b.epoch, number: 1, count: 1, lives: [b] }),
@@ -315,10 +315,18 @@ function systemMessages(config: Config, b: Ballot): SystemMessage[] {
   return [
     { kind: 'hello', hello, ask: true },
     { kind: 'hello', hello: { ...hello, cluster: config.cluster, epoch: 1, buckets: { other: said } }, ask: true },
-    { kind: 'vote', chain: BUCKET, epoch: config.epoch, ballot: b, base: null, config: null },
-    { kind: 'vote', chain: 'other', epoch: config.epoch, ballot: b, base, config: next },
-    { kind: 'voted', chain: BUCKET, epoch: config.epoch, ballot: b, id: 'an id', reply: { kind: 'accepted' } },
-    { kind: 'snapshotAsk', config },
-    { kind: 'snapshotGiven', epoch: config.epoch, id: 'an id', buckets: {} },
+    { kind: 'vote', chain: BUCKET, epoch: config.epoch, ballot: b, base: null, config: null, ticket: 't' },
+    { kind: 'vote', chain: 'other', epoch: config.epoch, ballot: b, base, config: next, ticket: 't' },
+    {
+      kind: 'voted',
+      chain: BUCKET,
+      epoch: config.epoch,
+      ballot: b,
+      id: 'an id',
+      reply: { kind: 'accepted' },
+      ticket: 't',
+    },
+    { kind: 'snapshotAsk', config, ticket: 't' },
+    { kind: 'snapshotGiven', epoch: config.epoch, id: 'an id', buckets: {}, ticket: 't' },
   ];
 }

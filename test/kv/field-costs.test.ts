@@ -36,7 +36,7 @@ test('so is one that does not say its length', () => {
 test('and a page with more entries, or more large ones, than any member sends', () => {
   const read = (count: number, key: string): unknown => {
     const from = { name: 'n1@h', id: 'r1', boot: 1 };
-    const head = { from, epoch: 1, clock: 0, page: 1, last: true, copy: 0, size: count, count };
+    const head = { from, epoch: 1, clock: 0, page: 1, last: true, copy: 0, size: count, count, ticket: 't' };
     const entry = [fieldsOf((writer) => writeText(writer, key)), new Uint8Array(3)];
     const bytes = Buffer.concat([new Uint8Array(1), ...Array.from({ length: count }, () => entry).flat()]);
     return readSnapshot(tuple(PROTOCOL_VERSION, atom('snapshot'), head, bytes), 0);

@@ -242,7 +242,7 @@ test('only members are served, and each has one copy at most', () => {
     copies.push((readSnapshot(term, 0) as SnapshotPage).copy),
   );
   const ask = (node: string, id: number): void =>
-    snapshots.onAsk({ from: new Pid(nameAtom(node), id, 0, 9), config: next, page: 0 });
+    snapshots.onAsk({ from: new Pid(nameAtom(node), id, 0, 9), config: next, page: 0, ticket: 't' });
   ask('stranger@h', 1);
   assert.deepEqual(copies, []);
   for (const id of [1, 1, 2, 1]) ask('n2@h', id);

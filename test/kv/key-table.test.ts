@@ -70,7 +70,10 @@ function sent(entries: SealedEntries): { readonly received: ReceivedTable; reado
   const copy = { id: 1, state: { epoch: 1, floor: ZERO, clock: 0, entries }, starts: [0, 0] };
   const received = new ReceivedTable();
   for (let pages = 0; ; pages++) {
-    const page = readSnapshot(pageTerm({ me: { name: 'n1@h', id: 'r', boot: 1 } }, copy, pages), 0);
+    const page = readSnapshot(
+      pageTerm({ me: { name: 'n1@h', id: 'r', boot: 1 } }, copy, { page: pages, ticket: 't' }),
+      0,
+    );
     if (page === null) return { received, pages };
     received.add(page.runs, page.count);
   }

@@ -176,9 +176,9 @@ function requestMessage(request: RegisterRequest): Message {
   return { name: request.kind, term: requestTerm(pid, { seal: 7, ticket: P }, 3, P, bytes), read: readOneRequest };
 }
 
-const snapshotBody = { config, page: 0 };
+const snapshotBody = { config, page: 0, ticket: 't' };
 const who = config.members[1];
-const pageHead = { from: who, epoch: 3, clock: 99, page: 0, last: true, copy: 12, size: 1, count: 1 };
+const pageHead = { from: who, epoch: 3, clock: 99, page: 0, last: true, copy: 12, size: 1, count: 1, ticket: 't' };
 const pageTerm = (head: object, floor: Ballot = older): unknown =>
   tuple(
     PROTOCOL_VERSION,

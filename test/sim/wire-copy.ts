@@ -48,7 +48,7 @@ export function* pagesOf(me: Incarnation, state: SealedState, id: number, clock:
   const entries = Array.from(state.entries, ([key, entry]): KeyedEntry => [key, withCell(entry, encoded)]);
   const copy = { id, state: { ...state, entries }, starts: [0, 0] };
   for (let page = 0; ; page++) {
-    const read = readSnapshot(pageTerm({ me }, copy, page, PAGE_ENTRIES), clock);
+    const read = readSnapshot(pageTerm({ me }, copy, { page, ticket: '' }, PAGE_ENTRIES), clock);
     if (read === null) throw new Error('a page is not one on the wire');
     const held = read.runs.flatMap(({ bytes }) => readAll(bytes, readEntries));
     yield { ...read, entries: held.map(([key, entry]) => [key, withCell(entry, decoded)]) };

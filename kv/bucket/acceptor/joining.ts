@@ -10,6 +10,7 @@ import type { Ref } from '../../../runtime/term/ref.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
 import { hasMember } from '../../cluster/config.ts';
 import { acceptorName, isPresent, type BucketView } from '../../cluster/messages/view.ts';
+import { randomSecret } from '../../cluster/random-id.ts';
 import type { SealedState } from '../../paxos/acceptor.ts';
 import type { Config, NodeName } from '../../paxos/messages.ts';
 import { malformed } from '../fields.ts';
@@ -25,6 +26,7 @@ const isAnyDown = isDown();
 /** A member whose state is wanted. */
 interface Source {
   readonly acceptor: RemoteName;
+  readonly ticket: string;
   /** Monitors the process that was asked; null: nothing is under way. */
   watch: Ref | null;
   /** The copy that the pages are of; null: it has not answered yet, perhaps as it does not know the configuration. */
@@ -90,8 +92,8 @@ export class Joining {
   take(page: SnapshotPage): void {
     const { name } = page.from;
     if (page.epoch !== this.config.epoch || !hasMember(this.from, page.from)) return;
-    const source = this.#sourceOf(name);
-    if (source.isWhole) return;
+    const source = this.#sources.get(name);
+    if (source?.ticket !== page.ticket || source.isWhole) return;
     if (page.copy !== source.copy && page.page === 0) {
       // the first answer, or the copy before is gone there
       const { copy, size } = page;
@@ -136,9 +138,10 @@ export class Joining {
   #sourceOf(name: NodeName): Source {
     const known = this.#sources.get(name);
     if (known !== undefined) return known;
-    const { bucket, partition } = this.#shared;
+    const { bucket, partition, env } = this.#shared;
     const fresh: Source = {
       acceptor: tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(name)),
+      ticket: randomSecret(env),
       watch: null,
       copy: null,
       size: 0,
@@ -156,9 +159,9 @@ export class Joining {
   #askMore(source: Source): void {
     const end = source.copy === null ? 1 : source.nextPage + source.window.size;
     for (; source.askedPages < end; source.askedPages++) {
-      const { config } = this;
-      source.window.onAsked(source.askedPages, source.movedAtMs);
-      this.#self.send(source.acceptor, snapshotAskTerm({ from: this.#self.pid, config, page: source.askedPages }));
+      const { askedPages: page, ticket } = source;
+      source.window.onAsked(page, source.movedAtMs);
+      this.#self.send(source.acceptor, snapshotAskTerm({ from: this.#self.pid, config: this.config, page, ticket }));
     }
   }
 }

@@ -9,6 +9,7 @@ import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
 import { PROTOCOL_VERSION } from '../../cluster/messages/system-messages.ts';
+import { isId } from '../../cluster/messages/system-shape.ts';
 import type { Acceptor, SealedState } from '../../paxos/acceptor.ts';
 import type { Config, KeyedEntry, Snapshot } from '../../paxos/messages.ts';
 import { serveSnapshot } from '../../paxos/transfer.ts';
@@ -37,6 +38,8 @@ export interface SnapshotAsk {
   readonly from: Pid;
   readonly config: Config;
   readonly page: number;
+  /** A secret that this member alone is told: only a page that repeats it is taken for this member's. */
+  readonly ticket: string;
 }
 
 export interface SnapshotPage extends Omit<Snapshot, 'entries'> {
@@ -47,6 +50,7 @@ export interface SnapshotPage extends Omit<Snapshot, 'entries'> {
   readonly copy: number;
   /** Entries in all pages of the copy. */
   readonly size: number;
+  readonly ticket: string;
 }
 
 interface Copy {
@@ -112,7 +116,7 @@ export class Snapshots {
     return nowMs - this.#movedAtMs < VOTING_MS;
   }
 
-  #answer({ from, config, page }: SnapshotAsk): unknown {
+  #answer({ from, config, page, ticket }: SnapshotAsk): unknown {
     const acceptor = this.#acceptor;
     if (acceptor.epoch !== config.epoch || acceptor.config?.members.some(({ name }) => name === from.node) !== true)
       return null;
@@ -122,7 +126,7 @@ export class Snapshots {
     if (copy === null) return null;
     this.#copies.set(from.node, copy);
     copy.usedAtMs = this.#env.now();
-    return pageTerm(acceptor, copy, known === undefined ? 0 : page);
+    return pageTerm(acceptor, copy, { page: known === undefined ? 0 : page, ticket });
   }
 
   dropOld(): void {
@@ -144,7 +148,7 @@ const pages: TermWriter = new TermWriter(256);
 export function pageTerm(
   { me }: Pick<Acceptor, 'me'>,
   { id, state, starts }: Copy,
-  page: number,
+  { page, ticket }: Pick<SnapshotAsk, 'page' | 'ticket'>,
   entriesMax: number = PAGE_ENTRIES,
 ): unknown {
   const start = starts[page];
@@ -158,12 +162,12 @@ export function pageTerm(
   // at least one, however large
   for (; end < last && pages.position < PAGE_BYTES; end++) writeEntryAt(pages, state.entries, end);
   starts[page + 1] ??= end;
-  const head = { from: me, epoch, clock, page, last: end >= size, copy: id, size, count: end - start };
+  const head = { from: me, epoch, clock, page, last: end >= size, copy: id, size, count: end - start, ticket };
   return tuple(PROTOCOL_VERSION, SNAPSHOT, head, pages.copy());
 }
 
-export function snapshotAskTerm({ from, config, page }: SnapshotAsk): unknown {
-  return tuple(PROTOCOL_VERSION, SNAPSHOT_ASK, from, { config, page });
+export function snapshotAskTerm({ from, config, page, ticket }: SnapshotAsk): unknown {
+  return tuple(PROTOCOL_VERSION, SNAPSHOT_ASK, from, { config, page, ticket });
 }
 
 /** Is this a question for a snapshot, or a page of one, and of the node that it says it is of? */
@@ -179,15 +183,20 @@ export function readSnapshotAsk(term: unknown): SnapshotAsk | null {
   if (!isTuple(term) || term.length !== 4 || term[1] !== SNAPSHOT_ASK) return null;
   assertVersion(term[0]);
   const from = term[2];
-  const { config, page } = readFields(term[3], ['config', 'page'], 'what is asked for of a snapshot');
+  const { config, page, ticket } = readFields(term[3], ['config', 'page', 'ticket'], 'what is asked for of a snapshot');
   if (!isPid(from)) throw malformed('who asks for a snapshot');
   if (!isCount(page)) throw malformed('the page of a snapshot');
-  return { from, config: readConfig(config), page };
+  return { from, config: readConfig(config), page, ticket: readTicket(ticket) };
+}
+
+function readTicket(ticket: unknown): string {
+  if (!isId(ticket)) throw malformed('the ticket of a snapshot');
+  return ticket as string;
 }
 
 type Judge = (one: KeyedEntry) => void;
 
-const SNAPSHOT_FIELDS = ['from', 'epoch', 'clock', 'page', 'last', 'copy', 'size', 'count'];
+const SNAPSHOT_FIELDS = ['from', 'epoch', 'clock', 'page', 'last', 'copy', 'size', 'count', 'ticket'];
 
 /** As above; `clock` is the receiver's. `judge` sees each entry, without its value. */
 export function readSnapshot(term: unknown, clock: number, judge?: Judge): SnapshotPage | null {
@@ -202,7 +211,8 @@ export function readSnapshot(term: unknown, clock: number, judge?: Judge): Snaps
   const { floor, runs, count } = readAll(term[3], (reader) => readPage(reader, judge), roundMax);
   if (count !== head['count']) throw malformed('the entries of a snapshot');
   const from = readIncarnation(head['from']);
-  return { kind: 'snapshot', from, epoch, floor, clock: theirs, runs, count, page, last, copy, size };
+  const ticket = readTicket(head['ticket']);
+  return { kind: 'snapshot', from, epoch, floor, clock: theirs, runs, count, page, last, copy, size, ticket };
 }
 
 /** Its entries stay the bytes that they are. */

@@ -13,7 +13,7 @@ import type { SystemSnapshot, VoteReply } from '../record/record.ts';
 import { hasShape } from './system-shape.ts';
 
 /** Of everything that is said about registers; another version is refused. */
-export const PROTOCOL_VERSION = 4;
+export const PROTOCOL_VERSION = 5;
 
 export interface HelloMessage {
   readonly kind: 'hello';
@@ -22,8 +22,13 @@ export interface HelloMessage {
   readonly ask: boolean;
 }
 
+interface Ticketed {
+  /** A question gets it when it is sent (tickets.ts), and its answer repeats it. */
+  readonly ticket?: string | undefined;
+}
+
 /** Prepare (no `config`) or Accept on the register that follows the configuration of that epoch of the chain. */
-export interface VoteMessage {
+export interface VoteMessage extends Ticketed {
   readonly kind: 'vote';
   readonly chain: string;
   readonly epoch: number;
@@ -33,7 +38,7 @@ export interface VoteMessage {
   readonly config: Config | null;
 }
 
-export interface VotedMessage {
+export interface VotedMessage extends Ticketed {
   readonly kind: 'voted';
   readonly chain: string;
   readonly epoch: number;
@@ -43,12 +48,12 @@ export interface VotedMessage {
 }
 
 /** A joiner of configuration `config` asks a member of the one before for its chains. */
-export interface SnapshotAsk {
+export interface SnapshotAsk extends Ticketed {
   readonly kind: 'snapshotAsk';
   readonly config: Config;
 }
 
-export interface SnapshotGiven {
+export interface SnapshotGiven extends Ticketed {
   readonly kind: 'snapshotGiven';
   readonly epoch: number;
   readonly id: string;

@@ -25,7 +25,7 @@ type Kind = 'hello' | 'vote' | 'voted' | 'snapshotAsk' | 'snapshotGiven';
 /** More nodes than a Hello can know of. */
 const NODES_MAX = 1000;
 
-/** Of a cluster or a boot record. They are saved, sent on and quoted. */
+/** Of a cluster or a boot record, or a ticket. They are saved, sent on and quoted. */
 export const isId: Shape = (value) => typeof value === 'string' && value.length <= 255;
 /** What a bucket can be called, so that its processes have names. */
 const isBucketName: Shape = (value) => isText(value) && isName(acceptorName(value as string, PARTITIONS_MAX));
@@ -98,10 +98,11 @@ const SHAPES: Readonly<Record<Kind, Shape>> = {
     ballot: isBallot,
     base: orNull(isConfig),
     config: orNull(isConfig),
+    ticket: isId,
   }),
-  voted: object({ chain: isBucketName, epoch: isCount, ballot: isBallot, id: isId, reply: isVoteReply }),
-  snapshotAsk: object({ config: isConfig }),
-  snapshotGiven: object({ epoch: isCount, id: isId, buckets: mapOf(isBucketName, isChain) }),
+  voted: object({ chain: isBucketName, epoch: isCount, ballot: isBallot, id: isId, reply: isVoteReply, ticket: isId }),
+  snapshotAsk: object({ config: isConfig, ticket: isId }),
+  snapshotGiven: object({ epoch: isCount, id: isId, buckets: mapOf(isBucketName, isChain), ticket: isId }),
 };
 
 export function hasShape(kind: Kind, body: unknown): boolean {
