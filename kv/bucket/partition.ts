@@ -58,6 +58,13 @@ export interface Names {
   readonly next: string | null;
 }
 
+/** The log of the node. */
+export interface ForeignLog {
+  say(level: 'info' | 'error', text: string): void;
+  /** For what may come at each answer: the same line once a minute. */
+  sparingly(trouble: string): void;
+}
+
 /** Members that are no nodes: other programs keep what acceptors keep, and this speaks with them. */
 export interface ForeignMembers {
   /** What is waited for, and what is wrong with which of them; null: nothing. */
@@ -66,11 +73,7 @@ export interface ForeignMembers {
    * Begins to tell of them; what they answer goes to the proposer. Resolves to what callers are to use in its place.
    * Rejects when they cannot be members.
    */
-  open(
-    proposer: LocalProposer,
-    onView: (view: BucketView) => void,
-    tell: (trouble: string) => void,
-  ): Promise<LocalProposer>;
+  open(proposer: LocalProposer, onView: (view: BucketView) => void, log: ForeignLog): Promise<LocalProposer>;
   /** `places` has the bits of the members that are asked. */
   send(places: number, message: RegisterRequest): void;
   /** What a member holds for a key, as `writePart` has it. Null: it does not answer. */

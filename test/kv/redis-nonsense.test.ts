@@ -320,3 +320,25 @@ test('the log says that the bucket begins anew when all are emptied', { skip }, 
   await Promise.all(it.clients.map((client) => client.flushAll()));
   await it.untilSaid(/bucket Spoilt begins anew, empty/);
 });
+
+test(
+  'the last line of the log is how the servers stand, also at a second outage within a minute',
+  { skip },
+  async (t) => {
+    const it = await Spoilt.start(t);
+    const untilLast = (words: RegExp): Promise<void> =>
+      until(
+        () => words.test(it.log.at(-1) ?? ''),
+        () => it.log.join('\n'),
+        25_000,
+      );
+    for (const _ of ['first', 'second']) {
+      await it.servers[1]?.kill();
+      await untilLast(/goes on without server 2: /);
+      await it.servers[1]?.begin();
+      await untilLast(/has all its servers now/);
+    }
+    await Promise.all([0, 2].map((i) => it.client(i).flushAll()));
+    await untilLast(/empty all of them.*; server 1: it is empty.*; server 3: it is empty/);
+  },
+);

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Standing } from '../../kv/bucket/redis/client.ts';
-import { newestSeen, planStep, waitsOf, type Seen, type Step } from '../../kv/bucket/redis/plan.ts';
+import { newestSeen, planStep, type Seen, type Step } from '../../kv/bucket/redis/plan.ts';
 import { configText, firstConfig, nextConfig } from '../../kv/bucket/redis/texts.ts';
+import { explainVoteless, waitsOf } from '../../kv/bucket/redis/words.ts';
 
 const FIRST = firstConfig(['a', 'b', 'c', 'd', 'e']);
 const AWAY: Seen = { standing: null, lastId: '' };
@@ -69,4 +70,12 @@ test('servers that are away or come back are not told as a first start, nor as a
   assert.match(waits(a, AWAY, AWAY, d, e), /^a quorum of its servers: 2 of 5 cannot be used, and 1 more cannot vote/);
   assert.equal(waits(AWAY, AWAY, AWAY, d, e), 'a quorum of its servers: 3 of 5 cannot be used');
   assert.match(waits(a, b, restarted('c', 'c2'), d, e), /^servers that were restarted to go on with their files/);
+});
+
+test('a server that cannot get its place back while another is away is said to have no vote', () => {
+  const told = (...seen: Seen[]): (string | null)[] =>
+    seen.map(({ standing }) => explainVoteless(standing, seen, newestSeen(seen, null)));
+  const why = 'it was restarted, and has yet to get a vote, which may take until all servers are there';
+  assert.deepEqual(told(AWAY, restarted('b', 'new'), c, d, e), [null, why, null, null, null]);
+  assert.deepEqual(told(AWAY, empty('a'), empty('b')), [null, null, null], 'before a first start all are empty');
 });

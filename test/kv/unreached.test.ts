@@ -118,6 +118,24 @@ test('and that a member cannot take its seat again, after it has lost its boot r
   assert.equal(waits(), '');
 });
 
+for (const [who, before] of [
+  ['a late founder', ['n1', 'n2']],
+  ['a member that has lost its boot record', ['n1', 'n2', 'n3']],
+] as const)
+  test(`a client is not told to start or reach ${who} to which it is connected`, () => {
+    const world = new World({ seed: 1 });
+    for (const name of [...before, 'n4']) world.start(name);
+    world.run(10_000);
+    world.crash('n3');
+    world.nodes.delete('n3');
+    world.cut('n1', 'n3', true);
+    world.start('n3');
+    world.run(3000);
+    const waits = statusOf(world.nodes.get('n4')?.state ?? assert.fail()).waits.join();
+    assert.match(waits, /^n4 is a client: .*n3 runs and has yet to take its seat/);
+    assert.doesNotMatch(waits, /start it|does not reach/);
+  });
+
 test('one without a quorum does not say that a bucket of which it has not heard is not founded', () => {
   const world = new World({ seed: 1 });
   for (const name of ['n1', 'n2', 'n3']) world.start(name);

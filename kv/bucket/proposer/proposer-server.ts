@@ -16,7 +16,7 @@ import { innerOf } from '../../../runtime/process/inner.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import type { Key } from '../../paxos/messages.ts';
-import { takeOrDrop, tellTrouble } from '../../server/cast.ts';
+import { castTo, CLUSTER, takeOrDrop, tellTrouble } from '../../server/cast.ts';
 import type { Taken } from '../../server/gate.ts';
 import { isFlag, isText, listOf, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
@@ -87,8 +87,10 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
       this.#attachment = new Attachment(self, shared.bucket);
       this.#engine.onView(await this.#attachment.attach());
     } else {
-      const tell = (text: string): void => tellTrouble(innerOf(self).scheduler, text);
-      proposer = await shared.foreign.open(this.#engine, (view) => this.#engine.onView(view), tell);
+      proposer = await shared.foreign.open(this.#engine, (view) => this.#engine.onView(view), {
+        say: (level, text) => self.signal.aborted || castTo(self, CLUSTER, { kind: 'said', level, text }),
+        sparingly: (text) => tellTrouble(innerOf(self).scheduler, text),
+      });
     }
     this.#clients = new ClientService(proposer, self, shared.env);
     takePart(shared, 'proposer', proposer, self.signal);

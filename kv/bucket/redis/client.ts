@@ -104,12 +104,6 @@ export class RedisServer {
     return error;
   }
 
-  /** Null when it votes, or has no place yet. */
-  get whyNoVote(): string | null {
-    const isMerging = this.standing?.isAwake === true && !this.standing.isActive;
-    return this.trouble ?? (isMerging ? 'it votes only when it has taken over what the others hold' : null);
-  }
-
   /** What was wrong with an answer lately. It may be that of one key only, and the server of use for all others. */
   get nonsense(): string | null {
     return this.#env.now() - this.#nonsense.atMs < NONSENSE_MS ? this.#nonsense.why : null;

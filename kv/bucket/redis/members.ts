@@ -13,35 +13,30 @@ import { ZERO } from '../../paxos/ballot.ts';
 import type { Config, Key, RecordId, RegisterRequest } from '../../paxos/messages.ts';
 import { createPut, createRead, type Operation } from '../../paxos/operation.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
-import type { ForeignMembers, LocalProposer, Names } from '../partition.ts';
+import type { ForeignLog, ForeignMembers, LocalProposer, Names } from '../partition.ts';
 import { writePart } from '../listing.ts';
 import type { Selector } from '../selector.ts';
 import { besideOf, RedisServer, type RedisClient } from './client.ts';
 import type { Reply } from './replies.ts';
+import { LastingTrouble } from './lasting-trouble.ts';
 import { Lives } from './lives.ts';
 import { agreedOn, namesAfter, type Holders } from './listing.ts';
 import { mergeInto, readHeld, type Source } from './merging.ts';
 import { StepQueue, type Listener } from './step-queue.ts';
-import { isOfOthers, isOutdated, isReplaced, newestSeen, planStep, waitsOf, type Step } from './plan.ts';
+import { isOutdated, newestSeen, planStep, type Step } from './plan.ts';
 import { OWN } from './scripts.ts';
 import { outcomeOf, RedisUpkeep, type Swept } from './upkeep.ts';
 import { ballotText, configText, countText, epochText, idsOf, nextConfig, readConfigText } from './texts.ts';
+import { explainLeftAlone, explainVoteless, waitsOf } from './words.ts';
 
 /** How often the servers are looked at while all is well, and after something was not. */
 const LOOK_MS = 1000;
 const SOON_MS = 50;
-/** Longer than it takes to connect, or to restart a small server. */
-const TELL_MS = 3000;
 const DECIDE_MS = 5000;
 /** A sweep reads all keys of a server: it comes that much less often than a member looks through its own. */
 const SWEEPS = 4;
 /** Whoever merges is left alone by the others for so long after its last page. */
 const MERGER_MS = 10_000;
-
-const OF_OTHERS =
-  'it has another bucket of this name, and is left alone: name the right server; empty this one only if nobody needs what it has';
-const REPLACED =
-  'it was replaced while it ran, and has no vote: name its successor, or empty it to give it the place back';
 
 const ANEW = 'begins anew, empty: all its Redis servers have lost what they had';
 
@@ -58,7 +53,8 @@ export class RedisMembers implements ForeignMembers {
   /** The proposer as callers have it. */
   #lives: Lives | null = null;
   #onView: OnView = () => undefined;
-  #tell: (text: string) => void = () => undefined;
+  #log: ForeignLog | null = null;
+  #lasting: LastingTrouble | null = null;
   #config: Config | null = null;
   /** The founding in which servers were last seen to vote. */
   #served: string | null = null;
@@ -71,23 +67,21 @@ export class RedisMembers implements ForeignMembers {
   #deciding: { readonly put: Operation; readonly ids: readonly string[] } | null = null;
   /** What the last look has led to, as a text. */
   #lastStep = '';
-  /** When a look last found nothing to tell. */
-  #wellMs: number;
   #isLate = false;
   #isClosed = false;
 
   constructor(bucket: string, clients: readonly RedisClient[], env: Env, sweepTimes: SweepTimes = SWEEP_TIMES) {
     this.#bucket = bucket;
     this.#env = env;
-    this.#wellMs = env.now();
     this.#servers = clients.map((client) => new RedisServer(client, bucket, env));
     this.#queues = this.#servers.map((server) => new StepQueue(server, env, this.#listenerOf(server)));
     this.#sweepMs = SWEEPS * sweepTimes.settleAfterMs;
     this.#name = Buffer.from(env.randomBytes(8)).toString('hex');
   }
 
-  async open(proposer: LocalProposer, onView: OnView, tell: (text: string) => void): Promise<LocalProposer> {
-    this.#tell = tell;
+  async open(proposer: LocalProposer, onView: OnView, log: ForeignLog): Promise<LocalProposer> {
+    this.#log = log;
+    this.#lasting = new LastingTrouble(this.#bucket, log, this.#env.now());
     this.#proposer = proposer;
     this.#onView = onView;
     await this.#lookAtAll();
@@ -230,11 +224,12 @@ export class RedisMembers implements ForeignMembers {
       const isNew = text !== this.#lastStep;
       this.#lastStep = text;
       const waits = waitsOf(step);
-      this.waits = waits === null ? null : [waits, ...this.#troubles(({ whyNoVote }) => whyNoVote)].join('; ');
+      this.waits = waits === null ? null : [waits, ...this.#troubles(this.#whyNoVote)].join('; ');
       this.#show();
       // some answers may be older than others: nobody is blamed, or loses his place, before a second look
       if (!isNew)
-        for (const line of this.#troubles(({ nonsense }) => nonsense)) this.#tell(`bucket ${this.#bucket}: ${line}`);
+        for (const [i, { nonsense }] of this.#servers.entries())
+          if (nonsense !== null) this.#log?.sparingly(`bucket ${this.#bucket}: server ${i + 1}: ${nonsense}`);
       const mayBeMore = (isNew && step.kind === 'decide') || (await this.#carryOut(step));
       // what has changed nothing is not hurried again
       isBusy = mayBeMore && isNew;
@@ -249,13 +244,15 @@ export class RedisMembers implements ForeignMembers {
 
   /** Also of one server alone: the next loss stops the bucket. */
   #tellLasting(): void {
-    const isAway = this.#servers.some(({ whyNoVote }) => whyNoVote !== null);
+    if (this.#isClosed) return;
+    const [troubles, nowMs] = [this.#troubles(this.#whyNoVote).join('; '), this.#env.now()];
     const stands = this.waits !== null && this.#proposer?.hasQuorum() !== true;
-    if (!isAway && !stands) this.#wellMs = this.#env.now();
-    if (this.#isClosed || this.#env.now() - this.#wellMs < TELL_MS) return;
-    const troubles = this.#troubles(({ whyNoVote }) => whyNoVote).join('; ');
-    this.#tell(`bucket ${this.#bucket} ${stands ? `waits for ${this.waits}` : `goes on without ${troubles}`}`);
+    if (!stands && troubles === '') this.#lasting?.onWell(nowMs);
+    else this.#lasting?.onTrouble(stands ? `waits for ${this.waits}` : `goes on without ${troubles}`, nowMs);
   }
+
+  readonly #whyNoVote = ({ trouble, standing }: RedisServer): string | null =>
+    trouble ?? explainVoteless(standing, this.#servers, this.#config);
 
   #moveTo(config: Config): void {
     const isOther = this.#config === null || configText(this.#config) !== configText(config);
@@ -267,8 +264,7 @@ export class RedisMembers implements ForeignMembers {
   /** A line for each server that is left alone, or of which `otherwise` says something. */
   #troubles(otherwise: (server: RedisServer) => string | null): string[] {
     return this.#servers.flatMap((server, i) => {
-      const why = isOfOthers(server, this.#config) ? OF_OTHERS : isReplaced(server, this.#config) ? REPLACED : null;
-      const trouble = why ?? otherwise(server);
+      const trouble = explainLeftAlone(server, this.#config) ?? otherwise(server);
       return trouble === null ? [] : [`server ${i + 1}: ${trouble}`];
     });
   }
@@ -281,7 +277,8 @@ export class RedisMembers implements ForeignMembers {
     // fewer may be all of a smaller bucket of others, named by mistake, while the right servers are silent
     const present = voting.length >= quorumSize(this.#servers.length) ? voting : [];
     if (config !== null && present.length > 0) {
-      if ((this.#served ?? config.cluster) !== config.cluster) this.#tell(`bucket ${this.#bucket} ${ANEW}`);
+      if ((this.#served ?? config.cluster) !== config.cluster)
+        this.#log?.say('error', `bucket ${this.#bucket} ${ANEW}`);
       this.#served = config.cluster;
     }
     this.#onView({

@@ -38,6 +38,9 @@ export type Step =
   /** Get a successor of the present configuration decided; one with these members is proposed. */
   | { readonly kind: 'decide'; readonly ids: readonly string[] };
 
+const TOO_MANY_LOST =
+  'too many have lost their data, and what was decided with it (to give up the rest and begin anew, empty all of them)';
+
 /** Places of the servers of which it is true, by their ids. */
 type Find = (is: (standing: Standing) => boolean) => number[];
 
@@ -102,30 +105,12 @@ export function planStep(all: readonly Seen[], config: Config | null): Step {
   const notAll = away > 0 ? rest(`all its servers for its first start: ${missing}`) : null;
   const step = (config.epoch === 1 ? planFounding(find, config, notAll) : null) ?? planRepair(seen, find, config, away);
   if (step !== null) return step;
-  if (away === 0) return rest('a quorum of its servers: too many have lost their data, and what was decided with it');
+  if (away === 0) return rest(`a quorum of its servers: ${TOO_MANY_LOST}`);
   const voteless = find(({ isAwake, isActive }) => !isAwake || !isActive).length;
   if (seen.length - voteless < quorumSize(config.seats))
     return rest(`all its servers, as ${counted(voteless, 'was', 'were')} restarted or emptied: ${missing}`);
   const also = voteless === 0 ? '' : `, and ${voteless} more cannot vote since a restart or a loss of data`;
   return rest(`a quorum of its servers: ${missing}${also}`);
-}
-
-/** What a bucket without a quorum waits for while this step is due, in words. */
-export function waitsOf(step: Step): string | null {
-  switch (step.kind) {
-    case 'rest':
-      return step.waits;
-    case 'found':
-    case 'activate':
-    case 'clear':
-      return 'its servers to be set up, which is under way';
-    case 'trust':
-      return 'servers that were restarted to go on with their files, which is under way';
-    case 'adopt':
-    case 'merge':
-    case 'decide':
-      return 'a server to get its vote back, which is under way';
-  }
 }
 
 /** `notAll`: what to do while a server is away. */

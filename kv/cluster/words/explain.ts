@@ -89,8 +89,15 @@ function explainSeat(state: ClusterState, own: Config): string | null {
     const size = Math.max(own.seats + 1, takesAnySize === true ? 0 : clusterSize);
     return `${name} is a client: ${seats} taken by ${list(own.members.map((m) => m.name))}; quorate resize ${size} gives it one${missedText(state, own)}`;
   }
-  if (!hasSeatFor(state, own, name))
-    return `${name} is a client: ${keptText(state, keptSeats(state)[0] as NodeName, name)}${missedText(state, own)}`;
+  if (!hasSeatFor(state, own, name)) {
+    const kept = keptSeats(state);
+    const away = kept.find((founder) => helloOf(state, founder) === null);
+    const why =
+      away === undefined
+        ? `a seat is kept for each founder, and ${seatlessText(kept, own)}`
+        : keptText(state, away, name);
+    return `${name} is a client: ${why}${missedText(state, own)}`;
+  }
   const buckets = isRetired(record) ? bucketsThatList(record) : [];
   if (buckets.length === 0) return `${name} is about to take a seat`;
   return (
@@ -103,8 +110,9 @@ function explainSeat(state: ClusterState, own: Config): string | null {
 function missedText(state: ClusterState, own: Config): string {
   const here = reachableMembers(state, own);
   const missed = own.members.map(({ name }) => name).filter((name) => !here.includes(name));
-  if (missed.length === 0) return '';
-  return `; it does not reach ${list(missed)}: if it is not ready yet, it waits for that, or for the seat`;
+  const [blank, far] = [missed.filter((name) => isBlank(state, name)), missed.filter((name) => !isBlank(state, name))];
+  const unreached = `; it does not reach ${list(far)}: if it is not ready yet, it waits for that, or for the seat`;
+  return (far.length === 0 ? '' : unreached) + (blank.length === 0 ? '' : `; ${seatlessText(blank, own)}`);
 }
 
 /** With a node beside it that has no seat the cluster looks whole, and is a member short. */
@@ -113,7 +121,10 @@ export function explainOtherSeats(state: ClusterState, own: Config): string | nu
   const names = [...newcomers(state, own).filter(({ name }) => hasSeatFor(state, own, name)), ...blank]
     .map(({ name }) => name)
     .filter((name) => name !== state.record.name && helloOf(state, name)?.unsaved !== true);
-  if (names.length === 0) return explainKeptSeat(state, own);
+  return names.length === 0 ? explainKeptSeat(state, own) : seatlessText(names, own);
+}
+
+function seatlessText(names: readonly NodeName[], own: Config): string {
   const who =
     names.length === 1
       ? 'runs and has yet to take its seat, for which it has'

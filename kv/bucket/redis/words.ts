@@ -1,0 +1,41 @@
+/** How the servers of a bucket stand, in words for a person. */
+import type { Config } from '../../paxos/messages.ts';
+import type { Standing } from './client.ts';
+import { isOfOthers, isReplaced, type Seen, type Step } from './plan.ts';
+
+const OF_OTHERS =
+  'it has another bucket of this name, and is left alone: name the right server; empty this one only if nobody needs what it has';
+const REPLACED =
+  'it was replaced while it ran, and has no vote: name its successor, or empty it to give it the place back';
+
+/** What a bucket without a quorum waits for while this step is due, in words. */
+export function waitsOf(step: Step): string | null {
+  switch (step.kind) {
+    case 'rest':
+      return step.waits;
+    case 'found':
+    case 'activate':
+    case 'clear':
+      return 'its servers to be set up, which is under way';
+    case 'trust':
+      return 'servers that were restarted to go on with their files, which is under way';
+    case 'adopt':
+    case 'merge':
+    case 'decide':
+      return 'a server to get its vote back, which is under way';
+  }
+}
+
+/** Why a server that answers has no vote; null when it has one, or the bucket is only being founded. */
+export function explainVoteless(one: Standing | null, all: readonly Seen[], config: Config | null): string | null {
+  const isFounded = (config?.epoch ?? 0) > 1 || all.some(({ standing }) => standing?.isActive === true);
+  if (one === null || !isFounded) return null;
+  if (one.isAwake) return one.isActive ? null : 'it votes only when it has taken over what the others hold';
+  const until = all.some(({ standing }) => standing === null) ? ', which may take until all servers are there' : '';
+  return `it ${one.id === '' ? 'is empty' : 'was restarted'}, and has yet to get a vote${until}`;
+}
+
+/** Why nothing is asked of it, and what would change that; null when it is used. */
+export function explainLeftAlone(one: Seen, config: Config | null): string | null {
+  return isOfOthers(one, config) ? OF_OTHERS : isReplaced(one, config) ? REPLACED : null;
+}
