@@ -213,7 +213,7 @@ export class RedisMembers implements ForeignMembers {
   async #look(): Promise<void> {
     this.#isLooking = true;
     this.#isLate = false;
-    let isBusy = false;
+    let [isBusy, isNew] = [false, false];
     try {
       await this.#lookAtAll();
       const config = newestSeen(this.#servers, this.#config);
@@ -221,7 +221,7 @@ export class RedisMembers implements ForeignMembers {
       const step = planStep(this.#servers, config);
       const leftAlone = this.#troubles(() => null);
       const text = JSON.stringify([step, config?.cluster, config?.epoch, leftAlone]);
-      const isNew = text !== this.#lastStep;
+      isNew = text !== this.#lastStep;
       this.#lastStep = text;
       const waits = waitsOf(step);
       this.waits = waits === null ? null : [waits, ...this.#troubles(this.#whyNoVote)].join('; ');
@@ -237,7 +237,7 @@ export class RedisMembers implements ForeignMembers {
       this.waits = plainText((error as Error).message);
       this.#show();
     }
-    this.#tellLasting();
+    if (!isNew) this.#tellLasting();
     this.#isLooking = false;
     this.#lookIn(isBusy || this.#isLate ? SOON_MS : LOOK_MS);
   }

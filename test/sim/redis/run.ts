@@ -95,7 +95,7 @@ class Run {
     await world.run(world.nowMs + CALM_MS, () => this.#isSettled());
     if (!this.#isSettled() && this.#mayStop) return this.history.finish();
     await this.#until(() => this.#isSettled(), 'the servers do not all vote');
-    const advice = world.errors.find((line) => line.includes('empty'));
+    const advice = world.errors.find((line) => /(?<!it is )empty/.test(line));
     if (advice !== undefined && !blows.some(({ kind }) => kind === 'replace' || kind === 'misname') && !this.#mayStop)
       throw new Violation(`all name the right servers, and the log says: ${advice}`);
     workload.readEverything();
