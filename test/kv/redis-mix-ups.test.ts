@@ -41,6 +41,24 @@ function untilVoting(clients: readonly Client[], epoch: number): Promise<unknown
   return until(async () => (await Promise.all(clients.map(votes))).every(Boolean), `epoch ${epoch}`, 15_000);
 }
 
+/** Gives the log of a node of a cluster that has the bucket. */
+async function startLogging(t: TestContext, clients: readonly Client[]): Promise<readonly string[]> {
+  const lines: string[] = [];
+  const quorate = await startQuorate({
+    name: 'n1@127.0.0.1',
+    cookie: 'secret',
+    clusterSize: 1,
+    stateDir: null,
+    bootstrap: 'new',
+    threads: 0,
+    epmd: { port: await freePort() },
+    buckets: [{ bucket, storage: redis(clients) }],
+    logger: (_level, line) => void lines.push(line),
+  });
+  t.after(() => quorate.stop());
+  return lines;
+}
+
 test('a server with the data of another is replaced, and that one is not', { skip }, async (t) => {
   const { clients } = await startThree(t);
   const node = await startClient(t, clients);
@@ -82,22 +100,18 @@ test('a server of others that has restarted is left alone too, and the log says 
   const before = await theirs[0].hGet(hash, 'id');
   await servers[0].kill();
   await servers[0].begin();
-  const lines: string[] = [];
-  const quorate = await startQuorate({
-    name: 'n1@127.0.0.1',
-    cookie: 'secret',
-    clusterSize: 1,
-    stateDir: null,
-    bootstrap: 'new',
-    threads: 0,
-    epmd: { port: await freePort() },
-    buckets: [{ bucket, storage: redis([ours[0], ours[1], theirs[0]]) }],
-    logger: (_level, line) => void lines.push(line),
-  });
-  t.after(() => quorate.stop());
+  const lines = await startLogging(t, [ours[0], ours[1], theirs[0]]);
   await until(() => lines.some((line) => /server 3: it has another bucket .* only if nobody needs/.test(line)));
   assert.equal(await theirs[0].hGet(hash, 'id'), before);
   await untilVoting(ours, 1);
+});
+
+test('a node that names more servers than the bucket has says so while it goes on', { skip }, async (t) => {
+  const [{ clients }, { clients: more }] = await Promise.all([startThree(t), startThree(t)]);
+  await (await startClient(t, clients)).stop();
+  const lines = await startLogging(t, [...clients, more[0], more[1]]);
+  await until(() => lines.some((line) => /was founded with 3 servers, and this node names 5: name just/.test(line)));
+  assert.doesNotMatch(lines.join(), /has yet to get a vote/);
 });
 
 test('who waits for the first start is told which server is missing', { skip }, async (t) => {

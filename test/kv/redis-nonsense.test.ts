@@ -1,6 +1,7 @@
 /** A real Redis server some of whose answers have the wrong form, beside others that are a quorum. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { RedisServer } from '../../kv/bucket/redis/client.ts';
 import { readReplyOf } from '../../kv/bucket/redis/replies.ts';
 import { SCRIPTS, sha1hex, type ScriptName } from '../../kv/bucket/redis/scripts.ts';
 import { ballotText, readBallotText, readEntryText } from '../../kv/bucket/redis/texts.ts';
@@ -15,6 +16,7 @@ import {
   type RedisClient,
 } from '../../kv/index.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
+import { realEnv } from '../../runtime/env.ts';
 import { Supervisor } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../kit/redis-servers.ts';
@@ -342,3 +344,17 @@ test(
     await untilLast(/empty all of them.*; server 1: it is empty.*; server 3: it is empty/);
   },
 );
+
+test('a server that looks well and refuses every vote is named', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  await it.client(1).sendCommand(['ACL', 'SETUSER', 'default', '-hset']);
+  await PaxosKV.put('other', 1, PATIENT);
+  await it.untilSaid(/^bucket Spoilt: server 2: .*(can't run this command|permission)/);
+});
+
+test('a refusal is there for the log once: by the next time it may be mended', async () => {
+  const refusing = { sendCommand: () => Promise.reject(new Error('OOM command not allowed')) };
+  const server = new RedisServer(refusing, bucket, realEnv);
+  await assert.rejects(server.ask('activate'));
+  assert.deepEqual([server.takeUntold(), server.takeUntold()], ['OOM command not allowed', null]);
+});

@@ -66,6 +66,7 @@ export class RedisServer {
   #looking: Promise<void> | null = null;
   #answers = 0;
   #nonsense = { why: '', atMs: -Infinity };
+  #untold: string | null = null;
 
   constructor(client: RedisClient, bucket: string, env: Env) {
     this.#client = client;
@@ -75,10 +76,7 @@ export class RedisServer {
 
   /** Rejects when the server, or the client, says that it is not possible, and after a while without an answer. */
   ask(name: ScriptName, ...args: readonly string[]): Promise<Reply> {
-    const answer = this.run(name, args, (reply) => reply);
-    // merges and sweeps try again without a word, and the server may look well all the while
-    answer.catch((error: unknown) => OF_SERVER.test(messageOf(error)) && this.#blame(error));
-    return this.#inTime(answer);
+    return this.#inTime(this.run(name, args, (reply) => reply));
   }
 
   /** Asks for a page of `names`, and leaves out fields that are no keys. */
@@ -91,22 +89,34 @@ export class RedisServer {
 
   /** As `ask`, and waits for as long as the client does. What `read` throws is the server's fault. */
   async run<T>(name: ScriptName, args: readonly string[], read: (reply: Reply) => T): Promise<T> {
-    const reply = await this.#evaluate(name, args);
+    let hasAnswered = false;
     try {
+      const reply = await this.#evaluate(name, args);
+      hasAnswered = true;
       return read(readReplyOf(name, args, reply));
     } catch (error) {
-      throw this.#blame(error);
+      // votes, merges and sweeps try again without a word, and the server may look well all the while
+      const isRefusal = name !== 'status' && OF_SERVER.test(messageOf(error));
+      throw hasAnswered || isRefusal ? this.#blame(error) : error;
     }
   }
 
   #blame<E>(error: E): E {
     this.#nonsense = { why: plainText(messageOf(error)), atMs: this.#env.now() };
+    this.#untold = this.#nonsense.why;
     return error;
   }
 
   /** What was wrong with an answer lately. It may be that of one key only, and the server of use for all others. */
   get nonsense(): string | null {
     return this.#env.now() - this.#nonsense.atMs < NONSENSE_MS ? this.#nonsense.why : null;
+  }
+
+  /** The same for the log, once: it may be mended by the next time. Of one that is away `trouble` tells. */
+  takeUntold(): string | null {
+    const why = this.#untold;
+    this.#untold = null;
+    return this.trouble === null ? why : null;
   }
 
   async #evaluate(name: ScriptName, args: readonly string[]): Promise<unknown> {

@@ -27,7 +27,7 @@ import { isOutdated, newestSeen, planStep, type Step } from './plan.ts';
 import { OWN } from './scripts.ts';
 import { outcomeOf, RedisUpkeep, type Swept } from './upkeep.ts';
 import { ballotText, configText, countText, epochText, idsOf, nextConfig, readConfigText } from './texts.ts';
-import { explainLeftAlone, explainVoteless, waitsOf } from './words.ts';
+import { explainGoingOn, explainLeftAlone, explainVoteless, waitsOf } from './words.ts';
 
 /** How often the servers are looked at while all is well, and after something was not. */
 const LOOK_MS = 1000;
@@ -226,10 +226,7 @@ export class RedisMembers implements ForeignMembers {
       const waits = waitsOf(step);
       this.waits = waits === null ? null : [waits, ...this.#troubles(this.#whyNoVote)].join('; ');
       this.#show();
-      // some answers may be older than others: nobody is blamed, or loses his place, before a second look
-      if (!isNew)
-        for (const [i, { nonsense }] of this.#servers.entries())
-          if (nonsense !== null) this.#log?.sparingly(`bucket ${this.#bucket}: server ${i + 1}: ${nonsense}`);
+      // nobody loses his place before a second look
       const mayBeMore = (isNew && step.kind === 'decide') || (await this.#carryOut(step));
       // what has changed nothing is not hurried again
       isBusy = mayBeMore && isNew;
@@ -237,18 +234,23 @@ export class RedisMembers implements ForeignMembers {
       this.waits = plainText((error as Error).message);
       this.#show();
     }
-    if (!isNew) this.#tellLasting();
+    // some answers may be older than others: nobody is blamed before a second look
+    if (!isNew) this.#tell();
     this.#isLooking = false;
     this.#lookIn(isBusy || this.#isLate ? SOON_MS : LOOK_MS);
   }
 
   /** Also of one server alone: the next loss stops the bucket. */
-  #tellLasting(): void {
+  #tell(): void {
     if (this.#isClosed) return;
-    const [troubles, nowMs] = [this.#troubles(this.#whyNoVote).join('; '), this.#env.now()];
+    for (const [i, why] of this.#servers.map((server) => server.takeUntold()).entries())
+      if (why !== null) this.#log?.sparingly(`bucket ${this.#bucket}: server ${i + 1}: ${why}`);
     const stands = this.waits !== null && this.#proposer?.hasQuorum() !== true;
-    if (!stands && troubles === '') this.#lasting?.onWell(nowMs);
-    else this.#lasting?.onTrouble(stands ? `waits for ${this.waits}` : `goes on without ${troubles}`, nowMs);
+    const words = stands
+      ? `waits for ${this.waits}`
+      : explainGoingOn(this.#troubles(this.#whyNoVote), this.#servers.length, this.#config);
+    if (words === null) this.#lasting?.onWell(this.#env.now());
+    else this.#lasting?.onTrouble(words, this.#env.now());
   }
 
   readonly #whyNoVote = ({ trouble, standing }: RedisServer): string | null =>

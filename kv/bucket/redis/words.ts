@@ -26,10 +26,10 @@ export function waitsOf(step: Step): string | null {
   }
 }
 
-/** Why a server that answers has no vote; null when it has one, or the bucket is only being founded. */
+/** Why a server that answers has no vote; null when it has one, or it is the bucket that is not in order. */
 export function explainVoteless(one: Standing | null, all: readonly Seen[], config: Config | null): string | null {
   const isFounded = (config?.epoch ?? 0) > 1 || all.some(({ standing }) => standing?.isActive === true);
-  if (one === null || !isFounded) return null;
+  if (one === null || !isFounded || config?.members.length !== all.length) return null;
   if (one.isAwake) return one.isActive ? null : 'it votes only when it has taken over what the others hold';
   const until = all.some(({ standing }) => standing === null) ? ', which may take until all servers are there' : '';
   return `it ${one.id === '' ? 'is empty' : 'was restarted'}, and has yet to get a vote${until}`;
@@ -38,4 +38,12 @@ export function explainVoteless(one: Standing | null, all: readonly Seen[], conf
 /** Why nothing is asked of it, and what would change that; null when it is used. */
 export function explainLeftAlone(one: Seen, config: Config | null): string | null {
   return isOfOthers(one, config) ? OF_OTHERS : isReplaced(one, config) ? REPLACED : null;
+}
+
+/** What is amiss with a bucket that answers, for which this node names so many servers; null: nothing. */
+export function explainGoingOn(troubles: readonly string[], named: number, config: Config | null): string | null {
+  const without = troubles.length === 0 ? null : `goes on without ${troubles.join('; ')}`;
+  if (config === null || config.members.length === named) return without;
+  const misnamed = `was founded with ${config.members.length} servers, and this node names ${named}`;
+  return `${misnamed}: name just those ${config.members.length}, or one that restarts gets no vote again; it ${without ?? 'goes on so far'}`;
 }

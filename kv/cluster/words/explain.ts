@@ -141,8 +141,10 @@ function explainKeptSeat(state: ClusterState, own: Config): string | null {
   return keptText(state, founder, client.name);
 }
 
-const keptText = (state: ClusterState, founder: NodeName, client: NodeName): string =>
-  `a seat is kept for the founder ${founder}, which has never joined: ${explainAbsent(state, founder, 'start it')}, or quorate replace ${founder} ${client}`;
+function keptText(state: ClusterState, founder: NodeName, client: NodeName): string {
+  const remedy = explainAbsent(state, founder, 'start it (if it runs, see what keeps it from this node)');
+  return `a seat is kept for the founder ${founder}, which has never joined: ${remedy}, or quorate replace ${founder} ${client}`;
+}
 
 function explainFounding(state: ClusterState): string {
   const { founders, clusterSize } = state.settings;
