@@ -1,6 +1,7 @@
 /** A real Redis server some of whose answers have the wrong form, beside others that are a quorum. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { localBucket } from '../../kv/bucket/local.ts';
 import { RedisServer } from '../../kv/bucket/redis/client.ts';
 import { readReplyOf } from '../../kv/bucket/redis/replies.ts';
 import { SCRIPTS, sha1hex, type ScriptName } from '../../kv/bucket/redis/scripts.ts';
@@ -345,11 +346,28 @@ test(
   },
 );
 
-test('a server that looks well and refuses every vote is named', { skip }, async (t) => {
+test('servers that look well and refuse votes are named, and the bucket is not said to go on', { skip }, async (t) => {
   const it = await Spoilt.start(t);
-  await it.client(1).sendCommand(['ACL', 'SETUSER', 'default', '-hset']);
-  await PaxosKV.put('other', 1, PATIENT);
-  await it.untilSaid(/^bucket Spoilt: server 2: .*(can't run this command|permission)/);
+  for (const i of [0, 1]) await it.client(i).sendCommand(['ACL', 'SETUSER', 'default', '-hset']);
+  const told = /has too few servers of full use; server 1: it has lately refused votes: .*; server 2: /;
+  const waits = new Set<string>();
+  await until(
+    async () => {
+      await PaxosKV.put('other', 1, { bucket, timeoutMs: 200 }).catch(() => undefined);
+      waits.add(String(localBucket(it.quorate.node.scheduler, bucket)?.foreign?.waits));
+      return it.log.some((line) => told.test(line)) && [...waits].some((line) => line.includes('server 2: '));
+    },
+    () => [...it.log, ...waits].join('\n'),
+    30_000,
+  );
+  assert.doesNotMatch(it.log.join(), /has all its servers/);
+});
+
+test('so is one that refuses what its merge begins with', { skip }, async (t) => {
+  const it = await Spoilt.start(t);
+  await it.client(0).sendCommand(['ACL', 'SETUSER', 'default', 'resetkeys', `~${hash}`]);
+  await it.client(0).flushAll();
+  await it.untilSaid(/server 1: NOPERM/);
 });
 
 test('a refusal is there for the log once: by the next time it may be mended', async () => {

@@ -47,7 +47,7 @@ const NONSENSE_MS = 10_000;
 /** A run, and random digits. */
 const ID = /^\w+-\w{16}$/;
 /** Its errors begin with a code, as `OOM` or `NOPERM`; those of a client that has lost the connection do not. */
-const OF_SERVER = /^[A-Z]{3,} /;
+const isRefusal = (error: unknown): boolean => /^[A-Z]{3,} /.test(messageOf(error));
 const NO_ANSWER = 'it does not answer';
 
 export class RedisServer {
@@ -67,6 +67,7 @@ export class RedisServer {
   #answers = 0;
   #nonsense = { why: '', atMs: -Infinity };
   #untold: string | null = null;
+  #voteRefusedAtMs = -Infinity;
 
   constructor(client: RedisClient, bucket: string, env: Env) {
     this.#client = client;
@@ -95,9 +96,9 @@ export class RedisServer {
       hasAnswered = true;
       return read(readReplyOf(name, args, reply));
     } catch (error) {
+      if (name === 'steps' && isRefusal(error)) this.#voteRefusedAtMs = this.#env.now();
       // votes, merges and sweeps try again without a word, and the server may look well all the while
-      const isRefusal = name !== 'status' && OF_SERVER.test(messageOf(error));
-      throw hasAnswered || isRefusal ? this.#blame(error) : error;
+      throw hasAnswered || (name !== 'status' && isRefusal(error)) ? this.#blame(error) : error;
     }
   }
 
@@ -112,7 +113,12 @@ export class RedisServer {
     return this.#env.now() - this.#nonsense.atMs < NONSENSE_MS ? this.#nonsense.why : null;
   }
 
-  /** The same for the log, once: it may be mended by the next time. Of one that is away `trouble` tells. */
+  /** It passes each look, and has lately refused a vote: as one does that is nearly full. */
+  get refusesVotes(): boolean {
+    return this.#env.now() - this.#voteRefusedAtMs < NONSENSE_MS;
+  }
+
+  /** What was wrong, for the log, once: it may be mended by the next time. Of one that is away `trouble` tells. */
   takeUntold(): string | null {
     const why = this.#untold;
     this.#untold = null;
@@ -132,8 +138,16 @@ export class RedisServer {
     }
   }
 
-  /** A plain command, answered in time as well. */
-  command(command: string, ...args: string[]): Promise<unknown> {
+  /** A plain command, answered in time and blamed as well. */
+  async command(command: string, ...args: string[]): Promise<unknown> {
+    try {
+      return await this.#command(command, ...args);
+    } catch (error) {
+      throw isRefusal(error) ? this.#blame(error) : error;
+    }
+  }
+
+  #command(command: string, ...args: string[]): Promise<unknown> {
     return this.#inTime(this.#send(command, ...args));
   }
 
@@ -168,6 +182,7 @@ export class RedisServer {
       let timer = this.#env.setTimer(SILENCE_MS / 2, listen, true);
       this.#looking = this.#lookAt()
         .catch((error: unknown) => {
+          this.#voteRefusedAtMs = -Infinity; // looks will tell when it is back
           if (error instanceof RedisSettingsError) this.refuse(error);
           else this.lose((error as Error).message);
         })
@@ -194,7 +209,8 @@ export class RedisServer {
     // the first question already writes, which a replica or a cluster refuses in words of its own
     if (this.#checkedRun === '') await this.#checkSettings();
     // one that is full, read-only or cannot save answers all that only reads
-    if (this.trouble !== null) await this.command('SET', besideOf(this.#bucket, 'probe'), '', 'PX', String(SILENCE_MS));
+    if (this.trouble !== null)
+      await this.#command('SET', besideOf(this.#bucket, 'probe'), '', 'PX', String(SILENCE_MS));
     const digits = Buffer.from(this.#env.randomBytes(8)).toString('hex');
     const standing = await this.#inTime(this.run('status', [digits], readStanding));
     if (standing.run !== this.#checkedRun) {
@@ -208,7 +224,7 @@ export class RedisServer {
   }
 
   async #checkSettings(): Promise<void> {
-    for (const check of SETTINGS) await check((command, ...args) => this.command(command, ...args));
+    for (const check of SETTINGS) await check((command, ...args) => this.#command(command, ...args));
   }
 }
 

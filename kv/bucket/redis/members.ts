@@ -27,7 +27,7 @@ import { isOutdated, newestSeen, planStep, type Step } from './plan.ts';
 import { OWN } from './scripts.ts';
 import { outcomeOf, RedisUpkeep, type Swept } from './upkeep.ts';
 import { ballotText, configText, countText, epochText, idsOf, nextConfig, readConfigText } from './texts.ts';
-import { explainGoingOn, explainLeftAlone, explainVoteless, waitsOf } from './words.ts';
+import { explainGoingOn, explainLeftAlone, troublesOf, waitsOf } from './words.ts';
 
 /** How often the servers are looked at while all is well, and after something was not. */
 const LOOK_MS = 1000;
@@ -187,7 +187,7 @@ export class RedisMembers implements ForeignMembers {
       doubt: () => this.#lookSoon(),
       lose: (why) => {
         server.lose(why);
-        this.#show();
+        this.#waitFor('a quorum of its servers'); // read only where that is gone, until the next look
         this.#lookSoon();
       },
     };
@@ -219,13 +219,11 @@ export class RedisMembers implements ForeignMembers {
       const config = newestSeen(this.#servers, this.#config);
       if (config !== null) this.#moveTo(config);
       const step = planStep(this.#servers, config);
-      const leftAlone = this.#troubles(() => null);
+      const leftAlone = this.#servers.map((server) => explainLeftAlone(server, config));
       const text = JSON.stringify([step, config?.cluster, config?.epoch, leftAlone]);
       isNew = text !== this.#lastStep;
       this.#lastStep = text;
-      const waits = waitsOf(step);
-      this.waits = waits === null ? null : [waits, ...this.#troubles(this.#whyNoVote)].join('; ');
-      this.#show();
+      this.#waitFor(waitsOf(step));
       // nobody loses his place before a second look
       const mayBeMore = (isNew && step.kind === 'decide') || (await this.#carryOut(step));
       // what has changed nothing is not hurried again
@@ -246,29 +244,21 @@ export class RedisMembers implements ForeignMembers {
     for (const [i, why] of this.#servers.map((server) => server.takeUntold()).entries())
       if (why !== null) this.#log?.sparingly(`bucket ${this.#bucket}: server ${i + 1}: ${why}`);
     const stands = this.waits !== null && this.#proposer?.hasQuorum() !== true;
-    const words = stands
-      ? `waits for ${this.waits}`
-      : explainGoingOn(this.#troubles(this.#whyNoVote), this.#servers.length, this.#config);
+    const words = stands ? `waits for ${this.waits}` : explainGoingOn(this.#servers, this.#config);
     if (words === null) this.#lasting?.onWell(this.#env.now());
     else this.#lasting?.onTrouble(words, this.#env.now());
   }
 
-  readonly #whyNoVote = ({ trouble, standing }: RedisServer): string | null =>
-    trouble ?? explainVoteless(standing, this.#servers, this.#config);
+  #waitFor(what: string | null): void {
+    this.waits = what === null ? null : [what, ...troublesOf(this.#servers, this.#config)].join('; ');
+    this.#show();
+  }
 
   #moveTo(config: Config): void {
     const isOther = this.#config === null || configText(this.#config) !== configText(config);
     this.#config = config;
     if (this.#deciding !== null && (isOther || isOutdated(this.#deciding.ids, this.#servers, config)))
       this.#proposer?.cancel(this.#deciding.put);
-  }
-
-  /** A line for each server that is left alone, or of which `otherwise` says something. */
-  #troubles(otherwise: (server: RedisServer) => string | null): string[] {
-    return this.#servers.flatMap((server, i) => {
-      const trouble = explainLeftAlone(server, this.#config) ?? otherwise(server);
-      return trouble === null ? [] : [`server ${i + 1}: ${trouble}`];
-    });
   }
 
   #show(): void {

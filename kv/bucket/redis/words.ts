@@ -1,6 +1,7 @@
 /** How the servers of a bucket stand, in words for a person. */
 import type { Config } from '../../paxos/messages.ts';
-import type { Standing } from './client.ts';
+import { quorumSize } from '../../paxos/quorum.ts';
+import type { RedisServer, Standing } from './client.ts';
 import { isOfOthers, isReplaced, type Seen, type Step } from './plan.ts';
 
 const OF_OTHERS =
@@ -40,10 +41,23 @@ export function explainLeftAlone(one: Seen, config: Config | null): string | nul
   return isOfOthers(one, config) ? OF_OTHERS : isReplaced(one, config) ? REPLACED : null;
 }
 
-/** What is amiss with a bucket that answers, for which this node names so many servers; null: nothing. */
-export function explainGoingOn(troubles: readonly string[], named: number, config: Config | null): string | null {
-  const without = troubles.length === 0 ? null : `goes on without ${troubles.join('; ')}`;
-  if (config === null || config.members.length === named) return without;
-  const misnamed = `was founded with ${config.members.length} servers, and this node names ${named}`;
-  return `${misnamed}: name just those ${config.members.length}, or one that restarts gets no vote again; it ${without ?? 'goes on so far'}`;
+/** A line for each server that is not of full use. */
+export function troublesOf(servers: readonly RedisServer[], config: Config | null): string[] {
+  return servers.flatMap((one, i) => {
+    const refuses = one.refusesVotes ? `it has lately refused votes: ${one.nonsense}` : null;
+    const why =
+      explainLeftAlone(one, config) ?? one.trouble ?? explainVoteless(one.standing, servers, config) ?? refuses;
+    return why === null ? [] : [`server ${i + 1}: ${why}`];
+  });
+}
+
+/** What is amiss with a bucket that seems to have a quorum; null: nothing. */
+export function explainGoingOn(servers: readonly RedisServer[], config: Config | null): string | null {
+  const [troubles, named, founded] = [troublesOf(servers, config), servers.length, config?.members.length];
+  const how =
+    named - troubles.length < quorumSize(founded ?? named) ? 'has too few servers of full use;' : 'goes on without';
+  const without = troubles.length === 0 ? null : `${how} ${troubles.join('; ')}`;
+  if ((founded ?? named) === named) return without;
+  const remedy = `name just those ${founded}, or one that restarts gets no vote again`;
+  return `was founded with ${founded} servers, and this node names ${named}: ${remedy}; it ${without ?? 'goes on so far'}`;
 }
