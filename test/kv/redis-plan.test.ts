@@ -75,7 +75,8 @@ test('servers that are away or come back are not told as a first start, nor as a
 test('a server that cannot get its place back while another is away is said to have no vote', () => {
   const told = (...seen: Seen[]): (string | null)[] =>
     seen.map(({ standing }) => explainVoteless(standing, seen, newestSeen(seen, null)));
-  const why = 'it was restarted, and has yet to get a vote, which may take until all servers are there';
+  const why =
+    'it was restarted or given other data, and has yet to get a vote, which may take until all servers are there';
   assert.deepEqual(told(AWAY, restarted('b', 'new'), c, d, e), [null, why, null, null, null]);
   assert.deepEqual(told(AWAY, empty('a'), empty('b')), [null, null, null], 'before a first start all are empty');
 });

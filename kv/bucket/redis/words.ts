@@ -33,7 +33,7 @@ export function explainVoteless(one: Standing | null, all: readonly Seen[], conf
   if (one === null || !isFounded || config?.members.length !== all.length) return null;
   if (one.isAwake) return one.isActive ? null : 'it votes only when it has taken over what the others hold';
   const until = all.some(({ standing }) => standing === null) ? ', which may take until all servers are there' : '';
-  return `it ${one.id === '' ? 'is empty' : 'was restarted'}, and has yet to get a vote${until}`;
+  return `it ${one.id === '' ? 'is empty' : 'was restarted or given other data'}, and has yet to get a vote${until}`;
 }
 
 /** Why nothing is asked of it, and what would change that; null when it is used. */
