@@ -281,7 +281,7 @@ export class RedisMembers implements ForeignMembers {
       renew: null,
       isSettled: true,
       isForeign: true,
-      waits: this.waits,
+      waits: this.waits === null ? null : `it waits for ${this.waits}`,
     });
   }
 

@@ -7,7 +7,8 @@ import { isOfOthers, isReplaced, type Seen, type Step } from './plan.ts';
 const OF_OTHERS =
   'it has another bucket of this name, and is left alone: name the right server; empty this one only if nobody needs what it has';
 const REPLACED =
-  'it was replaced while it ran, and has no vote: name its successor, or empty it to give it the place back';
+  'it was replaced while it ran, and has no vote: see that all nodes have the same address, database and keyPrefix for it; ' +
+  'else name its successor, or empty it to give it the place back';
 
 /** What a bucket without a quorum waits for while this step is due, in words. */
 export function waitsOf(step: Step): string | null {
