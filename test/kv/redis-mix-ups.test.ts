@@ -106,6 +106,16 @@ test('a server of others that has restarted is left alone too, and the log says 
   await untilVoting(ours, 1);
 });
 
+test('of two that differ while the third is away, neither is said to be the wrong one', { skip }, async (t) => {
+  const [{ servers, clients: ours }, { clients: theirs }] = await Promise.all([startThree(t), startThree(t)]);
+  for (const clients of [ours, theirs]) await (await startClient(t, clients)).stop();
+  await servers[2].kill();
+  const lines = await startLogging(t, [theirs[0], ours[1], ours[2]]);
+  await until(() => lines.some((line) => line.includes('another bucket')));
+  assert.match(lines.join(), /server 2: it has another bucket of this name than server 1, and either may be the right/);
+  assert.doesNotMatch(lines.join(), /empty this one/);
+});
+
 test('a node that names more servers than the bucket has says so while it goes on', { skip }, async (t) => {
   const [{ clients }, { clients: more }] = await Promise.all([startThree(t), startThree(t)]);
   await (await startClient(t, clients)).stop();

@@ -1,4 +1,5 @@
 /** How the servers of a bucket stand, in words for a person. */
+import { list } from '../../cluster/list-names.ts';
 import type { Config } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { RedisServer, Standing } from './client.ts';
@@ -42,9 +43,18 @@ export function explainLeftAlone(one: Seen, config: Config | null): string | nul
   return isOfOthers(one, config) ? OF_OTHERS : isReplaced(one, config) ? REPLACED : null;
 }
 
+/** Where no quorum has the bucket that is taken for this node's, that is a guess: the other may be the right one. */
+function explainDoubt(servers: readonly Seen[], config: Config | null): string | null {
+  const taken = servers.flatMap((one, i) => (one.standing?.config && !isOfOthers(one, config) ? String(i + 1) : []));
+  if (taken.length === 0 || taken.length >= quorumSize(servers.length)) return null;
+  return `it has another bucket of this name than server ${list(taken)}, and either may be the right one: see to the addresses`;
+}
+
 /** A line for each server that is not of full use. */
 export function troublesOf(servers: readonly RedisServer[], config: Config | null): string[] {
+  const doubt = explainDoubt(servers, config);
   return servers.flatMap((one, i) => {
+    if (doubt !== null && isOfOthers(one, config)) return `server ${i + 1}: ${doubt}`;
     const refuses = one.refusesVotes ? `it has lately refused votes: ${one.nonsense}` : null;
     const why =
       explainLeftAlone(one, config) ?? one.trouble ?? explainVoteless(one.standing, servers, config) ?? refuses;
