@@ -57,9 +57,9 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     "server.command('DEL', `quorate:${this.#bucket}`)",
   ]),
   control('blames-any', 'nobody is advised to empty a Redis server that has only restarted', 'restarts', 60, [
-    'redis/members',
-    'isReplaced(server, this.#config) ?',
-    '!server.standing?.isAwake ?',
+    'redis/words',
+    'isReplaced(one, config) ?',
+    '!one.standing?.isAwake ?',
   ]),
   control('restless', 'a configuration in Redis changes only when that is of use', 'losses', 60, [
     'redis/plan',
