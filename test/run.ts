@@ -28,6 +28,7 @@ The report, the summary and the exit code are those of that runner. A file that 
 const LONG: readonly string[] = [
   'docs/examples',
   'fuzz/fuzz',
+  'fuzz/ticketed',
   'http-api/api',
   'http-api/readme',
   'interop/hostile',
