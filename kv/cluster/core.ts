@@ -170,8 +170,7 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
   const peer = knowPeer(state, from);
   const before = peer.refusal;
   if (hello.stopping && peer.hello?.stopping !== true) tryDisk(state, from);
-  // of an earlier build, which has no numbers, any word is an answer
-  peer.hello = hello.answers === undefined ? { ...hello, answers: peer.question } : hello;
+  peer.hello = hello;
   peer.seesTwin = hello.yourTwin === true;
   peer.refusal = helloRefusal(state.record, state.settings, hello);
   if (peer.refusal !== null && peer.refusal !== before)

@@ -310,6 +310,8 @@ function systemMessages(config: Config, b: Ballot): SystemMessage[] {
     buckets: {},
     stopping: false,
     resizing: null,
+    question: 0,
+    answers: 0,
     knows: [PEER],
   };
   return [

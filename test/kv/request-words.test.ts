@@ -159,7 +159,6 @@ test('a Hello that was on its way is no answer to a request', () => {
 });
 
 for (const [what, numbers] of [
-  ['an earlier build', {}],
   ['a former process of this node', { answers: 3 }],
   ['one that counted from higher up', { answers: Number.MAX_SAFE_INTEGER }],
 ] as const)
@@ -167,14 +166,14 @@ for (const [what, numbers] of [
     const world = new MemberWorld({ seed: 1 });
     for (const name of ['n1', 'n2', 'n3']) world.startNode(name);
     world.run(3000);
-    const { answers: _, ...plain } = world.nodes.get('n1')?.state?.peers.get('n2')?.hello ?? assert.fail();
+    const plain = world.nodes.get('n1')?.state?.peers.get('n2')?.hello ?? assert.fail();
     const say = (hello: typeof plain): void =>
       world.input('n1', { kind: 'message', from: 'n2', message: { kind: 'hello', hello, ask: false } });
     say({ ...plain, ...numbers });
     world.ask('n1', { kind: 'resize', clusterSize: 3 });
     assert.deepEqual(world.answers, []);
-    say(plain);
-    assert.deepEqual(world.answers, ['ok'], 'an earlier build can answer');
+    world.run(200);
+    assert.deepEqual(world.answers, ['ok']);
   });
 
 test('programs that stand still are named, and the request is granted when they go on', async (t) => {
