@@ -71,9 +71,9 @@ export interface ForeignMembers {
   readonly waits: string | null;
   /**
    * Begins to tell of them; what they answer goes to the proposer. Resolves to what callers are to use in its place.
-   * Rejects when they cannot be members.
+   * Or to why they cannot be members.
    */
-  open(proposer: LocalProposer, onView: (view: BucketView) => void, log: ForeignLog): Promise<LocalProposer>;
+  open(proposer: LocalProposer, onView: (view: BucketView) => void, log: ForeignLog): Promise<LocalProposer | Error>;
   /** `places` has the bits of the members that are asked. */
   send(places: number, message: RegisterRequest): void;
   /** What a member holds for a key, as `writePart` has it. Null: it does not answer. */

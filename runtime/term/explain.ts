@@ -40,6 +40,7 @@ export function explainReason(reason: unknown, levels = 10): Explained {
     if (said !== undefined) return typeof said === 'string' ? found(said) : said;
   }
   if (isTagged(reason, Exit.shutdown, 2) && typeof reason[1] === 'string') return found(`shutdown: ${reason[1]}`);
+  if (isTagged(reason, Exit.shutdown, 2) && reason[1] instanceof Error) return { ...explain(reason[1]), root: reason };
   if (isTagged(reason, NOCATCH, 2)) return found(`it threw ${describeValue(reason[1])}`);
   if (isTagged(reason, EXIT, 2)) return { ...explain(reason[1]), root: reason };
   if (isThrown(reason)) return { ...explain((reason as readonly unknown[])[0]), root: reason };

@@ -195,7 +195,10 @@ test('nodes with clients of redis and of ioredis change the same registers', { s
 });
 
 /** A cluster of one, with these buckets beside its own. */
-async function startCluster(t: TestContext, options: Pick<QuorateOptions, 'buckets' | 'threads'>): Promise<Quorate> {
+async function startCluster(
+  t: TestContext,
+  options: Pick<QuorateOptions, 'buckets' | 'threads' | 'logger'>,
+): Promise<Quorate> {
   const alone = { cookie: 'secret', clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false } as const;
   const quorate = await startQuorate({
     ...alone,
@@ -253,8 +256,11 @@ test('the default bucket of a cluster can be one', { skip }, async (t) => {
 test('the start of a cluster says why its servers are refused', { skip }, async (t) => {
   const servers = [...(await startServers(t, 2)), await RedisServerProgram.start(t, ['--appendonly', 'no'])];
   const clients = await Promise.all(servers.map((server) => server.connect()));
-  const refused = startCluster(t, { buckets: [{ bucket, storage: redis(clients) }] });
+  let log = '';
+  const logger = (_: string, line: string): void => void (log += `${line}\n`);
+  const refused = startCluster(t, { buckets: [{ bucket, storage: redis(clients) }], logger });
   await assert.rejects(refused, { code: 'redis_settings', message: /appendonly is no: it must be yes/ });
+  assert.doesNotMatch(log, /crashed|\sat .*:\d+/, 'a refusal is no crash');
 });
 
 test('servers that may forget are refused by the name of the setting', { skip }, async (t) => {

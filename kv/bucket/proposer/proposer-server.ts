@@ -13,6 +13,8 @@ import {
   type RequestOf,
 } from '../../../supervisors/index.ts';
 import { innerOf } from '../../../runtime/process/inner.ts';
+import { Exit } from '../../../runtime/term/exit-reason.ts';
+import { tuple } from '../../../runtime/term/tuple.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import type { Key } from '../../paxos/messages.ts';
@@ -87,10 +89,13 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
       this.#attachment = new Attachment(self, shared.bucket);
       this.#engine.onView(await this.#attachment.attach());
     } else {
-      proposer = await shared.foreign.open(this.#engine, (view) => this.#engine.onView(view), {
+      const opened = await shared.foreign.open(this.#engine, (view) => this.#engine.onView(view), {
         say: (level, text) => self.signal.aborted || castTo(self, CLUSTER, { kind: 'said', level, text }),
         sparingly: (text) => tellTrouble(innerOf(self).scheduler, text),
       });
+      // a refusal is no crash, and gets no report
+      if (opened instanceof Error) return Next.fail(tuple(Exit.shutdown, opened));
+      proposer = opened;
     }
     this.#clients = new ClientService(proposer, self, shared.env);
     takePart(shared, 'proposer', proposer, self.signal);

@@ -48,7 +48,7 @@ const NONSENSE_MS = 10_000;
 const ID = /^\w+-\w{16}$/;
 /** Its errors begin with a code, as `OOM` or `NOPERM`; those of a client that has lost the connection do not. */
 const isRefusal = (error: unknown): boolean => /^[A-Z]{3,} /.test(messageOf(error));
-const NO_ANSWER = 'it does not answer, or its client cannot log in (see the error events of that)';
+const NO_ANSWER = "it does not answer, or its client cannot log in (the client's 'error' events say why)";
 
 export class RedisServer {
   /** Null: away, or not to be used; `trouble` says why. */

@@ -79,7 +79,7 @@ export class RedisMembers implements ForeignMembers {
     this.#name = Buffer.from(env.randomBytes(8)).toString('hex');
   }
 
-  async open(proposer: LocalProposer, onView: OnView, log: ForeignLog): Promise<LocalProposer> {
+  async open(proposer: LocalProposer, onView: OnView, log: ForeignLog): Promise<LocalProposer | QuorateError> {
     this.#log = log;
     this.#lasting = new LastingTrouble(this.#bucket, log, this.#env.now());
     this.#proposer = proposer;
@@ -89,7 +89,7 @@ export class RedisMembers implements ForeignMembers {
       refusal === null ? [] : [`server ${i + 1}: ${refusal.message}`],
     );
     if (refusals.length > 0)
-      throw new QuorateError('redis_settings', `bucket ${this.#bucket} cannot start: ${refusals.join('; ')}`);
+      return new QuorateError('redis_settings', `bucket ${this.#bucket} cannot start: ${refusals.join('; ')}`);
     await this.#look();
     const upkeep = new RedisUpkeep(proposer, this.#env, this.#sweepMs, (forMs) => this.#takeSweep(forMs));
     this.#upkeep = upkeep;
@@ -187,7 +187,7 @@ export class RedisMembers implements ForeignMembers {
       doubt: () => this.#lookSoon(),
       lose: (why) => {
         server.lose(why);
-        this.#waitFor('a quorum of its servers'); // read only where that is gone, until the next look
+        this.#waitFor('a quorum of its servers'); // shown only if the quorum is gone, until the next look
         this.#lookSoon();
       },
     };

@@ -39,8 +39,8 @@ export type Step =
   | { readonly kind: 'decide'; readonly ids: readonly string[] };
 
 const TOO_MANY_LOST =
-  'too many have lost their data, and what was decided with it ' +
-  '(or this node has the wrong address, database or keyPrefix for them; only if not, and to give up the rest and begin anew, empty all of them)';
+  'too many have lost their data, and what was decided with it, or this node has the wrong address, database or keyPrefix for them. ' +
+  'See to those first. If they are right, empty all servers: that gives up what is left, and the bucket begins anew';
 
 /** Places of the servers of which it is true, by their ids. */
 type Find = (is: (standing: Standing) => boolean) => number[];
