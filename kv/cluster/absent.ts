@@ -1,4 +1,6 @@
 /** Why nodes are missing, in words for a person: nobody is told to start one that runs. */
+import { hostOf } from '../../runtime/dist/node-name.ts';
+import { isLoopback } from '../../runtime/transport/loopback.ts';
 import { isOutOfHandles, BLOCKED_HERE } from '../../runtime/transport/transport.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
@@ -49,8 +51,10 @@ export function startText(state: ClusterState, missing: readonly NodeName[]): st
 }
 
 export function obstaclesText(state: ClusterState, absent: readonly NodeName[]): string {
+  // on loopback a port that refuses can only mean that nobody runs
+  const unsure = absent.filter((name) => state.unreachable.get(name) !== 'refused' || !isLoopback(hostOf(name)));
   const found = OBSTACLES.flatMap(([reasons, words]) => {
-    const names = absent.filter((name) => reasons.includes(state.unreachable.get(name) ?? ''));
+    const names = unsure.filter((name) => reasons.includes(state.unreachable.get(name) ?? ''));
     return names.length === 0 ? [] : `${list(names)}: ${words}`;
   });
   return found.length === 0 ? '' : ` (${found.join('; ')})`;
@@ -59,6 +63,7 @@ export function obstaclesText(state: ClusterState, absent: readonly NodeName[]):
 /** What a dial finds when a machine is off, and also when the node runs. */
 const OBSTACLES: readonly (readonly [reasons: readonly string[], words: string])[] = [
   [['closed'], 'something answers and hangs up, so it may run already'],
+  [['refused'], 'the port refuses; if the node runs, see to firewalls, and without EPMD give all nodes the same port'],
   [BLOCKED_HERE, 'this machine does not let the dial out, see its firewall and routes'],
   [['host_unknown'], 'no address is found for the host, see DNS'],
   [
@@ -98,9 +103,9 @@ const MISFITS: readonly string[] = ['other_version', 'missing_flags', 'bad_hands
 
 function unreachableText(state: ClusterState, name: NodeName): string | null {
   const reason = state.unreachable.get(name) ?? '';
-  if (reason === 'bad_cookie') return `${name} runs with another cookie: start all nodes with the same one`;
+  if (reason === 'bad_cookie') return `${name} runs with another cookie: ${sameCookieText(state, name)}`;
   if (reason === 'dials_with_bad_cookie')
-    return `what calls itself ${name} dials with another cookie: start all nodes with the same one`;
+    return `what calls itself ${name} dials with another cookie: ${sameCookieText(state, name)}`;
   if (reason === 'reserved_name') return `what runs as ${name} is no node of quorate: end it, or give it another name`;
   if (reason === 'name_twice')
     return `two nodes run as ${name} and oust each other: stop one, the log says where they are`;
@@ -113,6 +118,20 @@ function unreachableText(state: ClusterState, name: NodeName): string | null {
   if (isOutOfHandles(reason)) return explainHandles(name);
   if (reason.startsWith('tls_')) return `there is no TLS connection to ${name} (${reason}): the log says what is wrong`;
   return null;
+}
+
+/** Who is told this of a member may be half way through giving all a new one. */
+function sameCookieText({ record }: ClusterState, name: NodeName): string {
+  const isMember = newestOf(record.system)?.members.some((member) => member.name === name) === true;
+  const caution = isMember ? ', the former if it was changed: a change node by node loses what is in memory' : '';
+  return `start all nodes with the same one${caution}`;
+}
+
+/** Of awaited nodes that run with other settings: the obvious remedy would end what is waited for. */
+export function keepRunningText({ unreachable }: ClusterState, awaited: readonly NodeName[]): string {
+  const running = awaited.filter((name) => /bad_cookie$|^tls_|^other_version$/.test(unreachable.get(name) ?? ''));
+  if (running.length === 0) return '';
+  return ` (a restart of ${list(running)} would lose what is in memory there: rather make the nodes that lost it fit)`;
 }
 
 const explainHandles = (name: NodeName): string =>

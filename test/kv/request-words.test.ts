@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { mayHearOfCluster } from '../../kv/cluster/plan.ts';
 import { sightOf, StatusLog } from '../../kv/cluster/status-line.ts';
+import { explainCluster } from '../../kv/cluster/words/explain.ts';
 import { Cluster, createMemoryStorage, startQuorate } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { freePort } from '../kit/ports.ts';
@@ -31,6 +32,15 @@ test('nor where a bucket waits for that member and for one that is down', () =>
     await cluster.start(2, { cookie: 'another' });
     await until(() => String(first.status?.waits).includes('another cookie'));
     assert.match(String(first.status?.waits), /start n3@\S+ if not done yet/);
+  }));
+
+test('not to restart the last node that has the values, when the cookie is changed node by node', () =>
+  withInside(async (cluster) => {
+    const [first, ...others] = await cluster.startSettled(1, 2, 3);
+    for (const one of others) await cluster.crash(one);
+    const second = await cluster.start(2, { cookie: 'new' });
+    await until(() => /waits for n1\S+.* \(a restart of n1\S+ would lose/.test(String(second.status?.waits)));
+    await until(() => /n2\S+ .*another cookie.* node by node loses/.test(String(first?.status?.waits)));
   }));
 
 test('that a newcomer runs with another cookie, although no list has its name', () =>
@@ -93,6 +103,28 @@ test('founders that are all on the host of the node may be a guess, unless that 
     assert.match(await waitsOf(1, 'a1@10.0.0.1'), /start a2@10.0.0.1 and .*give all of them those as founders/);
     assert.doesNotMatch(await waitsOf(2, 'b1@127.0.0.1'), /as founders/);
   }));
+
+test('a node on loopback whose founders are elsewhere is told to change its name, not them', () => {
+  const world = new World({ seed: 1, founders: () => ['n1@10.0.0.1', 'n2@10.0.0.2'] });
+  const waitsOf = (name: string): string => {
+    world.start(name);
+    return String(explainCluster({ ...(world.nodes.get(name)?.state ?? assert.fail()), join: [] }));
+  };
+  assert.match(waitsOf('n1@127.0.0.1'), /cannot dial a name on loopback: .* give it that name$/);
+  assert.match(waitsOf('n1@10.0.0.7'), /give all of them those as founders$/);
+});
+
+test('a port that refuses may be the wrong one, unless it is on loopback', () => {
+  const founders = ['n1@10.0.0.1', 'n2@10.0.0.2', 'n3@127.0.0.1'];
+  const world = new World({ seed: 1, founders: () => founders });
+  world.start('n1@10.0.0.1');
+  world.input('n1@10.0.0.1', {
+    kind: 'unreachable',
+    reasons: new Map(founders.slice(1).map((name) => [name, 'refused'])),
+  });
+  const waits = explainCluster(world.nodes.get('n1@10.0.0.1')?.state ?? assert.fail());
+  assert.match(String(waits), /\(n2@10.0.0.2: the port refuses; .* the same port\)$/);
+});
 
 test('a client that expects a larger cluster is advised one size', () =>
   withInside(async (cluster) => {

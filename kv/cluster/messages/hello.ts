@@ -238,7 +238,7 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
   const { clusterSize } = settings;
   return (
     `this node was started with clusterSize ${clusterSize}, but the cluster it belongs to has agreed on ${own.seats}, and that counts: ` +
-    `if that is meant, start it with ${own.seats} from now on; to change it, ` +
+    `if that is meant, start it with ${own.seats} from now on; to change it and keep the values, ` +
     `resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); to found another, stop all its nodes, and have each forget this one ` +
     `(${settings.resetCommand === undefined ? 'quorate reset --state-dir, where there is a folder; ' : ''}here: ${howToForget(settings)})`
   );
@@ -246,7 +246,8 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
 
 /** Not a plain `quorate reset`, which would forget the other nodes of this user. */
 export function howToForget({ resetCommand }: Settings): string {
-  return resetCommand ?? 'with stateDir: null its stop does that, a recordStorage has to be emptied';
+  if (resetCommand === undefined) return 'with stateDir: null its stop does that, a recordStorage has to be emptied';
+  return `${resetCommand} does that, and deletes any values on its disk`;
 }
 
 /** A node of a command, which is gone again soon: it knows no founders, and never gets a seat. */

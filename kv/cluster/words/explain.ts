@@ -32,7 +32,16 @@ import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.
 import { remembered, rememberedByBucket } from '../remembered.ts';
 import { explainRequest } from '../requests.ts';
 import type { ClusterState } from '../state.ts';
-import { aloneText, explainAbsent, explainNoQuorum, isBlank, obstaclesText, startText, toStart } from '../absent.ts';
+import {
+  aloneText,
+  explainAbsent,
+  explainNoQuorum,
+  isBlank,
+  keepRunningText,
+  obstaclesText,
+  startText,
+  toStart,
+} from '../absent.ts';
 
 export interface ClusterCounts {
   readonly hasQuorum: boolean;
@@ -159,7 +168,7 @@ function explainFounding(state: ClusterState): string {
     if (there.length > 0)
       return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet${foundersText(state)}`;
     if (joined.length === 0 && state.lookupFailure !== null) return `${name} waits for a node of the cluster`;
-    const hint = joined.length > 0 || founders.includes(name) ? '' : OTHER_NAMES;
+    const hint = joined.length > 0 || founders.includes(name) ? '' : namesText(name, founders);
     return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet${obstaclesText(state, known)}${hint}`;
   }
   const needed = quorumSize(clusterSize);
@@ -179,6 +188,12 @@ function explainFounding(state: ClusterState): string {
 }
 
 const OTHER_NAMES = '; if the nodes have other names, give all of them those as founders';
+
+/** The name of a node that is no founder, or the list: which of them is likely to be wrong. */
+function namesText(name: NodeName, founders: readonly NodeName[]): string {
+  if (!isLoopback(hostOf(name)) || founders.some((one) => isLoopback(hostOf(one)))) return OTHER_NAMES;
+  return `; other hosts cannot dial a name on loopback: if this node is one of those, give it that name`;
+}
 
 /** As when nodes have new names at each deploy, and all have stopped. */
 function foundersText(state: ClusterState): string {
@@ -308,7 +323,7 @@ function explainQuorum(state: ClusterState, own: Config, bucket: string, newest:
   const away = absent.length > 0 ? absent : awaitedSources(state, own, bucket, newest);
   const lost = `${list(forgot)} lost bucket ${bucket} (restarted, or was away for too long)`;
   if (away.length > 0) {
-    const waits = `${lost}: it waits for ${list(away)}, which may hold values decided before the restart`;
+    const waits = `${lost}: it waits for ${list(away)}, which may hold values decided before the restart${keepRunningText(state, away)}`;
     const idle = toStart(state, away);
     if (idle.length === 0) return waits;
     const down = idle.filter((name) => !reachableMembers(state, own).includes(name));

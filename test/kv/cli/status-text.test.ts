@@ -38,7 +38,10 @@ test('nor where nodes were started with another size than the cluster has', () =
     await cluster.node('n1').run(() => Cluster.resizeCluster(2));
     const [served, size = ''] = describeStatus(quorate.status as ClusterStatus).slice(-2);
     assert.equal(served, 'all is served');
-    assert.match(size, /clusterSize 3.*agreed on 2.*quorate resize 3.*here: quorate reset --state-dir /);
+    assert.match(
+      size,
+      /clusterSize 3.*agreed on 2.*quorate resize 3.*here: quorate reset --state-dir .* deletes any values/,
+    );
   }));
 
 test("one of a node's buckets that too few run for its founding has no quorum; one that is started besides may wait", () =>
