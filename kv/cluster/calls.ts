@@ -40,8 +40,8 @@ export type ClusterCall =
   | Call<{ readonly kind: 'lacking'; readonly bucket: string }, readonly NodeName[] | null>
   /** Is this node that member, or was it before it lost its seat and took another id? */
   | Call<{ readonly kind: 'isOwn'; readonly member: Incarnation }, boolean>
-  /** Resolves when nobody counts on what this node keeps of the bucket any more; false: it runs. */
-  | Call<{ readonly kind: 'destroyBucket'; readonly bucket: string }, boolean>
+  /** Afterwards nobody counts on what this node keeps of the bucket: unless it runs, or that could not be saved. */
+  | Call<{ readonly kind: 'destroyBucket'; readonly bucket: string }, { runs: boolean; unsaved: string | null }>
   | Call<{ readonly kind: 'watchBucket'; readonly bucket: string; readonly pid: Pid }, BucketView>
   | Call<{ readonly kind: 'watchCluster'; readonly pid: Pid }, ClusterStatus>
   | Call<{ readonly kind: 'status' }, ClusterStatus>

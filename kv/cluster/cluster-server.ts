@@ -150,12 +150,11 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return Next.reply(this.#args.keepsByDefault === true, null);
       case 'isOwn':
         return Next.reply(isOwn(this.#state.record, request.member), null);
-      case 'destroyBucket': {
-        const { bucket } = request;
-        if (this.#state.running.has(bucket)) return Next.reply(false, null);
-        await this.#step({ kind: 'bootGivenUp', bucket, boot: keptBoot(this.#state.record, bucket) });
-        return Next.reply(true, null);
-      }
+      case 'destroyBucket':
+        if (this.#state.unsaved !== null && !this.#keeper.isSaving) await this.#saveAgain();
+        if (this.#state.running.has(request.bucket)) return Next.reply({ runs: true, unsaved: null }, null);
+        await this.#step(request);
+        return Next.reply({ runs: false, unsaved: this.#state.unsaved }, null);
       case 'watchBucket':
         this.#subscribers.add(request.pid, request.bucket);
         this.#status = null;

@@ -99,6 +99,10 @@ export function stepCluster(state: ClusterState, input: ClusterInput, context: S
     case 'bootGivenUp':
       if (keptBoot(state.record, input.bucket) === input.boot) state.record = withoutKept(state.record, input.bucket);
       break;
+    case 'destroyBucket':
+      if (state.unsaved === null && keptBoot(state.record, input.bucket) !== null)
+        state.record = withoutKept(state.record, input.bucket);
+      break;
     case 'bucketActive': {
       const here = state.running.get(input.bucket);
       if (here?.boot === input.boot) state.running.set(input.bucket, withVotes(here, input));

@@ -219,9 +219,9 @@ export type ClusterInput =
       readonly boot: number | null;
       readonly isKept?: boolean;
     }
-  /** What is kept of a bucket on this node's disk is given up. */
-  | { readonly kind: 'bootGivenUp'; readonly bucket: string; readonly boot: number | null }
-  | Extract<ClusterCast, { readonly kind: 'bucketActive' | 'learned' | 'discovered' }>
+  /** What is kept of a bucket on this node's disk is given up, if that can be saved. */
+  | { readonly kind: 'destroyBucket'; readonly bucket: string }
+  | Extract<ClusterCast, { readonly kind: 'bootGivenUp' | 'bucketActive' | 'learned' | 'discovered' }>
   | { readonly kind: 'bucketDown'; readonly bucket: string; readonly boot: number }
   /** `until`: when to give up. The answer is an effect with the same id. */
   | { readonly kind: 'request'; readonly id: number; readonly request: Request; readonly until: number }

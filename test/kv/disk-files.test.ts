@@ -13,6 +13,7 @@ import { realEnv } from '../../runtime/env.ts';
 import { makeFolder, openFolder, type Folder } from '../../runtime/files.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { Supervisor } from '../../supervisors/index.ts';
+import { mountDisk, skipWithoutMounts } from '../kit/machine.ts';
 import { until } from '../kit/wait.ts';
 import { InsideCluster } from './kit/cluster-inside.ts';
 
@@ -128,6 +129,33 @@ test('a bucket that was destroyed gets nothing back from a log that could not be
     }
     await live(['e']);
     assert.deepEqual(await live([]), ['e']);
+  });
+});
+
+test('nothing is destroyed while the boot record cannot say so', { skip: skipWithoutMounts() }, async (t) => {
+  const disk = mountDisk('16m');
+  const { quorate } = await startOnDisk(t, { stateDir: disk.folder });
+  t.after(() => disk.remove());
+  const [bucket, filler] = ['jobs', join(disk.folder, 'filler')];
+  const live = async (keys: readonly string[]): Promise<unknown> => {
+    const pid = await Bucket.startLink({ bucket, storage: 'disk' });
+    await PaxosKV.waitForBucket(bucket);
+    for (const key of keys) await PaxosKV.put(key, 1, { bucket });
+    return PaxosKV.keys({ bucket }).finally(() => Supervisor.stop(pid));
+  };
+  const destroyWhileFull = async (): Promise<void> => {
+    await assert.rejects(writeFile(filler, Buffer.alloc(17 << 20)), { code: 'ENOSPC' });
+    const message = /^nothing of bucket jobs is deleted: .*free some space.*destroy it again then$/;
+    await assert.rejects(Bucket.destroy(bucket), { code: 'state_unusable', message });
+    await rm(filler);
+  };
+  await quorate.node.run(async () => {
+    await live(['a']);
+    await destroyWhileFull();
+    assert.deepEqual(await live([]), ['a']);
+    await destroyWhileFull();
+    await Bucket.destroy(bucket);
+    assert.deepEqual(await live([]), []);
   });
 });
 

@@ -4,7 +4,7 @@
  */
 import { rm } from 'node:fs/promises';
 import type { Env } from '../../../runtime/env.ts';
-import { messageOf, QuorateError } from '../../../runtime/errors.ts';
+import { hasCode, messageOf, QuorateError } from '../../../runtime/errors.ts';
 import type { Folder } from '../../../runtime/files.ts';
 import { StateError } from '../../errors.ts';
 import { presentEnv } from '../../../runtime/node/default.ts';
@@ -13,7 +13,8 @@ import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { CallOptions } from '../../../supervisors/index.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
-import { assertOurs, resetCommandFor } from '../../cluster/record/record-file.ts';
+import { givenUp } from '../../cluster/record/hang.ts';
+import { assertOurs, remedyOf, resetCommandFor } from '../../cluster/record/record-file.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
@@ -109,15 +110,20 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
 export async function destroyKept(self: Self, bucket: string): Promise<void> {
   const server = clusterProcess(self, bucket);
   const home = await findStateDir(server, `destroy bucket ${bucket}`, { self });
-  if (!(await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, { self })))
-    throw new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
+  const { runs, unsaved } = await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, { self });
+  if (runs) throw new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
+  if (unsaved !== null)
+    throw new StateError('state_unusable', `nothing of bucket ${bucket} is deleted: ${givenUp(unsaved, 'destroy it')}`);
   if (home === null) return;
   try {
     await rm(bucketFolder(home.stateDir, bucket), { recursive: true, force: true, maxRetries: 3 });
     // its last values are in the log of the node too
     await openPlaces(self, presentEnv(), home, bucket);
   } catch (cause) {
-    const text = `bucket ${bucket} is given up, but files of it are left (${messageOf(cause)}): destroy it again later`;
+    // Node's rm takes a file that it may not delete for a folder
+    const why = hasCode(cause, 'ENOTDIR') ? 'one may not be deleted: ' : '';
+    const remedy = remedyOf(cause) || 'see to that folder; ';
+    const text = `bucket ${bucket} is given up, but files of it are left (${why}${messageOf(cause)}): ${remedy}destroy it again then`;
     throw new StateError('state_unusable', text, { cause });
   }
 }

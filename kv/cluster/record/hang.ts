@@ -12,9 +12,9 @@ export const HANGS: string = `the disk has not answered for ${(LOOKS_MAX * LOOK_
 /** How the words for a disk that fails end, as long as somebody goes on trying. */
 export const TRIED_AGAIN = 'it is tried again';
 
-/** Those words for a start that is given up. */
-export function givenUp(why: string): string {
-  return why.includes(TRIED_AGAIN) ? `${why.slice(0, why.lastIndexOf(TRIED_AGAIN))}start again then` : why;
+/** Those words for a start, or another deed, that is given up. */
+export function givenUp(why: string, deed = 'start'): string {
+  return why.includes(TRIED_AGAIN) ? `${why.slice(0, why.lastIndexOf(TRIED_AGAIN))}${deed} again then` : why;
 }
 
 /** Resolves when the work has ended, however; false: it has not after so many looks, and goes on. */

@@ -15,13 +15,14 @@ const SLOW_MS = 500;
 export class RecordKeeper {
   /** What the storage holds. */
   saved: BootRecord;
+  /** Also by a save that was given up, and hangs on. */
+  isSaving = false;
   readonly #storage: RecordStorage;
   readonly #env: Env;
   readonly #say: (text: string) => void;
   #slowSaves = 0;
   #failures = 0;
   #dueAt: number;
-  #isSaving = false;
   #probing: Promise<void> | null = null;
   /** Why a probe has failed, until somebody is told. */
   #found: string | null = null;
@@ -36,7 +37,7 @@ export class RecordKeeper {
 
   /** Is it time to try whether it can be saved? */
   isDue(): boolean {
-    return !this.#isSaving && this.#env.now() >= this.#dueAt;
+    return !this.isSaving && this.#env.now() >= this.#dueAt;
   }
 
   /** Saves the same again when that is due, and nobody waits for it. Why the last such save has failed, if it has. */
@@ -89,8 +90,8 @@ export class RecordKeeper {
 
   /** One that is given up may still be written, as may one that fails: the storage holds this record or the former. */
   async #saveInTime(record: BootRecord): Promise<void> {
-    const saving = this.#storage.save(record).finally(() => (this.#isSaving = false));
-    this.#isSaving = true;
+    const saving = this.#storage.save(record).finally(() => (this.isSaving = false));
+    this.isSaving = true;
     if (await endsInTime(saving, this.#env)) return saving;
     const why = `cannot save the boot record in ${this.#storage.place} (${HANGS})`;
     throw new Error(`${why}: see to that disk`);
