@@ -21,6 +21,7 @@ import { showFileError, showPath } from '../../runtime/show-path.ts';
 import type { Env } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { randomId } from '../cluster/random-id.ts';
+import { remedyOf } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError } from './exit-codes.ts';
 
@@ -137,7 +138,11 @@ export function keepCookie(folder: string, env: Env): string {
   } catch (error) {
     if (!hasCode(error, 'EEXIST')) {
       const found = (error as Error).message;
-      throw new CommandError('state', `cannot write ${file} (${found}): give another --state-dir`, error);
+      throw new CommandError(
+        'state',
+        `cannot write ${file} (${found}): ${remedyOf(error).replace('; ', ', or ')}give another --state-dir`,
+        error,
+      );
     }
   } finally {
     rmSync(beside, { force: true });
