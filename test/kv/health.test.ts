@@ -126,7 +126,9 @@ test('a node whose disk is full says what it cannot write, how much that needs a
 test('metrics tell how long each connected node takes to answer, and how late the event loop was', () =>
   withInside(async (cluster) => {
     const [first] = (await cluster.startSettled(1, 2)) as [Quorate, Quorate];
-    const before = await first.metrics();
+    let before = await first.metrics();
+    // members talk now and then
+    await until(async () => (before = await first.metrics()).peers[0]?.queuedBytes === 0);
     assert.deepEqual(
       before.peers.map(({ node, queuedBytes }) => [node, queuedBytes]),
       [[cluster.name(2), 0]],
