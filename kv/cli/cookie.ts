@@ -21,9 +21,9 @@ import { showFileError, showPath } from '../../runtime/show-path.ts';
 import type { Env } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { randomId } from '../cluster/random-id.ts';
-import { remedyOf } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError } from './exit-codes.ts';
+import { explainFolder } from './local-state.ts';
 
 const COOKIE_FILE = 'cookie';
 const COOKIE_BYTES = 24;
@@ -71,7 +71,7 @@ export function keptCookie(folder: string): string | null {
       if (uid !== process.getuid?.()) return `${file} is another user's: ${remedy}`;
       return (mode & 0o077) === 0
         ? null
-        : `others than its owner can read ${file}: chmod 600 it, or remove it on all nodes`;
+        : `others than its owner can read or write ${file}: chmod 600 it, or remove it on all nodes`;
     });
   } catch (error) {
     if (error instanceof CommandError && hasCode(error.cause, 'ENOENT')) return null;
@@ -137,12 +137,7 @@ export function keepCookie(folder: string, env: Env): string {
     linkSync(beside, file);
   } catch (error) {
     if (!hasCode(error, 'EEXIST')) {
-      const found = (error as Error).message;
-      throw new CommandError(
-        'state',
-        `cannot write ${file} (${found}): ${remedyOf(error).replace('; ', ', or ')}give another --state-dir`,
-        error,
-      );
+      throw new CommandError('state', `cannot write ${file} ${explainFolder(error)}`, error);
     }
   } finally {
     rmSync(beside, { force: true });

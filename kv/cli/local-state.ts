@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/errors.ts';
 import { assertFolder } from '../cluster/options.ts';
-import { ownerOf } from '../cluster/record/record-file.ts';
+import { ownerOf, remedyOf } from '../cluster/record/record-file.ts';
 import { userStateFolder } from '../cluster/record/state-folder.ts';
 import { makeFolder } from '../../runtime/files.ts';
 import { CommandError } from './exit-codes.ts';
@@ -26,14 +26,19 @@ export function nodeFolder(folder: string, nodeName: string): string {
   return join(folder, encodeURIComponent(nodeName));
 }
 
+/** Why, and what helps. With another folder a node that has run would be a new one, and might found a cluster. */
+export function explainFolder(error: unknown): string {
+  const remedy = remedyOf(error, 'read and write');
+  return `(${(error as Error).message}): ${remedy}a node that has nothing there yet can be given another --state-dir`;
+}
+
 /** Makes the folder when it is missing. Rejects with `state` when it cannot be used. */
 export async function openStateFolder(folder: string): Promise<void> {
   try {
     await makeFolder(folder);
     accessSync(folder, constants.W_OK | constants.R_OK);
   } catch (error) {
-    const found = (error as Error).message;
-    throw new CommandError('state', `cannot use ${folder} for state (${found}): give another with --state-dir`, error);
+    throw new CommandError('state', `cannot use ${folder} for state ${explainFolder(error)}`, error);
   }
 }
 
@@ -53,7 +58,6 @@ export function foldersIn(folder: string): { readonly path: string; readonly nod
       .map((name) => ({ path: join(folder, name), node: name.includes('%40') ? unescape(name) : null }));
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return [];
-    const found = (error as Error).message;
-    throw new CommandError('state', `cannot read ${folder} (${found}): give another with --state-dir`, error);
+    throw new CommandError('state', `cannot read ${folder} ${explainFolder(error)}`, error);
   }
 }

@@ -5,6 +5,7 @@
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { FORCE_SALTS, nextConfig } from './config.ts';
 import { helloOf, knownHolders } from './evidence.ts';
+import { givenUp } from './record/hang.ts';
 import { CLUSTER_CHAIN, newestOf } from './record/record.ts';
 import { DONE, refusal } from './state.ts';
 import type { ClusterEffect, ClusterState, Learn, Request, RequestAnswer, StepContext } from './state.ts';
@@ -18,7 +19,8 @@ export function force(
 ): RequestAnswer {
   const own = newestOf(state.record.system);
   if (own === null) return refusal('no_cluster', 'cannot reset by force: this node knows no cluster');
-  if (state.unsaved !== null) return refusal('state_unusable', `cannot reset by force: ${state.unsaved}`);
+  if (state.unsaved !== null)
+    return refusal('state_unusable', `cannot reset by force: ${givenUp(state.unsaved, 'try')}`);
   if (own.cluster !== cluster) {
     return refusal(
       'wrong_cluster',

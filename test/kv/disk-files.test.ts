@@ -1,7 +1,18 @@
 /** What real files do, and simulated ones do not. */
 import assert from 'node:assert/strict';
 import { constants, existsSync } from 'node:fs';
-import { mkdir, mkdtemp, open, readdir, readFile, rename, rm, writeFile, type FileHandle } from 'node:fs/promises';
+import {
+  mkdir,
+  mkdtemp,
+  open,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  symlink,
+  writeFile,
+  type FileHandle,
+} from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -125,11 +136,25 @@ test('a bucket that was destroyed gets nothing back from a log that could not be
     // its second and third life give their files the same numbers
     for (const keys of [[], ['a', 'b', 'c', 'd']]) {
       await live(keys);
-      await Bucket.destroy(bucket);
+      const left = await Bucket.destroy(bucket).catch(String);
+      if (keys.length > 0) assert.match(String(left), /given up, but files of it are left .*\$log/);
     }
     await live(['e']);
     assert.deepEqual(await live([]), ['e']);
   });
+});
+
+test('a bucket is destroyed also where its folder is a link', async (t) => {
+  const { quorate, stateDir } = await startOnDisk(t);
+  const [bucket, elsewhere] = ['jobs', join(stateDir, 'elsewhere')];
+  await mkdir(elsewhere);
+  await symlink(elsewhere, join(stateDir, 'buckets', bucket));
+  await quorate.node.run(async () => {
+    await Supervisor.stop(await Bucket.startLink({ bucket, storage: 'disk' }));
+    assert.deepEqual(await readdir(elsewhere), ['0']);
+    await Bucket.destroy(bucket);
+  });
+  assert.deepEqual(await readdir(elsewhere), []);
 });
 
 test('nothing is destroyed while the boot record cannot say so', { skip: skipWithoutMounts() }, async (t) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, execSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import files, { mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
@@ -58,6 +58,37 @@ test('what is saved while a save is under way comes after it, and is what a load
     await storage.release();
   });
 });
+
+test('a save that fails at its last step leaves the record before it', (t) =>
+  inFolder(async (folder) => {
+    const storage = await openRecordFile(folder);
+    const record = createRecord('n1@127.0.0.1', 'a1');
+    await storage.save(record);
+    const { open } = files;
+    const opening = t.mock.method(files, 'open', (path: string, flags: string, mode?: number) =>
+      path === folder ? Promise.reject(new Error('EMFILE')) : open(path, flags, mode),
+    );
+    syncBuiltinESMExports();
+    await assert.rejects(storage.save(takeBoot(record)), /cannot save the boot record .*EMFILE/).finally(() => {
+      opening.mock.restore();
+      syncBuiltinESMExports();
+    });
+    assert.deepEqual(await storage.load(), record);
+    await storage.release();
+    assert.deepEqual(await readdir(folder), ['record.json']);
+  }));
+
+test('a reset that was broken off is finished by the next', () =>
+  inFolder(async (folder) => {
+    const partition = join(folder, 'buckets', 'jobs', '0');
+    // a folder is not deleted as a file is
+    await mkdir(join(partition, 'log-1'), { recursive: true });
+    for (const name of ['checkpoint-1', 'log-2']) await writeFile(join(partition, name), 'values');
+    await assert.rejects(removeRecord(folder), /cannot remove all/);
+    await rm(join(partition, 'log-1'), { recursive: true });
+    assert.equal(await removeRecord(folder), true);
+    assert.deepEqual(await readdir(folder), []);
+  }));
 
 test('a folder in use is refused, by open and by reset, and free after release', async () => {
   await inFolder(async (folder) => {

@@ -5,7 +5,7 @@ import type { Env } from '../../../runtime/env.ts';
 import { innerOf } from '../../../runtime/process/inner.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { endsInTime, givenUp } from '../../cluster/record/hang.ts';
-import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
+import { BUCKETS_FOLDER, remedyOf, removeValues } from '../../cluster/record/record-file.ts';
 import { StateError } from '../../errors.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
@@ -93,18 +93,8 @@ function inSteps(folder: Folder, tell: () => void): Folder {
   };
 }
 
-/**
- * Resolves with the places of a bucket's partitions, in which all is found that the log of the node had of
- * them: their tenures are taken before. Rejects with `state_unusable`.
- */
-export async function openPlaces(
-  self: Self,
-  env: Env,
-  { stateDir, assertThere }: StateDir,
-  bucket: string,
-): Promise<(partition: number, tenure: Tenure) => Place> {
-  const { scheduler } = innerOf(self);
-  const folders = (path: string): Folder => {
+function foldersOf(env: Env, { stateDir, assertThere }: StateDir): (path: string) => Folder {
+  return (path) => {
     const place = join(stateDir, BUCKETS_FOLDER, path);
     return (
       env.folder?.(place) ??
@@ -114,8 +104,30 @@ export async function openPlaces(
       )
     );
   };
+}
+
+/** Deletes the files of a bucket, and its last values in the log of the node. Rejects with what the system says. */
+export async function removeBucket(self: Self, env: Env, home: StateDir, bucket: string): Promise<void> {
+  await removeValues([bucketFolder(home.stateDir, bucket)]);
+  const left = await new LogClient(innerOf(self).scheduler, foldersOf(env, home), env).settle();
+  if (left.some(({ folder }) => folder.startsWith(`${folderName(bucket)}/`)))
+    throw new Error(`its last values cannot be taken out of ${join(home.stateDir, BUCKETS_FOLDER, '$log')}`);
+}
+
+/**
+ * Resolves with the places of a bucket's partitions, in which all is found that the log of the node had of
+ * them: their tenures are taken before. Rejects with `state_unusable`.
+ */
+export async function openPlaces(
+  self: Self,
+  env: Env,
+  home: StateDir,
+  bucket: string,
+): Promise<(partition: number, tenure: Tenure) => Place> {
+  const { scheduler } = innerOf(self);
+  const folders = foldersOf(env, home);
   const log = new LogClient(scheduler, folders, env);
-  tellStep(scheduler, `the values in ${join(stateDir, BUCKETS_FOLDER)}`);
+  tellStep(scheduler, `the values in ${join(home.stateDir, BUCKETS_FOLDER)}`);
   const left = await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
   return (partition, tenure) => {
     const folder = `${folderName(bucket)}/${partition}`;

@@ -2,9 +2,8 @@
  * How a bucket gets its boot on this node: the number by which the cluster knows what its tables hold. It is a new one
  * for empty tables, and the one before for those that are still there, in memory or on the disk.
  */
-import { rm } from 'node:fs/promises';
 import type { Env } from '../../../runtime/env.ts';
-import { hasCode, messageOf, QuorateError } from '../../../runtime/errors.ts';
+import { messageOf, QuorateError } from '../../../runtime/errors.ts';
 import type { Folder } from '../../../runtime/files.ts';
 import { StateError } from '../../errors.ts';
 import { presentEnv } from '../../../runtime/node/default.ts';
@@ -24,7 +23,7 @@ import { Tenure } from '../disk/tenure.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
 import { bootOf, inspect, sayer, type Asking, type Finding } from './former-boot.ts';
-import { bucketFolder, keepBlank, keepTable, openPlaces, type StateDir } from './kept-table.ts';
+import { keepBlank, keepTable, openPlaces, removeBucket, type StateDir } from './kept-table.ts';
 import type { Partition, BucketStorage } from '../partition.ts';
 
 /**
@@ -116,14 +115,10 @@ export async function destroyKept(self: Self, bucket: string): Promise<void> {
     throw new StateError('state_unusable', `nothing of bucket ${bucket} is deleted: ${givenUp(unsaved, 'destroy it')}`);
   if (home === null) return;
   try {
-    await rm(bucketFolder(home.stateDir, bucket), { recursive: true, force: true, maxRetries: 3 });
-    // its last values are in the log of the node too
-    await openPlaces(self, presentEnv(), home, bucket);
+    await removeBucket(self, presentEnv(), home, bucket);
   } catch (cause) {
-    // Node's rm takes a file that it may not delete for a folder
-    const why = hasCode(cause, 'ENOTDIR') ? 'one may not be deleted: ' : '';
     const remedy = remedyOf(cause) || 'see to that folder; ';
-    const text = `bucket ${bucket} is given up, but files of it are left (${why}${messageOf(cause)}): ${remedy}destroy it again then`;
+    const text = `bucket ${bucket} is given up, but files of it are left (${messageOf(cause)}): ${remedy}destroy it again then`;
     throw new StateError('state_unusable', text, { cause });
   }
 }

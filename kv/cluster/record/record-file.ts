@@ -3,7 +3,7 @@
  * process's at a time: two nodes with one record would vote twice.
  */
 import { createHash } from 'node:crypto';
-import { open, readdir, readFile, rename, rm, rmdir, utimes } from 'node:fs/promises';
+import { link, open, readdir, readFile, rename, rm, rmdir, unlink, utimes } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { realEnv } from '../../../runtime/env.ts';
 import { hasCode } from '../../../runtime/errors.ts';
@@ -19,7 +19,8 @@ const RECORD_FILE = 'record.json';
 export const BUCKETS_FOLDER = 'buckets';
 const BUCKET = /^(?!lost\+found$)/;
 /** As kv/bucket/disk names them. */
-const VALUES_FILE = /^(?:(?:log|checkpoint|shared)-\d+(?:\.new)?|synced-\d+-\d+|damaged)$/;
+const CHECKPOINT = /^checkpoint-\d+$/;
+const OTHER_FILE = /^(?:(?:log|shared)-\d+(?:\.new)?|checkpoint-\d+\.new|synced-\d+-\d+|damaged)$/;
 
 /**
  * Takes a folder, made when it is missing. Rejects with `state_in_use` when another process still has it after some
@@ -103,10 +104,12 @@ export async function removeRecord(stateDir: string): Promise<boolean> {
   assertNotJson(path, text ?? '', 'nothing is removed there');
   const lock = await takeFolder(stateDir, () => lockFolder(stateDir));
   try {
-    await rm(path, { force: true });
+    for (const file of [`${path}.former`, path]) await rm(file, { force: true });
     await syncFolder(stateDir);
     // the values of the member that this node was
-    await removeValues(join(stateDir, BUCKETS_FOLDER));
+    const buckets = join(stateDir, BUCKETS_FOLDER);
+    await removeValues(await pathsIn(buckets, BUCKET));
+    await removeIfEmpty(buckets);
   } catch (error) {
     const why = `cannot remove all of the state in ${stateDir} (${(error as Error).message})`;
     throw new StateError('state_unusable', `${why}: ${remedyOf(error)}reset it again then`, { cause: error });
@@ -130,21 +133,26 @@ export async function ownerOf(stateDir: string): Promise<string | null> {
 export async function hasValues(stateDir: string): Promise<boolean> {
   for (const bucket of await pathsIn(join(stateDir, BUCKETS_FOLDER), BUCKET))
     for (const partition of await pathsIn(bucket, /^\d+$/))
-      if ((await pathsIn(partition, /^checkpoint-\d+$/)).length > 0) return true;
+      if ((await pathsIn(partition, CHECKPOINT)).length > 0) return true;
   return false;
 }
 
 /** Our files alone, and the folders that are empty then: the others may be the application's, mounted, or links. */
-async function removeValues(buckets: string): Promise<void> {
-  const removeIfEmpty = (folder: string): Promise<void> => rmdir(folder).catch(() => undefined);
-  for (const bucket of await pathsIn(buckets, BUCKET)) {
-    for (const folder of basename(bucket) === '$log' ? [bucket] : await pathsIn(bucket, /^\d+$/)) {
-      for (const file of await pathsIn(folder, VALUES_FILE)) await rm(file, { force: true });
-      await removeIfEmpty(folder);
-    }
-    await removeIfEmpty(bucket);
-  }
-  await removeIfEmpty(buckets);
+export async function removeValues(buckets: readonly string[]): Promise<void> {
+  const folders: string[] = [];
+  for (const bucket of buckets)
+    folders.push(...(basename(bucket) === '$log' ? [bucket] : await pathsIn(bucket, /^\d+$/)));
+  // checkpoints last: by them `hasValues` sees that a removal is not finished
+  for (const named of [OTHER_FILE, CHECKPOINT])
+    for (const folder of folders) for (const file of await pathsIn(folder, named)) await removeFile(file);
+  for (const folder of [...folders, ...buckets]) await removeIfEmpty(folder);
+}
+
+const removeIfEmpty = (folder: string): Promise<void> => rmdir(folder).catch(() => undefined);
+
+/** Not by `rm`, which says of a file that may not be deleted that it is no folder. */
+function removeFile(path: string): Promise<void> {
+  return unlink(path).catch((error: Error) => (hasCode(error, 'ENOENT') ? undefined : Promise.reject(error)));
 }
 
 /** Rejects with `state_unusable`: a folder that cannot be read is not empty. */
@@ -221,22 +229,30 @@ export async function assertOurs(stateDir: string, lockName: string, to: string)
 }
 
 /**
- * Rejects with `state_unusable`, saying which file, why and what would help: what is there then is whole, this record
- * or the one before.
+ * Rejects with `state_unusable`, saying which file, why and what would help: what is there then is whole. It is the
+ * record before, unless the disk has no hard links, refuses to put that back, or loses power.
  */
 async function saveRecord(stateDir: string, record: BootRecord): Promise<void> {
   const path = join(stateDir, RECORD_FILE);
-  const beside = `${path}.new`;
+  const [beside, former] = [`${path}.new`, `${path}.former`];
   const body = JSON.stringify(record);
   try {
     await writeNew(beside, `${checksum(body)}\n${body}`);
+    await removeFile(former);
+    // what was refused must not count at the next start, and a rename back needs neither room nor a file handle
+    await link(path, former).catch(() => undefined);
     await rename(beside, path);
-    await syncFolder(stateDir);
+    await syncFolder(stateDir).catch(async (error: unknown) => {
+      await rename(former, path).catch(() => undefined);
+      throw error;
+    });
   } catch (error) {
-    await rm(beside, { force: true }).catch(() => undefined); // part of a file takes the room that the next attempt needs
     const remedy = remedyOf(error).replace(/; $/, '') || 'see to that disk';
     const message = `cannot save the boot record ${path} (${(error as Error).message}): ${remedy}`;
     throw new StateError('state_unusable', message, { cause: error });
+  } finally {
+    // they take the room that the next attempt needs
+    for (const file of [beside, former]) await removeFile(file).catch(() => undefined);
   }
 }
 

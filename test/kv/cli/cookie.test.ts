@@ -46,7 +46,7 @@ test('a cookie that others can read is refused', (t) => {
   const folder = folderFor(t);
   keepCookie(folder, realEnv);
   chmodSync(join(folder, 'cookie'), 0o640);
-  refuses(() => keepCookie(folder, realEnv), /others than its owner can read \S+cookie: chmod 600/);
+  refuses(() => keepCookie(folder, realEnv), /others than its owner can read or write \S+cookie: chmod 600/);
 });
 
 test('a link in its place is not read', (t) => {
