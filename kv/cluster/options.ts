@@ -89,8 +89,12 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   if (new Set(founders).size !== founders.length)
     throw new BadArgumentError(`founders [${founders.join(', ')}] names a node twice`);
   if (stateDir === null && bootstrap === undefined) {
+    const when =
+      isAlone && founders.join() === nodeName
+        ? 'every start, as it is alone'
+        : "its very first start and 'join' at all others";
     throw new BadArgumentError(
-      "with stateDir: null the node cannot know whether it has run before: say bootstrap: 'new' at its very first start and 'join' at all others",
+      `with stateDir: null the node cannot know whether it has run before: say bootstrap: 'new' at ${when}`,
     );
   }
   return {

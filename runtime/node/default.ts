@@ -10,25 +10,29 @@ import type { Self } from '../process/self.ts';
 let defaultScheduler: Scheduler | null = null;
 /** Code of their processes may go on, and is not to begin anything there. */
 const stopped: WeakSet<Scheduler> = new WeakSet();
+const besides: Set<Scheduler> = new Set();
 let hasOneStopped = false;
 
 export function setDefaultScheduler(scheduler: Scheduler): void {
   defaultScheduler = scheduler;
 }
 
+/** The first node of a thread gets it; those that start beside it never do. */
+export function offerDefaultScheduler(scheduler: Scheduler): void {
+  if (defaultScheduler === null) defaultScheduler = scheduler;
+  else besides.add(scheduler);
+}
+
 /** Its node has stopped. */
 export function releaseDefaultScheduler(scheduler: Scheduler): void {
   stopped.add(scheduler);
+  besides.delete(scheduler);
   hasOneStopped ||= scheduler.env === realEnv;
   if (defaultScheduler === scheduler) defaultScheduler = null;
 }
 
 export function hasStopped(scheduler: Scheduler): boolean {
   return stopped.has(scheduler);
-}
-
-export function hasDefaultScheduler(): boolean {
-  return defaultScheduler !== null;
 }
 
 export function findScheduler(): Scheduler | null {
@@ -61,6 +65,8 @@ function noNode(): QuorateError {
 }
 
 export function explainNoNode(howToStart: string): string {
+  if (besides.size > 0)
+    return "the node that this would use has stopped: to use another one of this thread, call it within that one's node.run()";
   const ifStopped = hasOneStopped ? 'one was stopped, or failed to start; end what uses it before that, or ' : '';
   return `no node runs in this thread: ${ifStopped}${howToStart}${describeCopies()}`;
 }

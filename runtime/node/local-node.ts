@@ -32,7 +32,7 @@ import type { OpenWorkers } from '../thread/pool.ts';
 import { processList } from '../thread/process-list.ts';
 import { knownEvent, tellListeners } from '../listeners.ts';
 import { publishReport } from '../thread/reports.ts';
-import { hasDefaultScheduler, releaseDefaultScheduler, setDefaultScheduler } from './default.ts';
+import { offerDefaultScheduler, releaseDefaultScheduler } from './default.ts';
 import { longScheduleChannel, type LongScheduleReport } from '../channels.ts';
 import { asSystemLimit } from './free-handles.ts';
 import { createModuleLoader, defaultResolveFrom } from './load-module.ts';
@@ -145,7 +145,7 @@ export class LocalNode {
     const open = options.threads === 0 ? null : await loadWorkers();
     const node = new LocalNode(options, options.name === undefined ? NONODE : nameAtom(options.name), open);
     // who is not on a simulated node is not in its time either: what he waited for would never come
-    if (options.env === undefined && !hasDefaultScheduler()) setDefaultScheduler(node.scheduler);
+    if (options.env === undefined) offerDefaultScheduler(node.scheduler);
     try {
       await node.#threads?.start(node.#thread);
       if (options.name !== undefined) {

@@ -126,6 +126,23 @@ test('a port that refuses may be the wrong one, unless it is on loopback', () =>
   assert.match(String(waits), /\(n2@10.0.0.2: the port refuses; .* the same port\)$/);
 });
 
+test('a node that is alone is not advised to join, and says what helps when it tries', () =>
+  withInside(async (cluster) => {
+    const alone = { name: 'alone@127.0.0.1', cookie: 'secret', clusterSize: 1, stateDir: null } as const;
+    await assert.rejects(startQuorate(alone), /bootstrap: 'new' at every start/);
+    const node = await cluster.start(1, { clusterSize: 1, founders: ['n1@127.0.0.1'], bootstrap: 'join' });
+    await until(() => node.status !== null);
+    assert.match(String(node.status?.waits), /and knows none; .*bootstrap: 'join'.*with bootstrap: 'new'/);
+  }));
+
+test('who grows a cluster of one is told that the new nodes may be clusters of their own', () =>
+  withInside(async (cluster) => {
+    const [first] = await Promise.all([1, 2].map((n) => cluster.start(n, { clusterSize: 1 })));
+    await first?.ready();
+    const told = await first?.node.run(() => Cluster.resizeCluster(3, { timeoutMs: 500 }).catch(String));
+    assert.match(String(told), /a cluster of its own: stop it, reset it/);
+  }));
+
 test('a client that expects a larger cluster is advised one size', () =>
   withInside(async (cluster) => {
     const founders = ['n1@127.0.0.1'];

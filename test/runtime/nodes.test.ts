@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { hasCode } from '../../runtime/errors.ts';
 import type { Pid } from '../../runtime/index.ts';
-import { atom, Exit, isDown, isExit, isTagged, LocalNode, tuple, type Self } from '../../runtime/index.ts';
+import { atom, Exit, isDown, isExit, isTagged, LocalNode, spawn, tuple, type Self } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { startNodeProgram } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
@@ -199,4 +199,14 @@ test('who hears nodeup finds the node in nodes(), and who hears nodedown does no
     await until(() => seen.length > 2 * round + 1);
   }
   assert.deepEqual(new Set(seen), new Set([true]));
+});
+
+test('when the first of two nodes in a thread has stopped, the error says how to use the other', async (t) => {
+  const port = await freePort();
+  const [first, second] = [await startNode(t, port, 0), await startNode(t, port, 0, OTHER)];
+  await first.stop();
+  assert.throws(() => spawn(() => undefined), { code: 'no_node', message: /that one's node\.run\(\)/ });
+  assert.equal((await second.run(() => spawn(() => undefined))).node, OTHER);
+  await second.stop();
+  assert.throws(() => spawn(() => undefined), /no node runs in this thread/);
 });

@@ -161,13 +161,15 @@ function explainFounding(state: ClusterState): string {
   const here = reachableFounders(state);
   if (!founders.includes(name) || !state.mayFound) {
     const joined = state.join.filter((other) => other !== name);
-    const known = joined.length > 0 ? joined : founders;
+    const known = joined.length > 0 ? joined : founders.filter((other) => other !== name);
     const there = known.filter((other) => state.peers.get(other)?.hello != null);
     if (there.some((other) => state.peers.get(other)?.refusal != null))
       return `${name} waits for a cluster that it fits`;
     if (there.length > 0)
       return `${name} waits for a cluster: it is connected to ${list(there)}, where none is founded yet${foundersText(state)}`;
     if (joined.length === 0 && state.lookupFailure !== null) return `${name} waits for a node of the cluster`;
+    if (known.length === 0)
+      return `${name} waits for a node of the cluster, and knows none${foundersText(state)}, with bootstrap: 'new'`;
     const hint = joined.length > 0 || founders.includes(name) ? '' : namesText(name, founders);
     return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet${obstaclesText(state, known)}${hint}`;
   }
