@@ -332,9 +332,9 @@ export function explainRequest(state: ClusterState, open: OpenRequest): string {
     return `${what} waits until ${earlier}, which was asked for before, is done or given up`;
   if (request.kind !== 'resize' || own.seats === request.clusterSize) return `${what} waits for other members`;
   if (own.seats < request.clusterSize) return explainGrowth(state, own, what);
-  return reachable.length === own.members.length
+  return resizeStep(state, own, request.clusterSize) === null
     ? `${what} waits for a member to stop: all ${own.members.length} are connected; stop the one that shall go`
-    : `${what} waits for the votes of the members on giving up a seat`;
+    : `${what} waits for the votes of the members on giving up a seat: stop none meanwhile; if that lasts, see whether they can write to disk`;
 }
 
 function explainGrowth(state: ClusterState, own: Config, what: string): string {

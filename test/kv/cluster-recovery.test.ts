@@ -161,7 +161,7 @@ test('a member that runs with a new state folder is not asked to be started', ()
       /1 of 3 nodes can vote.*n2@\S+ came back with a new state folder.*; start n3@\S+;/.test(waits()),
     );
     await cluster.start(3, { recordStorage: createMemoryStorage() });
-    await eventually(() => /n2@\S+ and n3@\S+ came back .* give them the folders that they had last/.test(waits()));
+    await eventually(() => /n2@\S+ and n3@\S+ came back .* give them the folders .*stateDir: null/.test(waits()));
     assert.doesNotMatch(waits(), /start n/);
     await assert.rejects(a.ready({ timeoutMs: 100 }), { code: 'timeout', message: /give them the folders/ });
   }));

@@ -143,6 +143,26 @@ test('who grows a cluster of one is told that the new nodes may be clusters of t
     assert.match(String(told), /a cluster of its own: stop it, reset it/);
   }));
 
+for (const [members, seats, asked, isStopNeeded] of [
+  [3, 3, 2, true],
+  [3, 4, 3, false],
+  [2, 2, 1, false],
+] as const)
+  test(`${members} on ${seats} seats that shall be ${asked} are ${isStopNeeded ? '' : 'not '}told to stop one`, () => {
+    const names = ['n1', 'n2', 'n3'].slice(0, members);
+    const world = new World({ seed: 1, clusterSize: members, founders: () => names });
+    const resize = (clusterSize: number): void =>
+      world.input('n1', { kind: 'request', id: clusterSize, request: { kind: 'resize', clusterSize }, until: 1e6 });
+    for (const name of names) world.start(name);
+    world.run(3000);
+    resize(seats);
+    world.run(3000);
+    resize(asked);
+    const waits = (): string => String(explainCluster(world.nodes.get('n1')?.state ?? assert.fail()));
+    world.runUntil(() => /to stop|giving up a seat/.test(waits()));
+    assert.match(waits(), isStopNeeded ? /stop the one that shall go/ : /stop none meanwhile/);
+  });
+
 test('a client that expects a larger cluster is advised one size', () =>
   withInside(async (cluster) => {
     const founders = ['n1@127.0.0.1'];
