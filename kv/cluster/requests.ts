@@ -323,7 +323,7 @@ export function explainRequest(state: ClusterState, open: OpenRequest): string {
     if (cannotWrite(hello)) return `${what} waits for ${request.joining}, which cannot write to its disk: see its log`;
     if (isSeated(own, request)) return `${what} waits until ${request.joining} votes`;
     if (newcomers(state, own).some(({ name }) => name === request.joining))
-      return `${what} waits for the members to agree`;
+      return `${what} waits for the members to agree: if that lasts, see whether they can write to disk`;
     return `${what} waits for ${request.joining}, which had a seat before: it can take one again when everything has followed`;
   }
   const first = resizingTo(state);

@@ -223,8 +223,8 @@ export const Cluster: {
    * else comes back joins as a new member. The reset is logged, and stays in the cluster's configurations for ever
    * (`status().resets`). Never use it while the other members may be alive elsewhere. It waits for the takeover time
    * first, so that holders of locks on nodes that are cut off have stopped. Rejects with `wrong_cluster`,
-   * `not_connected`, `badarg`, `no_cluster`, and with `state_unusable` when the boot record cannot be saved. On a disk
-   * that hangs it may be written all the same: let the node run until it has saved again.
+   * `not_connected`, `badarg`, `no_cluster`, and with `state_unusable` when the boot record cannot be saved. It may
+   * count all the same if the node is killed while that disk hangs: let it run until it has saved again.
    *
    * ```ts
    * await Cluster.forceReset({ cluster: '5f2c9a1e77d04b36', members: ['n1@127.0.0.1'] });

@@ -1,7 +1,7 @@
 /** What real files do, and simulated ones do not. */
 import assert from 'node:assert/strict';
 import { constants, existsSync } from 'node:fs';
-import {
+import files, {
   mkdir,
   mkdtemp,
   open,
@@ -13,9 +13,11 @@ import {
   writeFile,
   type FileHandle,
 } from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { frameOf, readBatches } from '../../kv/bucket/disk/batches.ts';
 import { recover } from '../../kv/bucket/disk/recover.ts';
 import { lockFolder } from '../../kv/cluster/record/folder-lock.ts';
@@ -23,6 +25,7 @@ import { Bucket, PaxosKV, type Quorate } from '../../kv/index.ts';
 import { realEnv } from '../../runtime/env.ts';
 import { makeFolder, openFolder, type Folder } from '../../runtime/files.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
 import { Supervisor } from '../../supervisors/index.ts';
 import { mountDisk, skipWithoutMounts } from '../kit/machine.ts';
 import { until } from '../kit/wait.ts';
@@ -152,9 +155,38 @@ test('a bucket is destroyed also where its folder is a link', async (t) => {
   await quorate.node.run(async () => {
     await Supervisor.stop(await Bucket.startLink({ bucket, storage: 'disk' }));
     assert.deepEqual(await readdir(elsewhere), ['0']);
+    await rename(elsewhere, `${elsewhere}-unmounted`);
+    await assert.rejects(Bucket.destroy(bucket), /is a link to .*nothing is given up/);
+    await rename(`${elsewhere}-unmounted`, elsewhere);
     await Bucket.destroy(bucket);
   });
   assert.deepEqual(await readdir(elsewhere), []);
+});
+
+test('a start waits for a destroy that is under way, and keeps its values', async (t) => {
+  const { quorate } = await startOnDisk(t);
+  const options = { bucket: 'jobs', storage: 'disk' } as const;
+  await quorate.node.run(async (self) => {
+    await Supervisor.stop(await Bucket.startLink(options));
+    const { unlink } = files;
+    let starting: Promise<Pid> | undefined;
+    const slow = t.mock.method(files, 'unlink', async (path: string) => {
+      // long enough for a start that does not wait
+      if (path.includes('jobs')) await Promise.race([(starting ??= Bucket.startLink(options, { self })), delay(300)]);
+      return unlink(path);
+    });
+    syncBuiltinESMExports();
+    await Bucket.destroy('jobs').finally(() => {
+      slow.mock.restore();
+      syncBuiltinESMExports();
+    });
+    const pid = await (starting ?? assert.fail());
+    await PaxosKV.waitForBucket('jobs');
+    await PaxosKV.put('key', 1, { bucket: 'jobs' });
+    await Supervisor.stop(pid);
+    await Bucket.startLink(options);
+    assert.deepEqual(await PaxosKV.get('key', { bucket: 'jobs' }), { ok: true, value: 1 });
+  });
 });
 
 test('nothing is destroyed while the boot record cannot say so', { skip: skipWithoutMounts() }, async (t) => {

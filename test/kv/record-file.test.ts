@@ -8,9 +8,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { realEnv, type Env, type TimerHandle } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { createRecord, takeBoot } from '../../kv/cluster/record/record.ts';
 import { hasValues, openRecordFile, removeRecord, resetCommandFor } from '../../kv/cluster/record/record-file.ts';
+import { RecordKeeper } from '../../kv/cluster/record/record-keeper.ts';
 import { defaultStateDir } from '../../kv/cluster/record/state-folder.ts';
 import { startQuorate } from '../../kv/index.ts';
 import { freePort } from '../kit/ports.ts';
@@ -76,6 +78,19 @@ test('a save that fails at its last step leaves the record before it', (t) =>
     assert.deepEqual(await storage.load(), record);
     await storage.release();
     assert.deepEqual(await readdir(folder), ['record.json']);
+  }));
+
+test('a save that was given up does not count when the disk goes on', () =>
+  inFolder(async (folder) => {
+    const storage = await openRecordFile(folder);
+    const record = createRecord('n1@127.0.0.1', 'a1');
+    await storage.save(record);
+    // its time is up before the disk has answered
+    const setTimer: Env['setTimer'] = (_ms, fire) => (queueMicrotask(fire), { cancel: () => undefined }) as TimerHandle;
+    const keeper = new RecordKeeper(storage, record, { ...realEnv, setTimer }, assert.fail);
+    assert.match(String(await keeper.save(takeBoot(record))), /has not answered/);
+    assert.deepEqual(await storage.load(), record);
+    await storage.release();
   }));
 
 test('a reset that was broken off is finished by the next', () =>

@@ -5,7 +5,7 @@ import type { Env } from '../../../runtime/env.ts';
 import { innerOf } from '../../../runtime/process/inner.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { endsInTime, givenUp } from '../../cluster/record/hang.ts';
-import { BUCKETS_FOLDER, remedyOf, removeValues } from '../../cluster/record/record-file.ts';
+import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
 import { StateError } from '../../errors.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
@@ -106,9 +106,8 @@ function foldersOf(env: Env, { stateDir, assertThere }: StateDir): (path: string
   };
 }
 
-/** Deletes the files of a bucket, and its last values in the log of the node. Rejects with what the system says. */
-export async function removeBucket(self: Self, env: Env, home: StateDir, bucket: string): Promise<void> {
-  await removeValues([bucketFolder(home.stateDir, bucket)]);
+/** The last values of a bucket whose files are deleted. Rejects with what the system says. */
+export async function removeFromLog(self: Self, env: Env, home: StateDir, bucket: string): Promise<void> {
   const left = await new LogClient(innerOf(self).scheduler, foldersOf(env, home), env).settle();
   if (left.some(({ folder }) => folder.startsWith(`${folderName(bucket)}/`)))
     throw new Error(`its last values cannot be taken out of ${join(home.stateDir, BUCKETS_FOLDER, '$log')}`);

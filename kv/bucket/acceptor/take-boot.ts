@@ -12,8 +12,15 @@ import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { CallOptions } from '../../../supervisors/index.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
+import { acceptorName } from '../../cluster/messages/view.ts';
 import { givenUp } from '../../cluster/record/hang.ts';
-import { assertOurs, remedyOf, resetCommandFor } from '../../cluster/record/record-file.ts';
+import {
+  assertOurs,
+  partitionsIn,
+  prepareRemoval,
+  remedyOf,
+  resetCommandFor,
+} from '../../cluster/record/record-file.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
@@ -23,7 +30,7 @@ import { Tenure } from '../disk/tenure.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
 import { bootOf, inspect, sayer, type Asking, type Finding } from './former-boot.ts';
-import { keepBlank, keepTable, openPlaces, removeBucket, type StateDir } from './kept-table.ts';
+import { bucketFolder, keepBlank, keepTable, openPlaces, removeFromLog, type StateDir } from './kept-table.ts';
 import type { Partition, BucketStorage } from '../partition.ts';
 
 /**
@@ -108,14 +115,23 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
 /** Nobody counts on it any more before it is removed. */
 export async function destroyKept(self: Self, bucket: string): Promise<void> {
   const server = clusterProcess(self, bucket);
-  const home = await findStateDir(server, `destroy bucket ${bucket}`, { self });
-  const { runs, unsaved } = await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, { self });
-  if (runs) throw new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
+  // the cluster's process gives up a save that hangs, and only its answer tells the outcome
+  const caller = { self, timeoutMs: Infinity };
+  const home = await findStateDir(server, `destroy bucket ${bucket}`, caller);
+  const running = new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
+  if (self.whereis(acceptorName(bucket)) !== undefined) throw running;
+  // what has stopped may still be closing its files; and a start waits for these, until this process has ended
+  const partitions = home === null ? [] : await partitionsIn(bucketFolder(home.stateDir, bucket));
+  if (home !== null) for (const one of new Set([0, ...partitions])) await Tenure.take(self, bucket, one, home.stateDir);
+  const removeFiles = await prepareRemoval(home === null ? [] : [bucketFolder(home.stateDir, bucket)]);
+  const { runs, unsaved } = await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, caller);
+  if (runs) throw running;
   if (unsaved !== null)
     throw new StateError('state_unusable', `nothing of bucket ${bucket} is deleted: ${givenUp(unsaved, 'destroy it')}`);
   if (home === null) return;
   try {
-    await removeBucket(self, presentEnv(), home, bucket);
+    await removeFiles();
+    await removeFromLog(self, presentEnv(), home, bucket);
   } catch (cause) {
     const remedy = remedyOf(cause) || 'see to that folder; ';
     const text = `bucket ${bucket} is given up, but files of it are left (${messageOf(cause)}): ${remedy}destroy it again then`;

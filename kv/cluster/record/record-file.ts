@@ -48,9 +48,9 @@ export async function openRecordFile(stateDir: string, lockName?: string): Promi
   const inTurn = turns.get(stateDir) ?? createTurns();
   turns.set(stateDir, inTurn);
   let last: BootRecord | null = null;
-  const save = async (record: BootRecord): Promise<void> => {
+  const save = async (record: BootRecord, signal?: AbortSignal): Promise<void> => {
     await assertOurs(stateDir, lock.name, 'save the boot record');
-    await saveRecord(stateDir, record);
+    await saveRecord(stateDir, record, signal);
     last = record;
   };
   /** Somebody may have removed it meanwhile, and the values beside it do not count without it. */
@@ -104,13 +104,14 @@ export async function removeRecord(stateDir: string): Promise<boolean> {
   assertNotJson(path, text ?? '', 'nothing is removed there');
   const lock = await takeFolder(stateDir, () => lockFolder(stateDir));
   try {
+    const buckets = join(stateDir, BUCKETS_FOLDER);
+    const removeValues = await prepareRemoval(await pathsIn(buckets, BUCKET));
     for (const file of [`${path}.former`, path]) await rm(file, { force: true });
     await syncFolder(stateDir);
-    // the values of the member that this node was
-    const buckets = join(stateDir, BUCKETS_FOLDER);
-    await removeValues(await pathsIn(buckets, BUCKET));
+    await removeValues();
     await removeIfEmpty(buckets);
   } catch (error) {
+    if (error instanceof StateError) throw error;
     const why = `cannot remove all of the state in ${stateDir} (${(error as Error).message})`;
     throw new StateError('state_unusable', `${why}: ${remedyOf(error)}reset it again then`, { cause: error });
   } finally {
@@ -137,15 +138,26 @@ export async function hasValues(stateDir: string): Promise<boolean> {
   return false;
 }
 
-/** Our files alone, and the folders that are empty then: the others may be the application's, mounted, or links. */
-export async function removeValues(buckets: readonly string[]): Promise<void> {
-  const folders: string[] = [];
+/**
+ * Lists the files in these folders of buckets, before anything is given up, and gives what deletes them. Ours alone,
+ * and the folders that are empty then: the others may be the application's, mounted, or links.
+ */
+export async function prepareRemoval(buckets: readonly string[]): Promise<() => Promise<void>> {
+  const [folders, files]: [string[], string[]] = [[], []];
   for (const bucket of buckets)
     folders.push(...(basename(bucket) === '$log' ? [bucket] : await pathsIn(bucket, /^\d+$/)));
   // checkpoints last: by them `hasValues` sees that a removal is not finished
   for (const named of [OTHER_FILE, CHECKPOINT])
-    for (const folder of folders) for (const file of await pathsIn(folder, named)) await removeFile(file);
-  for (const folder of [...folders, ...buckets]) await removeIfEmpty(folder);
+    for (const folder of folders) files.push(...(await pathsIn(folder, named)));
+  return async () => {
+    for (const file of files) await removeFile(file);
+    for (const folder of [...folders, ...buckets]) await removeIfEmpty(folder);
+  };
+}
+
+/** The numbers of those that have a folder there, in the order in which a start takes them. */
+export async function partitionsIn(bucket: string): Promise<number[]> {
+  return (await pathsIn(bucket, /^\d+$/)).map((path) => Number(basename(path))).sort((a, b) => a - b);
 }
 
 const removeIfEmpty = (folder: string): Promise<void> => rmdir(folder).catch(() => undefined);
@@ -158,7 +170,7 @@ function removeFile(path: string): Promise<void> {
 /** Rejects with `state_unusable`: a folder that cannot be read is not empty. */
 async function pathsIn(folder: string, named: RegExp): Promise<string[]> {
   try {
-    if (basename(folder) === BUCKETS_FOLDER) await assertNoDeadLink(folder);
+    await assertNoDeadLink(folder);
     return (await readdir(folder)).filter((name) => named.test(name)).map((name) => join(folder, name));
   } catch (error) {
     if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return [];
@@ -232,23 +244,30 @@ export async function assertOurs(stateDir: string, lockName: string, to: string)
  * Rejects with `state_unusable`, saying which file, why and what would help: what is there then is whole. It is the
  * record before, unless the disk has no hard links, refuses to put that back, or loses power.
  */
-async function saveRecord(stateDir: string, record: BootRecord): Promise<void> {
+async function saveRecord(stateDir: string, record: BootRecord, signal?: AbortSignal): Promise<void> {
   const path = join(stateDir, RECORD_FILE);
   const [beside, former] = [`${path}.new`, `${path}.former`];
   const body = JSON.stringify(record);
+  let isInPlace = false;
   try {
     await writeNew(beside, `${checksum(body)}\n${body}`);
     await removeFile(former);
     // what was refused must not count at the next start, and a rename back needs neither room nor a file handle
     await link(path, former).catch(() => undefined);
+    signal?.throwIfAborted();
     await rename(beside, path);
-    await syncFolder(stateDir).catch(async (error: unknown) => {
-      await rename(former, path).catch(() => undefined);
-      throw error;
-    });
+    isInPlace = true;
+    await syncFolder(stateDir);
+    signal?.throwIfAborted();
   } catch (error) {
+    if (isInPlace)
+      await rename(former, path).then(
+        () => (isInPlace = false),
+        () => undefined,
+      );
+    const doubt = isInPlace ? 'it may count at the next start all the same, unless this node saves again before; ' : '';
     const remedy = remedyOf(error).replace(/; $/, '') || 'see to that disk';
-    const message = `cannot save the boot record ${path} (${(error as Error).message}): ${remedy}`;
+    const message = `cannot save the boot record ${path} (${(error as Error).message}): ${doubt}${remedy}`;
     throw new StateError('state_unusable', message, { cause: error });
   } finally {
     // they take the room that the next attempt needs

@@ -90,9 +90,11 @@ export class RecordKeeper {
 
   /** One that is given up may still be written, as may one that fails: the storage holds this record or the former. */
   async #saveInTime(record: BootRecord): Promise<void> {
-    const saving = this.#storage.save(record).finally(() => (this.isSaving = false));
+    const patience = new AbortController();
+    const saving = this.#storage.save(record, patience.signal).finally(() => (this.isSaving = false));
     this.isSaving = true;
     if (await endsInTime(saving, this.#env)) return saving;
+    patience.abort();
     const why = `cannot save the boot record in ${this.#storage.place} (${HANGS})`;
     throw new Error(`${why}: see to that disk`);
   }

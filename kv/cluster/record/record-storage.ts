@@ -14,8 +14,11 @@ export interface RecordStorage {
   readonly lockName?: string | undefined;
   /** The record as last saved; null when there is none. */
   load(): Promise<BootRecord | null>;
-  /** Resolves when the record would survive a loss of power. Calls must not overlap. */
-  save(record: BootRecord): Promise<void>;
+  /**
+   * Resolves when the record would survive a loss of power. Calls must not overlap. When it fails, or the signal says
+   * that it took too long, the node has refused what it was for: then the former record should stay.
+   */
+  save(record: BootRecord, signal?: AbortSignal): Promise<void>;
   /** Lets another process have it. */
   release(): Promise<void>;
 }
@@ -71,7 +74,7 @@ export function inTurns(storage: RecordStorage, inTurn: ReturnType<typeof create
     folder,
     lockName,
     load: () => inTurn(() => storage.load()),
-    save: (record) => inTurn(() => storage.save(record)),
+    save: (record, signal) => inTurn(() => storage.save(record, signal)),
     release: () => inTurn(() => storage.release()),
   };
 }
