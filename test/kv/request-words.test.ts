@@ -111,6 +111,7 @@ test('a node on loopback whose founders are elsewhere is told to change its name
     return String(explainCluster({ ...(world.nodes.get(name)?.state ?? assert.fail()), join: [] }));
   };
   assert.match(waitsOf('n1@127.0.0.1'), /cannot dial a name on loopback: .* give it that name$/);
+  assert.match(waitsOf('n1@0.0.0.0'), /cannot dial 0.0.0.0: that is for listen/);
   assert.match(waitsOf('n1@10.0.0.7'), /give all of them those as founders$/);
 });
 

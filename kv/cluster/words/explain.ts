@@ -186,13 +186,15 @@ function explainFounding(state: ClusterState): string {
   if (missing.length === 0) return `${there}, ${needed} nodes are needed; start others that name this founder`;
   // as when they were made from this node's own name, for want of a list
   const isGuess = !isLoopback(hostOf(name)) && founders.every((one) => hostOf(one) === hostOf(name));
-  return `${there}, ${needed} are needed${startText(state, missing)}${isGuess ? OTHER_NAMES : ''}`;
+  return `${there}, ${needed} are needed${startText(state, missing)}${isGuess ? namesText(name, founders) : ''}`;
 }
 
 const OTHER_NAMES = '; if the nodes have other names, give all of them those as founders';
 
-/** The name of a node that is no founder, or the list: which of them is likely to be wrong. */
+/** The name of this node, or the list of founders: which of them is likely to be wrong. */
 function namesText(name: NodeName, founders: readonly NodeName[]): string {
+  if (['0.0.0.0', '::'].includes(hostOf(name)))
+    return `; other hosts cannot dial ${hostOf(name)}: that is for listen, and a name has the address at which they reach the node`;
   if (!isLoopback(hostOf(name)) || founders.some((one) => isLoopback(hostOf(one)))) return OTHER_NAMES;
   return `; other hosts cannot dial a name on loopback: if this node is one of those, give it that name`;
 }
@@ -282,7 +284,7 @@ function deserters(state: ClusterState, own: Config, bucket: string, newest: Con
 }
 
 /** A node says that it has a bucket only when it has read it. */
-const UNLESS_READING = ', unless the log there says that it is starting';
+const UNLESS_READING = ', unless it is starting there already, as with a node that has just come';
 
 /** Too few members that vote, or from which others could merge. */
 function explainQuorum(state: ClusterState, own: Config, bucket: string, newest: Config): string | null {
