@@ -40,7 +40,8 @@ export function force(
   if (M.length === 0 || new Set(members).size !== M.length || M.length > own.seats) {
     return refusal(
       'badarg',
-      `cannot reset by force with [${members.join(', ')}]: name different nodes, at least one and no more than there are seats (${own.seats}); a resize afterwards adds more`,
+      `cannot reset by force with [${members.join(', ')}]: ` +
+        `name different nodes, at least one and no more than there are seats (${own.seats}); a resize afterwards adds more`,
     );
   }
   const waste = explainWaste(state, members);

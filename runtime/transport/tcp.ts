@@ -139,7 +139,8 @@ function listenError(cause: Error, { host, port }: Address): QuorateError {
     case 'ENOTFOUND':
       return new QuorateError(
         'bad_address',
-        `cannot listen on ${host}:${port}: this machine has no such address; listen on one of its own, or on 0.0.0.0 for all of them (in listen, not in the name)`,
+        `cannot listen on ${host}:${port}: this machine has no such address; ` +
+          'listen on one of its own, or on 0.0.0.0 for all of them (in listen, not in the name)',
         { cause, details },
       );
     default:

@@ -189,6 +189,30 @@ test('a start waits for a destroy that is under way, and keeps its values', asyn
   });
 });
 
+test('a destroy deletes nothing more when its node has stopped', async (t) => {
+  const { quorate, stateDir } = await startOnDisk(t);
+  await quorate.node.run(async () => Supervisor.stop(await Bucket.startLink({ bucket: 'jobs', storage: 'disk' })));
+  const { unlink } = files;
+  let stopped: Promise<void> | undefined;
+  const slow = t.mock.method(files, 'unlink', async (path: string) => {
+    // long enough for a stop that does not wait
+    if (path.includes('jobs')) await Promise.race([(stopped ??= quorate.stop()), delay(2000)]);
+    return unlink(path);
+  });
+  syncBuiltinESMExports();
+  t.after(() => {
+    slow.mock.restore();
+    syncBuiltinESMExports();
+  });
+  await assert.rejects(quorate.node.run(() => Bucket.destroy('jobs')));
+  await stopped;
+  const list = (): Promise<string[]> => readdir(join(stateDir, 'buckets', 'jobs', '0'));
+  const left = await list();
+  for (const { result } of slow.mock.calls) await result?.catch(() => undefined);
+  assert.deepEqual(await list(), left);
+  assert.match(left.join(), /checkpoint/);
+});
+
 test('nothing is destroyed while the boot record cannot say so', { skip: skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('16m');
   const { quorate } = await startOnDisk(t, { stateDir: disk.folder });

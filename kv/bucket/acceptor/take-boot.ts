@@ -115,22 +115,28 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
 /** Nobody counts on it any more before it is removed. */
 export async function destroyKept(self: Self, bucket: string): Promise<void> {
   const server = clusterProcess(self, bucket);
-  // the cluster's process gives up a save that hangs, and only its answer tells the outcome
-  const caller = { self, timeoutMs: Infinity };
-  const home = await findStateDir(server, `destroy bucket ${bucket}`, caller);
   const running = new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
   if (self.whereis(acceptorName(bucket)) !== undefined) throw running;
   // what has stopped may still be closing its files; and a start waits for these, until this process has ended
-  const partitions = home === null ? [] : await partitionsIn(bucketFolder(home.stateDir, bucket));
-  if (home !== null) for (const one of new Set([0, ...partitions])) await Tenure.take(self, bucket, one, home.stateDir);
-  const removeFiles = await prepareRemoval(home === null ? [] : [bucketFolder(home.stateDir, bucket)]);
+  const tenure = await Tenure.take(self, bucket, 0, 'the state folder');
+  // the cluster's process gives up a save that hangs, and only its answer tells the outcome
+  const caller = { self, timeoutMs: Infinity };
+  const home = await findStateDir(server, `destroy bucket ${bucket}`, caller);
+  const folders = home === null ? [] : [bucketFolder(home.stateDir, bucket)];
+  for (const folder of folders)
+    for (const partition of await partitionsIn(folder))
+      if (partition > 0) await Tenure.take(self, bucket, partition, folder);
+  const removeFiles = await prepareRemoval(folders);
   const { runs, unsaved } = await ClusterServer.call(server, { kind: 'destroyBucket', bucket }, caller);
   if (runs) throw running;
   if (unsaved !== null)
     throw new StateError('state_unusable', `nothing of bucket ${bucket} is deleted: ${givenUp(unsaved, 'destroy it')}`);
   if (home === null) return;
+  // after a stop the folder is the next node's, whose files may have the same names
+  const removed = removeFiles(self.signal);
+  tenure.writer = { close: () => removed.catch(() => undefined) };
   try {
-    await removeFiles();
+    await removed;
     await removeFromLog(self, presentEnv(), home, bucket);
   } catch (cause) {
     const remedy = remedyOf(cause) || 'see to that folder; ';

@@ -142,16 +142,18 @@ export async function hasValues(stateDir: string): Promise<boolean> {
  * Lists the files in these folders of buckets, before anything is given up, and gives what deletes them. Ours alone,
  * and the folders that are empty then: the others may be the application's, mounted, or links.
  */
-export async function prepareRemoval(buckets: readonly string[]): Promise<() => Promise<void>> {
+export async function prepareRemoval(buckets: readonly string[]): Promise<(signal?: AbortSignal) => Promise<void>> {
   const [folders, files]: [string[], string[]] = [[], []];
   for (const bucket of buckets)
     folders.push(...(basename(bucket) === '$log' ? [bucket] : await pathsIn(bucket, /^\d+$/)));
   // checkpoints last: by them `hasValues` sees that a removal is not finished
   for (const named of [OTHER_FILE, CHECKPOINT])
     for (const folder of folders) files.push(...(await pathsIn(folder, named)));
-  return async () => {
-    for (const file of files) await removeFile(file);
-    for (const folder of [...folders, ...buckets]) await removeIfEmpty(folder);
+  return async (signal) => {
+    for (const path of [...files, ...folders, ...buckets]) {
+      signal?.throwIfAborted();
+      await (files.includes(path) ? removeFile(path) : removeIfEmpty(path));
+    }
   };
 }
 
