@@ -152,8 +152,10 @@ export const Bucket: {
    * Deletes what this node keeps of a bucket with `storage: 'disk'`. Its keys are gone when that was done on all nodes.
    * Rejects with `bucket_runs` while the bucket runs here, and with `no_cluster`. A bucket in Redis is deleted there.
    * With `state_unusable` either nothing is deleted, as the boot record cannot be saved (that takes some kilobytes of
-   * room), or files are left of values that are given up: it says which. Await it before the bucket is started again:
-   * a start meanwhile may come first, or wait for it, and give up after ten seconds. A stop of the node breaks it off.
+   * room), or files are left of values that are given up: it says which. A failed save may count all the same, if the
+   * node is killed before that disk works again: until then the bucket does not start. Await it before the bucket is
+   * started again: a start meanwhile may come first, or wait for it, and give up after ten seconds. A stop of the node
+   * breaks it off.
    *
    * ```ts
    * await Bucket.destroy('Sessions');

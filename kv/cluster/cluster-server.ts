@@ -226,8 +226,11 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     if (!isKept && kept !== null) return this.#answer(from, null);
     // another disk, an older state of it, or what was given up
     const boot = isKept && request.boot !== kept ? null : request.boot;
-    await this.#step({ kind: 'bucketUp', bucket, partitions, boot, isKept });
-    if (boot === null && this.#state.unsaved !== null) return void this.#unnumbered.set(bucket, { request, from });
+    // what it acknowledged would be lost with a boot that the disk has given up
+    const isInDoubt = this.#keeper.inDoubt.has(bucket) && !this.#state.running.has(bucket);
+    if (!isInDoubt) await this.#step({ kind: 'bucketUp', bucket, partitions, boot, isKept });
+    if (isInDoubt || (boot === null && this.#state.unsaved !== null))
+      return void this.#unnumbered.set(bucket, { request, from });
     const present = this.#state.running.get(bucket)?.boot ?? 0;
     const { name, id } = this.#state.record;
     this.#own(bucket, present, owner);

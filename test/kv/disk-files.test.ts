@@ -30,6 +30,7 @@ import { Supervisor } from '../../supervisors/index.ts';
 import { mountDisk, skipWithoutMounts } from '../kit/machine.ts';
 import { until } from '../kit/wait.ts';
 import { InsideCluster } from './kit/cluster-inside.ts';
+import { failAfterRename } from './kit/failing-save.ts';
 
 test('a real log that has grown ahead of its batches is read to the last of them, and damage in it is seen', async (t) => {
   const place = await mkdtemp(join(tmpdir(), 'quorate-log-'));
@@ -237,6 +238,21 @@ test('nothing is destroyed while the boot record cannot say so', { skip: skipWit
     await destroyWhileFull();
     await Bucket.destroy(bucket);
     assert.deepEqual(await live([]), []);
+  });
+});
+
+test('a bucket whose refused destroy may count at the next start takes no value until it cannot', async (t) => {
+  const { quorate, stateDir } = await startOnDisk(t);
+  const options = { bucket: 'jobs', storage: 'disk' } as const;
+  const isKept = async (): Promise<boolean> =>
+    /"kept":{[^}]*"jobs"/.test(await readFile(join(stateDir, 'record.json'), 'utf8'));
+  await quorate.node.run(async () => {
+    await Supervisor.stop(await Bucket.startLink(options));
+    const heal = failAfterRename(t, stateDir);
+    await assert.rejects(Bucket.destroy('jobs'), /may count at the next start/).finally(heal);
+    assert.equal(await isKept(), false);
+    await Bucket.startLink(options);
+    assert.equal(await isKept(), true);
   });
 });
 

@@ -16,6 +16,7 @@ import { RecordKeeper } from '../../kv/cluster/record/record-keeper.ts';
 import { defaultStateDir } from '../../kv/cluster/record/state-folder.ts';
 import { startQuorate } from '../../kv/index.ts';
 import { freePort } from '../kit/ports.ts';
+import { failAfterRename } from './kit/failing-save.ts';
 import {
   mountDrive,
   OWN_PIDS,
@@ -78,6 +79,18 @@ test('a save that fails at its last step leaves the record before it', (t) =>
     assert.deepEqual(await storage.load(), record);
     await storage.release();
     assert.deepEqual(await readdir(folder), ['record.json']);
+  }));
+
+test('where that cannot be put back at once, it is when the node stops', (t) =>
+  inFolder(async (folder) => {
+    const storage = await openRecordFile(folder);
+    const record = createRecord('n1@127.0.0.1', 'a1');
+    await storage.save(record);
+    const heal = failAfterRename(t, folder);
+    await assert.rejects(storage.save(takeBoot(record)), /may count at the next start/).finally(heal);
+    await storage.release();
+    const next = await openRecordFile(folder);
+    assert.deepEqual(await next.load().finally(() => next.release()), record);
   }));
 
 test('a save that was given up does not count when the disk goes on', () =>

@@ -48,14 +48,16 @@ export async function openRecordFile(stateDir: string, lockName?: string): Promi
   const inTurn = turns.get(stateDir) ?? createTurns();
   turns.set(stateDir, inTurn);
   let last: BootRecord | null = null;
+  let hasFailed = false;
   const save = async (record: BootRecord, signal?: AbortSignal): Promise<void> => {
     await assertOurs(stateDir, lock.name, 'save the boot record');
+    hasFailed = true;
     await saveRecord(stateDir, record, signal);
-    last = record;
+    [last, hasFailed] = [record, false];
   };
-  /** Somebody may have removed it meanwhile, and the values beside it do not count without it. */
+  /** A refused one may be in its place; or it was removed, and the values beside it do not count without it. */
   const restore = async (): Promise<void> => {
-    if (last !== null && (await readIfThere(join(stateDir, RECORD_FILE))) === null) await save(last);
+    if (last !== null && (hasFailed || (await readIfThere(join(stateDir, RECORD_FILE))) === null)) await save(last);
   };
   const load = async (): Promise<BootRecord | null> =>
     (last = (await loadDurable(stateDir)) ?? (await assertBlank(stateDir)));

@@ -1,7 +1,7 @@
 /** Saves the boot record of a node that goes on when that fails or hangs: it is tried again, less and less often. */
 import type { Env } from '../../../runtime/env.ts';
 import { endsInTime, HANGS, TRIED_AGAIN } from './hang.ts';
-import type { BootRecord } from './record.ts';
+import { keptBoot, type BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
 
 const AGAIN_MS = 500;
@@ -17,6 +17,8 @@ export class RecordKeeper {
   saved: BootRecord;
   /** Also by a save that was given up, and hangs on. */
   isSaving = false;
+  /** Buckets on disk that a failed save gave up: until one succeeds, the next start may find them given up. */
+  readonly inDoubt: Set<string> = new Set();
   readonly #storage: RecordStorage;
   readonly #env: Env;
   readonly #say: (text: string) => void;
@@ -71,9 +73,12 @@ export class RecordKeeper {
     } catch (error) {
       this.#dueAt = this.#env.now() + Math.min(AGAIN_MAX_MS, AGAIN_MS * 2 ** this.#failures);
       this.#failures += 1;
+      for (const [bucket, boot] of Object.entries(this.saved.kept ?? {}))
+        if (keptBoot(record, bucket) !== boot) this.inDoubt.add(bucket);
       return `${(error as Error).message}; ${TRIED_AGAIN}, and until then this node gives no votes on who is a member; that costs no value`;
     }
     this.saved = record;
+    this.inDoubt.clear();
     this.#dueAt = this.#env.now() + PROBE_MS;
     this.#noteTime(this.#env.now() - beganMs);
     // an old record may fit where a new one does not: that is no reason to be quick again
