@@ -35,13 +35,13 @@ export interface Caller {
 type Announce = (server: Pid, caller: Caller) => Promise<void>;
 
 /** Throws `no_cluster` when no cluster service runs on the node. */
-export function clusterProcess(self: Self, bucket: string): Pid {
+export function clusterProcess(self: Self, bucket: string, to = 'start'): Pid {
   const server = self.whereis(CLUSTER);
   if (server !== undefined) return server;
   const remedy = 'start the node with startQuorate, or put Cluster.childSpec() before the bucket in its supervisor';
   throw new QuorateError(
     'no_cluster',
-    `bucket ${bucket} cannot start: no cluster service runs on this node; ${remedy}`,
+    `bucket ${bucket} cannot ${to}: no cluster service runs on this node; ${remedy}`,
   );
 }
 

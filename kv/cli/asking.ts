@@ -131,7 +131,7 @@ async function findAnswering(
 
 function nobody(
   names: readonly string[],
-  remedy = 'start one, or name one with --name or by its --state-dir; one without EPMD needs --port',
+  remedy = 'start one, or name one with --name or by its --state-dir; one without EPMD needs --port as well',
 ): CommandError {
   const tried = names.length === 0 ? 'the state folder tells of none' : `tried ${names.join(', ')}`;
   return new CommandError('unreachable', `no running node answers (${tried}): ${remedy}`);

@@ -46,14 +46,16 @@ export function toStart(state: ClusterState, missing: readonly NodeName[]): read
   );
 }
 
-export function startText(state: ClusterState, missing: readonly NodeName[]): string {
+/** `otherwise` follows where the dials have found nothing that a node which runs would leave. */
+export function startText(state: ClusterState, missing: readonly NodeName[], otherwise = ''): string {
   const absent = toStart(state, missing);
-  return absent.length === 0 ? '' : `; start ${list(absent)}${obstaclesText(state, absent)}`;
+  return absent.length === 0 ? '' : `; start ${list(absent)}${obstaclesText(state, absent) || otherwise}`;
 }
 
 export function obstaclesText(state: ClusterState, absent: readonly NodeName[]): string {
-  // on loopback a port that refuses can only mean that nobody runs
-  const unsure = absent.filter((name) => state.unreachable.get(name) !== 'refused' || !isLoopback(hostOf(name)));
+  // no firewall is before its own loopback address, and nobody there could have its port
+  const isBeside = (host: string): boolean => isLoopback(host) && host === hostOf(state.record.name);
+  const unsure = absent.filter((name) => state.unreachable.get(name) !== 'refused' || !isBeside(hostOf(name)));
   const found = OBSTACLES.flatMap(([reasons, words]) => {
     const names = unsure.filter((name) => reasons.includes(state.unreachable.get(name) ?? ''));
     return names.length === 0 ? [] : `${list(names)}: ${words}`;

@@ -351,7 +351,7 @@ function explainGrowth(state: ClusterState, own: Config, what: string): string {
   }
   const apart =
     own.seats === 1
-      ? '. One that says [cluster:1/1] there is a cluster of its own: stop it, reset it, which deletes its values, and start it with the new clusterSize'
+      ? '. A new one that says [cluster:1/1] there is a cluster of its own: stop it, reset it, which deletes its values, and start it with the new clusterSize'
       : '';
   return (
     `${what} waits for a node to take the new seat: ${own.members.length} of ${own.seats} seats are taken, ` +

@@ -115,16 +115,16 @@ test('a node on loopback whose founders are elsewhere is told to change its name
   assert.match(waitsOf('n1@10.0.0.7'), /give all of them those as founders$/);
 });
 
-test('a port that refuses may be the wrong one, unless it is on loopback', () => {
-  const founders = ['n1@10.0.0.1', 'n2@10.0.0.2', 'n3@127.0.0.1'];
-  const world = new World({ seed: 1, founders: () => founders });
-  world.start('n1@10.0.0.1');
-  world.input('n1@10.0.0.1', {
-    kind: 'unreachable',
-    reasons: new Map(founders.slice(1).map((name) => [name, 'refused'])),
-  });
-  const waits = explainCluster(world.nodes.get('n1@10.0.0.1')?.state ?? assert.fail());
-  assert.match(String(waits), /\(n2@10.0.0.2: the port refuses; .* the same port\)$/);
+test('founders that are not found may run on another port, or with another EPMD', () => {
+  const [own, ...others] = ['n1@127.0.0.1', 'n2@127.0.0.2', 'n3@127.0.0.1'] as const;
+  const world = new World({ seed: 1, founders: () => [own, ...others] });
+  world.start(own);
+  const waitsAfter = (reason: string): string => {
+    world.input(own, { kind: 'unreachable', reasons: new Map(others.map((name) => [name, reason])) });
+    return String(explainCluster(world.nodes.get(own)?.state ?? assert.fail()));
+  };
+  assert.match(waitsAfter('refused'), /\(n2@127.0.0.2: the port refuses; .* the same port\)$/);
+  assert.match(waitsAfter('not_registered'), /start n2.* \(if that is done, .* the same port for EPMD\)$/);
 });
 
 test('a node that is alone is not advised to join, and says what helps when it tries', () =>
@@ -171,6 +171,7 @@ test('a client that expects a larger cluster is advised one size', () =>
     const client = await cluster.start(2, { clusterSize: 3 });
     await until(() => String(client.status?.waits).includes('is a client'));
     assert.deepEqual([...new Set(JSON.stringify(client.status).match(/resize \d/g))], ['resize 3']);
+    assert.match(JSON.stringify(client.status), /start it with 1 from now on, and with n1@\S+ in join/);
   }));
 
 for (const cutMs of [0, 30_000])

@@ -114,7 +114,7 @@ export async function announceTable(shared: Partition, self: Self, server: Pid, 
 
 /** Nobody counts on it any more before it is removed. */
 export async function destroyKept(self: Self, bucket: string): Promise<void> {
-  const server = clusterProcess(self, bucket);
+  const server = clusterProcess(self, bucket, 'be destroyed');
   const running = new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
   if (self.whereis(acceptorName(bucket)) !== undefined) throw running;
   // what has stopped may still be closing its files; and a start waits for these, until this process has ended
@@ -170,6 +170,7 @@ async function refuseKept(server: Pid, bucket: string, caller: Caller): Promise<
   throw new QuorateError(
     'kept_on_disk',
     `bucket ${bucket} keeps its values on this node's disk: start it with storage: 'disk' (--disk), or give them up: ` +
-      `Bucket.destroy deletes those of one bucket, ${resetCommandFor(stateDir)} makes this node forget all its values and its cluster`,
+      `${resetCommandFor(stateDir)} makes this node forget all its values and its cluster; ` +
+      'those of a bucket that is not built in are deleted by Bucket.destroy, on a node that runs without it',
   );
 }

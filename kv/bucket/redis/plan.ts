@@ -95,7 +95,7 @@ export function planStep(all: readonly Seen[], config: Config | null): Step {
   }
   if (config.members.length !== seen.length) {
     return rest(
-      `all its servers to be named: it was founded with ${config.members.length}, and this node names ${seen.length}`,
+      `its servers to be named, and no others: it was founded with ${config.members.length}, and this node names ${seen.length}`,
     );
   }
   const idAt = (i: number): string => seen[i]?.standing?.id ?? '';

@@ -236,10 +236,14 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
   const own = newestOf(record.system);
   if (own === null || own.seats === settings.clusterSize || settings.takesAnySize === true) return null;
   const { clusterSize } = settings;
+  // with one seat and nobody to join, a node that has lost its folder founds a cluster of its own
+  const only = own.seats === 1 ? own.members[0]?.name : undefined;
+  const asClient = only === undefined || only === record.name ? '' : `, and with ${only} in join`;
   return (
     `this node was started with clusterSize ${clusterSize}, but the cluster it belongs to has agreed on ${own.seats}, and that counts: ` +
-    `if that is meant, start it with ${own.seats} from now on; to change it and keep the values, ` +
-    `resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); to found another, stop all its nodes, and have each forget this one ` +
+    `if that is meant, start it with ${own.seats} from now on${asClient}; ` +
+    `to change it and keep the values, resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); ` +
+    `to found another, stop all its nodes, and have each forget this one ` +
     `(${settings.resetCommand === undefined ? 'quorate reset --state-dir, where there is a folder; ' : ''}here: ${howToForget(settings)})`
   );
 }

@@ -186,9 +186,13 @@ function explainFounding(state: ClusterState): string {
   if (missing.length === 0) return `${there}, ${needed} nodes are needed; start others that name this founder`;
   // as when they were made from this node's own name, for want of a list
   const isGuess = !isLoopback(hostOf(name)) && founders.every((one) => hostOf(one) === hostOf(name));
-  return `${there}, ${needed} are needed${startText(state, missing)}${isGuess ? namesText(name, founders) : ''}`;
+  const advice = isGuess
+    ? startText(state, missing) + namesText(name, founders)
+    : startText(state, missing, OTHER_EPMD);
+  return `${there}, ${needed} are needed${advice}`;
 }
 
+const OTHER_EPMD = ' (if that is done, see that the names are right, and that all have the same port for EPMD)';
 const OTHER_NAMES = '; if the nodes have other names, give all of them those as founders';
 
 /** The name of this node, or the list of founders: which of them is likely to be wrong. */
