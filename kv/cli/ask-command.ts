@@ -3,7 +3,7 @@ import { realEnv } from '../../runtime/env.ts';
 import { counted } from '../cluster/list-names.ts';
 import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
-import { demand, findCuts, startAsking, statusAt, type Asking } from './asking.ts';
+import { atAnyMember, demand, findCuts, startAsking, statusAt, type Asking } from './asking.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { AskCommand, ReplaceCommand } from './commands.ts';
 import { describeStatus } from './status-text.ts';
@@ -17,8 +17,7 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
   try {
     const asked = requestOf(command);
     if (command.command === 'replace') tellIfReplaced(command, await statusAt(asking));
-    if (asked !== null) await demand(asking, asked.request, asked.timeoutMs).finally(tellWaits(asking));
-    const status = await statusAt(asking);
+    const status = await (asked === null ? statusAt(asking) : carryOut(asking, asked.request, asked.timeoutMs));
     if (command.json) printJson(status);
     else printLines(describeStatus(status, asked === null ? await findCuts(asking, status) : []));
     if (command.command === 'force-reset' && !command.json)
@@ -29,6 +28,20 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
   } finally {
     await asking.stop();
   }
+}
+
+/** Resolves with the status afterwards. */
+function carryOut(first: Asking, request: Request, timeoutMs: number): Promise<ClusterStatus> {
+  let until: number | undefined;
+  const attempt = async (asking: Asking): Promise<ClusterStatus> => {
+    const now = Math.floor(realEnv.now());
+    until ??= now + timeoutMs;
+    await demand(asking, request, Math.max(0, until - now)).finally(tellWaits(asking));
+    return statusAt(asking);
+  };
+  // there it matters who is asked: that node stays
+  const isForOne = request.kind === 'force' || (request.kind === 'resize' && request.clusterSize === 1);
+  return isForOne ? attempt(first) : atAnyMember(first, attempt);
 }
 
 /** It may be the operator who is waited for, to start or stop a node. Gives the function that ends the telling. */

@@ -7,7 +7,7 @@ import type { ResolveNode } from '../../runtime/dist/node-directory.ts';
 import { hostname } from 'node:os';
 import { isHeldUp } from '../../runtime/dist/epmd-client.ts';
 import { realEnv } from '../../runtime/env.ts';
-import { QuorateError } from '../../runtime/errors.ts';
+import { hasCode, QuorateError } from '../../runtime/errors.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { createEpmd } from '../../runtime/node/open-directory.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -24,6 +24,7 @@ import { CLUSTER } from '../server/cast.ts';
 import { givenCookie, keptCookie } from './cookie.ts';
 import { CommandError } from './exit-codes.ts';
 import { nodesIn, stateFolder } from './local-state.ts';
+import { tell } from './print.ts';
 import type { AskedNode } from './commands.ts';
 import { runShielded } from '../server/gate.ts';
 
@@ -31,6 +32,8 @@ const HOST = '127.0.0.1';
 const STATUS_MS = 5000;
 /** For those that are asked besides: the command may well not reach them. */
 const BESIDES_MS = 1500;
+const NO_EPMD =
+  'their EPMD gives no answer: if the host is up and no firewall in the way, see to the program that has its port, which may be a node';
 
 export interface Asking {
   readonly node: LocalNode;
@@ -59,7 +62,7 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     if (asked.port !== undefined && !isBeside) return { host: hostOf(name), port: asked.port };
     const found = await directory.lookup(nameAtom(name));
     if (typeof found !== 'string') return found;
-    if (isHeldUp(found)) hint = 'their EPMD gives no answer: see to the program that has its port, which may be a node';
+    if (isHeldUp(found)) hint = NO_EPMD;
     return null;
   };
   const node = await LocalNode.start({
@@ -160,25 +163,50 @@ export async function findCuts(asking: Asking, status: ClusterStatus): Promise<s
 /** Resolves when it is done. Rejects with `refused`. */
 export async function demand({ node, name }: Asking, request: Request, timeoutMs: number): Promise<void> {
   const call = { kind: 'request', request, timeoutMs } as const;
-  const answer = await calling(name, () =>
-    runShielded(node.scheduler, (self) =>
-      ClusterServer.call(serverAt(name), call, { self, timeoutMs: timeoutMs + STATUS_MS }),
-    ),
+  const answer = await calling(
+    name,
+    () =>
+      runShielded(node.scheduler, (self) =>
+        ClusterServer.call(serverAt(name), call, { self, timeoutMs: timeoutMs + STATUS_MS }),
+      ),
+    '; steps that were taken stay, and the members may finish it: see quorate status',
   );
   if (!answer.ok) throw new CommandError('refused', answer.message);
 }
 
-async function calling<T>(name: string, ask: () => Promise<T>): Promise<T> {
+async function calling<T>(name: string, ask: () => Promise<T>, outcome = ''): Promise<T> {
   try {
     return await ask();
   } catch (error) {
     if (!(error instanceof CallError || error instanceof QuorateError)) throw error;
-    throw new CommandError(
-      'unreachable',
-      `${name} runs, but its cluster service does not answer: ${error.message}`,
-      error,
-    );
+    const what = hasGone(error)
+      ? 'has stopped meanwhile, or is cut off'
+      : 'runs, but its cluster service does not answer';
+    throw new CommandError('unreachable', `${name} ${what}: ${error.message}${outcome}`, error);
   }
+}
+
+const hasGone = (error: unknown): boolean => hasCode(error, 'exit') || hasCode(error, 'noconnection');
+
+/**
+ * For work that may be asked for twice: the node that was asked may be one of those that the operator has to stop for
+ * it. Then the other members are asked, one after the other.
+ */
+export async function atAnyMember<T>(first: Asking, work: (asking: Asking) => Promise<T>): Promise<T> {
+  const others = (await statusAt(first)).members.filter((name) => name !== first.name);
+  await first.node.scheduler.outside.reserveNames([first.name, ...others].map(nameAtom));
+  let { name } = first;
+  for (const next of others) {
+    try {
+      return await work({ ...first, name });
+    } catch (error) {
+      const { cause } = error as Error;
+      if (!hasGone(cause) && !hasCode(cause, 'noproc')) throw error;
+      tell(`${name} answers no more: going on at ${next}`);
+      name = next;
+    }
+  }
+  return work({ ...first, name });
 }
 
 function serverAt(name: string): TupleOf<readonly [Atom, Atom]> {

@@ -74,6 +74,17 @@ test('a resize that is interrupted is wanted no more; until then it says what it
   assert.equal((await untilStatus(machine, 1, ({ waits }) => waits.length === 0)).clusterSize, 3);
 });
 
+test('a resize goes on at another member when the one that was asked is the one to stop', async (context) => {
+  const machine = await Machine.create(context);
+  const [asked] = await startThree(machine);
+  const resize = machine.start(['resize', '2', '--json', '--name', 'n1@127.0.0.1']);
+  await resize.until(/stop the one that shall go/);
+  asked?.child.kill('SIGTERM');
+  const { status, stdout, stderr } = await resize.ended;
+  assert.equal(status, 0, stderr);
+  assert.deepEqual((JSON.parse(stdout) as ClusterStatus).members.toSorted(), ['n2@127.0.0.1', 'n3@127.0.0.1']);
+});
+
 test(
   'two members are lost for good: the status says what helps, and force-reset goes on with what the third holds',
   { skip: unlessThorough },
