@@ -251,6 +251,7 @@ test('a bucket whose refused destroy may count at the next start takes no value 
     const heal = failAfterRename(t, stateDir);
     await assert.rejects(Bucket.destroy('jobs'), /may count at the next start/).finally(heal);
     assert.equal(await isKept(), false);
+    await until(() => String(quorate.status?.waits).includes('bucket jobs may count as given up'));
     await Bucket.startLink(options);
     assert.equal(await isKept(), true);
   });

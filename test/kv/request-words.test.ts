@@ -172,6 +172,7 @@ test('a client that expects a larger cluster is advised one size', () =>
     await until(() => String(client.status?.waits).includes('is a client'));
     assert.deepEqual([...new Set(JSON.stringify(client.status).match(/resize \d/g))], ['resize 3']);
     assert.match(JSON.stringify(client.status), /start it with 1 from now on, and with n1@\S+ in join/);
+    assert.match(String(client.status?.waits), /room for a client, quorate replace <member> n2@\S+ for this one/);
   }));
 
 for (const cutMs of [0, 30_000])

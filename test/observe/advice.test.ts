@@ -63,7 +63,7 @@ test('without a quorum it says how many are needed, once', () => {
 
 test('what the store waits for is passed on, with its command; what passes by itself is only noted', () => {
   const waits = [
-    'web@h is a client: all 3 seats are taken by n1, n2 and n3; quorate resize 4 gives it one',
+    'web@h is a client: all 3 seats are taken by n1, n2 and n3; quorate resize 4 makes room for a client',
     'bucket PaxosKV: n2@h (10 %) merges what the others hold before voting; until then none may be lost',
     'n9@h runs with another cookie: start all nodes with the same one',
   ];

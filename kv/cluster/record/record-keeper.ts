@@ -1,5 +1,6 @@
 /** Saves the boot record of a node that goes on when that fails or hangs: it is tried again, less and less often. */
 import type { Env } from '../../../runtime/env.ts';
+import { list } from '../list-names.ts';
 import { endsInTime, HANGS, TRIED_AGAIN } from './hang.ts';
 import { keptBoot, type BootRecord } from './record.ts';
 import type { RecordStorage } from './record-storage.ts';
@@ -75,7 +76,11 @@ export class RecordKeeper {
       this.#failures += 1;
       for (const [bucket, boot] of Object.entries(this.saved.kept ?? {}))
         if (keptBoot(record, bucket) !== boot) this.inDoubt.add(bucket);
-      return `${(error as Error).message}; ${TRIED_AGAIN}, and until then this node gives no votes on who is a member; that costs no value`;
+      const cost =
+        this.inDoubt.size === 0
+          ? 'that costs no value'
+          : `if it ends before, what it has of bucket ${list([...this.inDoubt])} may count as given up`;
+      return `${(error as Error).message}; ${TRIED_AGAIN}, and until then this node gives no votes on who is a member; ${cost}`;
     }
     this.saved = record;
     this.inDoubt.clear();

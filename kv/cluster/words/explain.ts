@@ -96,7 +96,9 @@ function explainSeat(state: ClusterState, own: Config): string | null {
     const seats = own.seats === 1 ? 'the only seat is' : `all ${own.seats} seats are`;
     const { clusterSize, takesAnySize } = state.settings;
     const size = Math.max(own.seats + 1, takesAnySize === true ? 0 : clusterSize);
-    return `${name} is a client: ${seats} taken by ${list(own.members.map((m) => m.name))}; quorate resize ${size} gives it one${missedText(state, own)}`;
+    // a new seat goes to any client, and this one may not know the others
+    const ways = `quorate resize ${size} makes room for a client, quorate replace <member> ${name} for this one`;
+    return `${name} is a client: ${seats} taken by ${list(own.members.map((m) => m.name))}; ${ways}${missedText(state, own)}`;
   }
   if (!hasSeatFor(state, own, name)) {
     const kept = keptSeats(state);
