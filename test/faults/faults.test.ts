@@ -76,6 +76,7 @@ test(
       ...NO_FAULTS,
       seed: 5,
       durationMs: 15_000,
+      overtimeMs: 60_000,
       faults: ['kill', 'restart', 'stop', 'link'],
       progress: (line) => lines.push(line),
     });

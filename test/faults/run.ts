@@ -18,6 +18,8 @@ export interface RunOptions {
   readonly seed: number;
   readonly nodes: number;
   readonly durationMs: number;
+  /** So much longer at most, while a kind has not come: on a busy machine the next node may be killed only late. */
+  readonly overtimeMs?: number;
   readonly faults: readonly FaultKind[];
   readonly clients: number;
   /** So many are put before anything breaks, and looked for at the end. */
@@ -117,15 +119,16 @@ class Run {
   }
 
   async #breakThings(): Promise<void> {
-    const { signal, durationMs, faults } = this.#options;
-    const deadline = performance.now() + durationMs;
+    const { signal, durationMs, overtimeMs = 0, faults } = this.#options;
+    const due = performance.now() + durationMs;
+    const deadline = (): number => (faults.every((kind) => kind in this.#counts) ? due : due + overtimeMs);
     const looking = this.#keepLooking();
-    while (performance.now() < deadline && !signal.aborted && this.#cluster.crashes.length === 0) {
+    while (performance.now() < deadline() && !signal.aborted && this.#cluster.crashes.length === 0) {
       await this.#pause(this.#random.between(...GAP_MS), [signal]);
       if (this.#active.size >= AT_ONCE_MAX || faults.length === 0) continue;
       const fault = drawFault(this.#random, this.#seldomest(faults), this.#cluster, this.#network);
       if (fault === null) continue;
-      const over = this.#carryOut(fault, deadline)
+      const over = this.#carryOut(fault)
         .catch((error: unknown) => void this.#troubles.push(`${fault.text}: ${String(error)}`))
         .finally(() => this.#active.delete(over));
       this.#active.add(over);
@@ -142,12 +145,12 @@ class Run {
   }
 
   /** Begins it, waits, ends it: also when the run is over meanwhile. */
-  async #carryOut(fault: Fault, deadline: number): Promise<void> {
+  async #carryOut(fault: Fault): Promise<void> {
     this.#counts[fault.kind] = (this.#counts[fault.kind] ?? 0) + 1;
     this.#tell(`${fault.text} for ${fault.durationMs.toFixed(0)} ms`);
     const from = now();
     await fault.begin();
-    await this.#pause(Math.min(fault.durationMs, Math.max(0, deadline - performance.now())), [this.#ending.signal]);
+    await this.#pause(fault.durationMs, [this.#ending.signal]);
     await fault.end();
     this.#past.push({ kind: fault.kind, from, to: now() });
     this.#tell(`over: ${fault.text}`);
