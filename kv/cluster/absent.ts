@@ -5,9 +5,9 @@ import { isOutOfHandles, BLOCKED_HERE } from '../../runtime/transport/transport.
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import { memberNamed } from './config.ts';
-import { helloOf } from './evidence.ts';
+import { bucketRunners, bucketThere, helloOf } from './evidence.ts';
 import { counted, list } from './list-names.ts';
-import { newestOf } from './record/record.ts';
+import { chainOf, newestOf } from './record/record.ts';
 import type { ClusterState } from './state.ts';
 
 export function explainNoQuorum(state: ClusterState, own: Config, connected: readonly NodeName[]): string {
@@ -61,6 +61,24 @@ export function obstaclesText(state: ClusterState, absent: readonly NodeName[]):
     return names.length === 0 ? [] : `${list(names)}: ${words}`;
   });
   return found.length === 0 ? '' : ` (${found.join('; ')})`;
+}
+
+/** A node says that it has a bucket only when it has read it. */
+export const UNLESS_READING = ', unless it is starting there already, as with a node that has just come';
+
+/** The seats of a bucket go only to members that run it: with too few of them its values stay where they were. */
+export function explainIdle(state: ClusterState, own: Config, bucket: string): string | null {
+  const newest = newestOf(chainOf(state.record, bucket));
+  if (newest === null || bucketRunners(state, own, bucket).length >= quorumSize(own.seats)) return null;
+  const former = newest.members.flatMap(({ name }) => (memberNamed(own, name) === undefined ? name : []));
+  const idle = own.members.flatMap((member) =>
+    helloOf(state, member.name)?.id === member.id && bucketThere(state, bucket, member)?.running !== true
+      ? member.name
+      : [],
+  );
+  if (idle.length === 0 || (former.length === 0 && newest.seats === own.seats)) return null;
+  const stay = former.length === 0 ? '' : `; until then its values need ${list(former)}`;
+  return `bucket ${bucket} is run by too few members to follow the cluster: start the bucket on ${list(idle)}${UNLESS_READING}${stay}`;
 }
 
 /** What a dial finds when a machine is off, and also when the node runs. */

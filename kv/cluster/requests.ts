@@ -41,7 +41,7 @@ import {
   type RequestAnswer,
   type StepContext,
 } from './state.ts';
-import { explainAbsent, explainNoQuorum, explainUnreachable, startText } from './absent.ts';
+import { explainAbsent, explainIdle, explainNoQuorum, explainUnreachable, startText } from './absent.ts';
 
 /** Nobody waits for the answer. */
 const NOBODY = 0;
@@ -310,8 +310,10 @@ export function explainRequest(state: ClusterState, open: OpenRequest): string {
     return `${what} waits: no quorum of the members has answered yet, nothing came from ${list(silent)}`;
   }
   if (!haveFollowed(state, own, newlySeated(own))) {
-    const merging = [...state.running.keys()].flatMap((bucket) => explainMerging(state, own, bucket) ?? []);
-    return `${what} waits for a bucket to follow the last step${merging.map((text) => `; ${text}`).join('')}`;
+    const causes = [...state.running.keys()].flatMap(
+      (bucket) => explainMerging(state, own, bucket) ?? explainIdle(state, own, bucket) ?? [],
+    );
+    return `${what} waits for a bucket to follow the last step${causes.map((text) => `; ${text}`).join('')}`;
   }
   if (request.kind === 'replaceMember') {
     const hello = helloOf(state, request.joining);

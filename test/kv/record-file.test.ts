@@ -254,7 +254,7 @@ test('nothing is saved in a folder that came in the place of the one that was ta
     const record = createRecord('n1', 'a1');
     await storage.save(record);
     const isGone = (e: unknown): boolean =>
-      hasCode(e, 'state_unusable') && /is gone, or not/.test((e as Error).message);
+      hasCode(e, 'state_unusable') && /is gone, or not.*restart without it loses/.test((e as Error).message);
     await rename(folder, `${folder}-away`);
     await assert.rejects(storage.save(takeBoot(record)), isGone);
     await mkdir(folder);

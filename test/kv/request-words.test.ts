@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { mayHearOfCluster } from '../../kv/cluster/plan.ts';
 import { sightOf, StatusLog } from '../../kv/cluster/status-line.ts';
 import { explainCluster } from '../../kv/cluster/words/explain.ts';
-import { Cluster, createMemoryStorage, startQuorate } from '../../kv/index.ts';
+import { Bucket, Cluster, createMemoryStorage, startQuorate } from '../../kv/index.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
@@ -163,6 +163,29 @@ for (const [members, seats, asked, isStopNeeded] of [
     world.runUntil(() => /to stop|giving up a seat/.test(waits()));
     assert.match(waits(), isStopNeeded ? /stop the one that shall go/ : /stop none meanwhile/);
   });
+
+for (const [what, ask, stay] of [
+  ['replacement', () => Cluster.replaceMember('n1@127.0.0.1', 'n2@127.0.0.1', { timeoutMs: 3000 }), 'need n1@'],
+  ['growth', () => Cluster.resizeCluster(2, { timeoutMs: 3000 }), ''],
+] as const)
+  test(`a ${what} names the bucket that the newcomer does not run, and ends when it does`, () =>
+    withInside(async (cluster) => {
+      const first = await cluster.start(1, { clusterSize: 1, buckets: ['jobs'] });
+      await first.ready();
+      const second = await cluster.start(2, { clusterSize: 1, join: ['n1@127.0.0.1'] });
+      await second.ready();
+      const why = new RegExp(`bucket jobs is run by too few .* start the bucket on n2@.*${stay}`);
+      await until(async () => why.test(String(await first.node.run(ask).catch(String))));
+      assert.ok(first.status?.waits.some((text) => text.startsWith('bucket jobs') && why.test(text)));
+      await second.node.run(async () => {
+        await Bucket.startLink({ bucket: 'jobs' });
+        await until(() => !why.test(String(first.status?.waits)));
+        await until(
+          () =>
+            first.status?.buckets.every(({ members }) => members.some(({ name }) => name === cluster.name(2))) === true,
+        );
+      });
+    }));
 
 test('a client that expects a larger cluster is advised one size', () =>
   withInside(async (cluster) => {

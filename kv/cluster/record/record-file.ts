@@ -240,7 +240,9 @@ async function loadRecord(stateDir: string): Promise<BootRecord | null> {
  */
 export async function assertOurs(stateDir: string, lockName: string, to: string): Promise<void> {
   if (await isLockThere(stateDir, lockName)) return;
-  const message = `cannot ${to}: ${stateDir} is gone, or not the folder that this node began with: bring it back, or start the node again`;
+  const message =
+    `cannot ${to}: ${stateDir} is gone, or not the folder that this node began with: bring it back. ` +
+    'A restart without it loses all that this node holds, and is safe only while the other members are a quorum and have their folders';
   throw new StateError('state_unusable', message);
 }
 

@@ -35,12 +35,14 @@ import type { ClusterState } from '../state.ts';
 import {
   aloneText,
   explainAbsent,
+  explainIdle,
   explainNoQuorum,
   isBlank,
   keepRunningText,
   obstaclesText,
   startText,
   toStart,
+  UNLESS_READING,
 } from '../absent.ts';
 
 export interface ClusterCounts {
@@ -246,7 +248,8 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
     return (
       explainQuorum(state, own, bucket, newest) ??
       explainSeatless(state, own, bucket, newest) ??
-      explainMerging(state, own, bucket)
+      explainMerging(state, own, bucket) ??
+      explainIdle(state, own, bucket)
     );
   },
 );
@@ -288,9 +291,6 @@ function deserters(state: ClusterState, own: Config, bucket: string, newest: Con
   const left = newest.members.filter((m) => !present.includes(m) && memberNamed(own, m.name) === undefined);
   return newest.members.length - left.length >= quorumSize(newest.seats) ? [] : left.map(({ name }) => name).sort();
 }
-
-/** A node says that it has a bucket only when it has read it. */
-const UNLESS_READING = ', unless it is starting there already, as with a node that has just come';
 
 /** Too few members that vote, or from which others could merge. */
 function explainQuorum(state: ClusterState, own: Config, bucket: string, newest: Config): string | null {
