@@ -5,6 +5,8 @@
 import type { LocalNode } from '../../runtime/index.ts';
 import { startClusterRoot, stopClusterRoot } from '../node/cluster-tree.ts';
 import type { BucketSpec } from '../node/cluster-tree.ts';
+import { realEnv, sleep } from '../../runtime/env.ts';
+import type { ClusterStatus } from '../cluster/status.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { checkLockTimes, type LockTimes } from '../locks/times.ts';
@@ -25,6 +27,7 @@ export function guestTimes(takeoverMs: number): LockTimes {
 
 /** How long at least the members may take to answer, before a person is told what is awaited. */
 const QUORUM_MS = 5000;
+const LOOK_MS = 200;
 
 export interface Guest {
   readonly node: LocalNode;
@@ -45,11 +48,11 @@ export async function startGuest(
   const asking = await startAsking(asked);
   const { node } = asking;
   try {
-    const { clusterSize, members, waits } = await statusAt(asking);
-    if (members.length === 0) throw new CommandError('unreachable', waits.join('; '));
+    const quorumMs = Math.max(QUORUM_MS, asked.quorumMs ?? 0);
+    const { clusterSize, members } = await waitForFounding(asking, quorumMs);
     const options = { clusterSize, founders: [], join: members, stateDir: null, mayFound: false };
     const root = await startClusterRoot(node, { options, buckets: await bucketsOf(asking), locks: times });
-    await waitForLocks(node, Math.max(QUORUM_MS, asked.quorumMs ?? 0));
+    await waitForLocks(node, quorumMs);
     return {
       node,
       by: asking.name,
@@ -61,6 +64,15 @@ export async function startGuest(
   } catch (error) {
     await asking.stop();
     throw error;
+  }
+}
+
+/** As at a first deploy, when the command is started beside the nodes. */
+async function waitForFounding(asking: Asking, timeoutMs: number): Promise<ClusterStatus> {
+  for (const until = realEnv.now() + timeoutMs; ; await sleep(realEnv, LOOK_MS)) {
+    const status = await statusAt(asking);
+    if (status.members.length > 0) return status;
+    if (realEnv.now() >= until) throw new CommandError('unreachable', status.waits.join('; '));
   }
 }
 

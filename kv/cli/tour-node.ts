@@ -12,7 +12,7 @@ import { CommandError } from './exit-codes.ts';
 import type { Reply } from './reply.ts';
 
 const PROGRAM = fileURLToPath(new URL('../cli.js', import.meta.url));
-const START_TIMEOUT_MS = 20_000;
+const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 5_000;
 
 /** Which node, and what it shares with the others of its tour. */

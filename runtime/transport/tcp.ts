@@ -126,7 +126,8 @@ function listenError(cause: Error, { host, port }: Address): QuorateError {
     case 'EADDRINUSE':
       return new QuorateError(
         'port_in_use',
-        `cannot listen on ${host}:${port}: another program uses that port; stop it, or choose another port (0 takes any free one)`,
+        `cannot listen on ${host}:${port}: another program uses that port, or this one for something else; ` +
+          'stop that, or choose another port (0 takes any free one)',
         { cause, details },
       );
     case 'EACCES':

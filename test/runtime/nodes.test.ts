@@ -201,6 +201,12 @@ test('who hears nodeup finds the node in nodes(), and who hears nodedown does no
   assert.deepEqual(new Set(seen), new Set([true]));
 });
 
+test('a node that is to listen on the port of EPMD is told so', async () => {
+  const port = await freePort();
+  const options = { name: OTHER, cookie: 'secret', threads: 0, epmd: { port }, listen: { port } };
+  await assert.rejects(LocalNode.start(options), { code: 'badarg', message: /that of EPMD: choose another/ });
+});
+
 test('when the first of two nodes in a thread has stopped, the error says how to use the other', async (t) => {
   const port = await freePort();
   const [first, second] = [await startNode(t, port, 0), await startNode(t, port, 0, OTHER)];

@@ -69,6 +69,6 @@ export function explainGoingOn(servers: readonly RedisServer[], config: Config |
     named - troubles.length < quorumSize(founded ?? named) ? 'has too few servers of full use;' : 'goes on without';
   const without = troubles.length === 0 ? null : `${how} ${troubles.join('; ')}`;
   if ((founded ?? named) === named) return without;
-  const remedy = `name just the ${founded} that it was founded with, or one that restarts gets no vote again`;
+  const remedy = `name just the ${founded} that it was founded with, or the loss of one may stop it here`;
   return `was founded with ${founded} servers, and this node names ${named}: ${remedy}; it ${without ?? 'goes on so far'}`;
 }

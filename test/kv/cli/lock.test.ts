@@ -232,6 +232,16 @@ test('--wait is also the time for a quorum', { skip: unlessThorough }, async (co
   assert.equal(status, 0, stderr);
 });
 
+test('and for a cluster that is not founded yet', { skip: unlessThorough }, async (context) => {
+  const machine = await Machine.create(context);
+  await machine.start(['node', '1', '--no-repl']).until(/has started/);
+  const patient = lockShell(machine, 'true', ...PATIENT, '--wait', '60000');
+  assert.match((await lockShell(machine, 'true').ended).stderr, /no cluster yet/);
+  machine.start(['node', '2', '--no-repl']);
+  const { status, stderr } = await patient.ended;
+  assert.equal(status, 0, stderr);
+});
+
 test('a command that has filled the pipe of its errors is killed in time all the same', async (context) => {
   const { machine } = await startMachine(context);
   const code = `trap "" TERM; yes >&2 & echo "child $$"; wait`;
