@@ -69,12 +69,17 @@ export function mayHearOfCluster({ join, listensFirst, peers, unreachable }: Clu
 }
 
 function mayFoundNow(state: ClusterState): boolean {
-  const { founders, clusterSize } = state.settings;
-  if (!state.mayFound || !founders.includes(state.record.name)) return false;
+  if (!state.mayFound || !state.settings.founders.includes(state.record.name)) return false;
   if (connectedHellos(state).some((h) => h.cluster !== null)) return false;
-  const needed = quorumSize(clusterSize);
-  if (founders.length === 1) return connectedHellos(state).length + 1 >= needed;
-  return reachableFounders(state).length >= Math.max(needed, quorumSize(founders.length));
+  const { count, needed } = countFounding(state);
+  return count >= needed;
+}
+
+/** How many a founding has, and needs: founders, or beside a designated one any nodes. */
+export function countFounding(state: ClusterState): { readonly count: number; readonly needed: number } {
+  const { founders, clusterSize } = state.settings;
+  const count = founders.length === 1 ? connectedHellos(state).length + 1 : reachableFounders(state).length;
+  return { count, needed: Math.max(quorumSize(clusterSize), quorumSize(founders.length)) };
 }
 
 /**

@@ -127,6 +127,19 @@ test('founders that are not found may run on another port, or with another EPMD'
   assert.match(waitsAfter('not_registered'), /start n2.* \(if that is done, .* the same port for EPMD\)$/);
 });
 
+test('a founding needs a majority of the founders, also of more than there are seats, and their votes', () => {
+  const founders = ['n1', 'n2', 'n3', 'n4', 'n5'];
+  const world = new World({ seed: 1, founders: () => founders, mayFound: (name) => name !== 'n3' });
+  const waitsWith = (...names: string[]): string => {
+    for (const name of names) world.start(name);
+    world.run(3000);
+    return String(explainCluster(world.nodes.get('n1')?.state ?? assert.fail()));
+  };
+  assert.match(waitsWith('n1', 'n2'), /2 of 5 founders are here, 3 are needed; start n3, n4 and n5/);
+  assert.match(waitsWith('n3'), /3 of 5 founders .* if that lasts, .*bootstrap: 'join' gives no vote$/);
+  assert.equal(waitsWith('n4'), 'null');
+});
+
 test('a node that is alone is not advised to join, and says what helps when it tries', () =>
   withInside(async (cluster) => {
     const alone = { name: 'alone@127.0.0.1', cookie: 'secret', clusterSize: 1, stateDir: null } as const;

@@ -26,7 +26,7 @@ import {
 import { counted, list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
 import { partitionsRefusal } from '../partitions.ts';
-import { hasSeatFor, keptSeats, mayHearOfCluster } from '../plan.ts';
+import { countFounding, hasSeatFor, keptSeats, mayHearOfCluster } from '../plan.ts';
 import { isFounder, howToForget } from '../messages/hello.ts';
 import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.ts';
 import { remembered, rememberedByBucket } from '../remembered.ts';
@@ -177,7 +177,7 @@ function explainFounding(state: ClusterState): string {
     const hint = joined.length > 0 || founders.includes(name) ? '' : namesText(name, founders);
     return `${name} waits for a node of the cluster: it is connected to none of ${list(known)} yet${obstaclesText(state, known)}${hint}`;
   }
-  const needed = quorumSize(clusterSize);
+  const { count, needed } = countFounding(state);
   if (founders.length > 1 && founders.length < needed)
     return (
       `no cluster is known yet, and ${list(founders)} cannot found one of ${clusterSize}: ` +
@@ -185,7 +185,10 @@ function explainFounding(state: ClusterState): string {
     );
   const there = `no cluster yet: ${here.length} of ${founders.length} founders are here`;
   const unless = mayHearOfCluster(state) ? ', unless one that runs already is heard of within three seconds' : '';
-  if (here.length >= needed) return `${there}, and ${explainUnsaved(state) ?? `about to found it${unless}`}`;
+  // no Hello tells that of a node
+  const joiners =
+    here.length > 1 ? "; if that lasts, see the logs of the others: one with bootstrap: 'join' gives no vote" : '';
+  if (count >= needed) return `${there}, and ${explainUnsaved(state) ?? `about to found it${unless}${joiners}`}`;
   const missing = founders.filter((founder) => !here.includes(founder));
   if (missing.length === 0) return `${there}, ${needed} nodes are needed; start others that name this founder`;
   // as when they were made from this node's own name, for want of a list
