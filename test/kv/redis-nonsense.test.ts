@@ -342,7 +342,7 @@ test(
       await untilLast(/has all its servers now/);
     }
     await Promise.all([0, 2].map((i) => it.client(i).flushAll()));
-    await untilLast(/database or keyPrefix.*empty all of them.*; server 1: it is empty.*; server 3: it is empty/);
+    await untilLast(/database or keyPrefix.*empty all servers.*; server 1: it is empty.*; server 3: it is empty/);
   },
 );
 
