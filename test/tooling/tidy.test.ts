@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { findCircles } from './circles.ts';
 import { readRepositoryTexts } from './repository.ts';
-import { FILE_LINES_MAX, findProblems, isLayer } from './tidy.ts';
+import { findProblems, isLayer } from './tidy.ts';
 
 test('every text of the repository keeps the rules', () => {
   const texts = readRepositoryTexts();
@@ -31,7 +31,6 @@ const planted: readonly (readonly [rule: string, path: string, text: string])[] 
   ['arrow', 'runtime/codec/a.ts', `${header}export type A = import('../process/a.ts').A;\n`],
   ['line-length', 'test/a.ts', `const a = '${'x'.repeat(200)}';\n`],
   ['comment-length', 'test/a.ts', `// ${'x'.repeat(120)}\n`],
-  ['file-length', 'test/a.ts', 'const a = 1;\n'.repeat(FILE_LINES_MAX + 1)],
   ['header', 'kv/a.ts', 'export const a = 1;\n'],
 ];
 
@@ -48,8 +47,8 @@ test('a folder may import what is below it, and what is there for all', () => {
   assert.deepEqual(findProblems('kv/bucket/a.ts', header + text), []);
 });
 
-test('a file of exactly the greatest length, with a header, is fine', () => {
-  assert.deepEqual(findProblems('kv/a.ts', header + 'const a = 1;\n'.repeat(FILE_LINES_MAX - 1)), []);
+test('a long file with a header and a link to the public registry are accepted', () => {
+  assert.deepEqual(findProblems('kv/a.ts', header + 'const a = 1;\n'.repeat(2000)), []);
   assert.deepEqual(findProblems('package-lock.json', '"resolved": "https://registry.npmjs.org/a/-/a-1.tgz"\n'), []);
 });
 

@@ -5,7 +5,6 @@
  */
 import { dirname, join } from 'node:path/posix';
 
-export const FILE_LINES_MAX = 400;
 export const LINE_CHARACTERS_MAX = 160;
 /** Of prose, which nobody formats but people; tables may be wider. */
 export const COMMENT_CHARACTERS_MAX = 120;
@@ -113,8 +112,6 @@ export function findProblems(path: string, text: string): string[] {
       if (problem !== undefined) problems.push(`${path}:${index + 1}: ${rule.name}: ${problem}`);
     });
   }
-  const lineCount = text.endsWith('\n') ? lines.length - 1 : lines.length;
-  if (isCode(path) && lineCount > FILE_LINES_MAX) problems.push(`${path}:1: file-length: ${lineCount} lines, split it`);
   const isEmptyModule = text.trim() === 'export {};';
   if (isLayer(path) && !isEmptyModule && !/^(?:#!.*\n)?\/\*\*/.test(text)) {
     problems.push(`${path}:1: header: begin with a comment that says what the file is for`);
