@@ -5,7 +5,7 @@
  */
 import { WireError } from '../errors.ts';
 import { nameAtom, type Atom, type AtomValue } from '../term/atom.ts';
-import { HASHED_CHARACTERS_MAX, KEY_DEPTH_MAX } from '../term/map-keys.ts';
+import { KEY_DEPTH_MAX } from '../term/map-keys.ts';
 import type { Pid } from '../term/pid.ts';
 import { DEPTH_MAX } from '../term/sendable.ts';
 import { AtomBudget } from './atom-budget.ts';
@@ -68,8 +68,6 @@ export abstract class ByteReader {
   isInFun = false;
   /** @internal */
   isInKey = false;
-  /** How many there were of each length. */
-  #longKeys: Map<number, number> | null = null;
   /** @internal */
   readonly pid: ((pid: Pid) => Pid) | undefined;
 
@@ -94,7 +92,6 @@ export abstract class ByteReader {
    */
   trust(isOwnNode: boolean): void {
     this.isOwnNode = isOwnNode;
-    this.#longKeys = null;
     this.isInKey = false;
     this.memoryLeft = isOwnNode ? Infinity : MEMORY_MAX;
     this.patternsLeft = isOwnNode ? Infinity : PATTERN_CHARACTERS_MAX;
@@ -160,15 +157,6 @@ export abstract class ByteReader {
     this.memoryLeft -= bytes;
     if (this.memoryLeft < 0)
       this.fail('a term would take much more memory or time than it has bytes, and more than one may');
-  }
-
-  /** @internal a text that the engine does not hash may be compared with all of its length that came before it */
-  asKey<T>(key: T): T {
-    if (typeof key !== 'string' || key.length <= HASHED_CHARACTERS_MAX) return key;
-    const before = this.#longKeys?.get(key.length) ?? 0;
-    (this.#longKeys ??= new Map()).set(key.length, before + 1);
-    this.spend(key.length * before);
-    return key;
   }
 
   /** @internal */

@@ -4,7 +4,6 @@
  */
 import { isAtom } from '../term/atom.ts';
 import { rebuildError } from '../term/error-fields.ts';
-import { KeySpread } from './key-spread.ts';
 import { KEY_COST, type ByteReader } from './byte-reader.ts';
 import * as Tag from './tags.ts';
 import { typedArrayClasses } from '../term/kind.ts';
@@ -69,14 +68,7 @@ function buildUtf16(bytes: Uint8Array | null): unknown {
 
 function buildSet(reader: ByteReader, items: readonly unknown[]): unknown {
   reader.spend(KEY_COST * items.length);
-  const set = new Set();
-  const spread = new KeySpread(set);
-  for (const item of items) {
-    reader.spend(spread.costOf(reader.asKey(item)));
-    const { size } = set;
-    if (set.add(item).size === size) reader.spend(spread.costOfRepeat);
-  }
-  return set;
+  return new Set(items);
 }
 
 /**

@@ -6,7 +6,6 @@ import { isAtom } from '../term/atom.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX, needsMark } from '../term/map-keys.ts';
 import { emptyStruct, Float } from '../term/opaque.ts';
 import { setField } from '../term/set-field.ts';
-import { KeySpread } from './key-spread.ts';
 import { readKeyBinary } from './read-text.ts';
 import * as Tag from './tags.ts';
 import { KEY_COST, type ByteReader } from './byte-reader.ts';
@@ -61,7 +60,7 @@ function readKey(reader: ByteReader, left: number): unknown {
   const tag = reader.bytes[reader.position];
   if (tag === Tag.BINARY && reader.position < reader.end) {
     reader.position++;
-    return reader.asKey(readKeyBinary(reader));
+    return readKeyBinary(reader);
   }
   if (tag === Tag.NEW_FLOAT || tag === Tag.FLOAT_TEXT || isAtomTag(tag)) return reader.value(left);
   const { keepFloats, isInKey, position, memoryLeft } = reader;
@@ -77,7 +76,7 @@ function readKey(reader: ByteReader, left: number): unknown {
     // no more than its bytes can weigh: the keys inside of it have paid for being compared
     reader.spend(LARGE_KEY_TIMES * Math.min(memoryLeft - reader.memoryLeft, INNER_KEY_COST * bytes));
   }
-  return reader.asKey(key);
+  return key;
 }
 
 /** The first key is a binary: an object, unless a key turns up that is no text. */
@@ -147,18 +146,15 @@ class MapBuilder {
   readonly #reader: ByteReader;
   readonly #entries = new Map<unknown, unknown>();
   #wholeFloats: Set<number> | null = null;
-  #floatSpread: KeySpread | null = null;
   #hasObjects = false;
   /** One of them may be the integer that a whole float would be taken for. */
   #hasBigints = false;
-  readonly #spread = new KeySpread(this.#entries);
 
   constructor(reader: ByteReader) {
     this.#reader = reader;
   }
 
   add(key: unknown, tag: number | undefined, value: unknown): void {
-    this.#reader.spend(this.#spread.costOf(key));
     if ((typeof key === 'object' && key !== null) || typeof key === 'bigint') this.#hasObjects = true;
     if (typeof key === 'bigint' && Number.isSafeInteger(Number(key))) this.#hasBigints = true;
     if (typeof key === 'number' && Number.isInteger(key)) {
@@ -177,21 +173,13 @@ class MapBuilder {
     return this.#entries;
   }
 
-  /** Their table is smaller than that of the map: keys meet in it that do not there. */
-  #noteFloat(key: number): void {
-    this.#wholeFloats ??= new Set();
-    this.#floatSpread ??= new KeySpread(this.#wholeFloats);
-    this.#reader.spend(this.#floatSpread.costOf(key));
-    this.#wholeFloats.add(key);
-  }
-
   #addWhole(key: number, isFloat: boolean, value: unknown): void {
     const entries = this.#entries;
     if (Object.is(key, -0)) {
       this.#hasObjects = true;
       entries.set(new Float(-0), value);
     } else if (!entries.has(key)) {
-      if (isFloat) this.#noteFloat(key);
+      if (isFloat) (this.#wholeFloats ??= new Set()).add(key);
       entries.set(key, value);
     } else if (isFloat) {
       this.#hasObjects = true;

@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeKey, encodeValue } from '../../kv/key.ts';
-import { hashInteger } from '../../runtime/codec/key-spread.ts';
 import { encodeSignal, readControl, readForeign } from '../../runtime/codec/control.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
@@ -62,42 +61,6 @@ test('keys that nest in keys cost their size at each of a few levels only', (t) 
       }
     };
   });
-});
-
-/** Integers that the engine puts into one bucket of its tables: the last 64 bits are the same. */
-function crowd(count: number): Buffer {
-  const keys = Array.from({ length: count }, (_, i) =>
-    Buffer.concat([hex('6e 0c 00 0000000000000001'), size32(i + 1)]),
-  );
-  return Buffer.concat(keys);
-}
-
-const count = 20_000;
-const listed = Buffer.concat([hex('6c'), size32(count), crowd(count), hex('6a')]);
-const mapped = Array.from({ length: count }, (_, i) =>
-  Buffer.concat([hex('6e 0c 00 0000000000000001'), size32(i + 1), hex('61 01')]),
-);
-
-test('numbers that all hash alike are refused as keys of maps and in sets, others are not', () => {
-  const from = process.cpuUsage();
-  assert.throws(() => decodeTerm(Buffer.concat([hex('83 74'), size32(count), ...mapped])), isBad);
-  assert.throws(() => decodeTerm(Buffer.concat([hex('83 68 03 7703 246a73 7703 736574'), listed])), isBad);
-  assert.ok(process.cpuUsage(from).user < 5_000_000);
-  assert.equal((decodeTerm(Buffer.concat([hex('83'), listed])) as unknown[]).length, count);
-  for (const step of [1, 8, 4096, 65_536]) {
-    const keys = Array.from({ length: 10_000 }, (_, i) => Buffer.concat([hex('62'), size32(i * step), hex('61 01')]));
-    const map = decodeTerm(Buffer.concat([hex('83 74'), size32(keys.length), ...keys])) as Map<unknown, unknown>;
-    assert.equal(map.size, keys.length);
-  }
-});
-
-test('nor does it help them that their map claims to be so large that they would not meet', () => {
-  const keys: Buffer[] = [];
-  for (let i = 0; keys.length < 12_000; i++)
-    if (hashInteger(i) % 8192 === 0) keys.push(Buffer.concat([hex('62'), size32(i), hex('61 01')]));
-  const head = Buffer.concat([hex('83 74'), size32(2 ** 20), ...keys]);
-  const isEarly = (error: unknown): boolean => error instanceof WireError && error.offset < head.length;
-  assert.throws(() => decodeTerm(Buffer.concat([head, Buffer.alloc(2 ** 21)])), isEarly);
 });
 
 const form = (term: unknown): Buffer => Buffer.from(encodeTerm(term).subarray(1));
@@ -240,8 +203,6 @@ const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
     keyed(nested(60, text(2_000_000 * part), (value) => [hex('74 00000002 6100 6100 6101'), value])).subarray(1),
   'funs within funs': (part) =>
     nested(250 * part, text(3_000_000), (one) => [hex('70'), size32(4 + FUN_HEAD.length + one.length), FUN_HEAD, one]),
-  'numbers that hash alike': (part) =>
-    Buffer.concat([hex('74'), size32(count * part), ...mapped.slice(0, count * part)]),
   'tails within tails': (part) =>
     nested(300 * part, BYTE_LIST, (tail) => [hex('6c 00000001 6101 6803 7703246a73 77056c6f63616c'), tail]),
   'a key of many parts': (part) =>
@@ -251,10 +212,6 @@ const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
       ...Array<Buffer>(100 * part).fill(BYTE_LIST),
       hex('6101'),
     ]),
-  'keys that are too long to be hashed': (part) => {
-    const pairs = Array.from({ length: 500 * part }, (_, i) => [text(16_400, `${i}`), hex('6101')]);
-    return Buffer.concat([hex('74'), size32(pairs.length), ...pairs.flat()]);
-  },
 };
 
 for (const [what, make] of Object.entries(AGAIN_AND_AGAIN)) {
@@ -273,8 +230,9 @@ test('a key is read only as deep as it can be sent on, whatever form its innermo
 });
 
 test('the store takes no value or key that could not be read again', () => {
-  const networks = (length: number): Set<bigint> => new Set(Array.from({ length }, (_, i) => BigInt(i + 1) << 64n));
-  const [few, many] = [networks(70), networks(9000)];
+  // Each key of a set counts towards the decoder's memory limit, however few bytes it has.
+  const numbers = (length: number): Set<number> => new Set(Array.from({ length }, (_, i) => i));
+  const [few, many] = [numbers(70), numbers(2_100_000)];
   for (const encode of [encodeValue, encodeKey]) assert.deepEqual([encode(few).ok, encode(many).ok], [true, false]);
 });
 
@@ -305,58 +263,9 @@ test('whatever is thrown while a term is read costs the connection, and not the 
   assert.throws(() => decodeTerm(hex('83 58 7703614068 00000001 00000000 00000001'), { pid }), WireError);
 });
 
-test('large integers that hash alike pay for their length, as keys and in sets', () => {
-  const large = (i: number): Buffer => Buffer.concat([integer(1000).subarray(0, -5), size32(i), hex('01')]);
-  const keys = (length: number): Buffer[] => Array.from({ length }, (_, i) => large(i));
-  const inMap = (all: Buffer[]): Buffer =>
-    Buffer.concat([hex('74'), size32(all.length), ...all.flatMap((key) => [key, hex('6100')])]);
-  const inSet = (all: Buffer[]): Buffer =>
-    jsForm('set', Buffer.concat([hex('6c'), size32(all.length), ...all, hex('6a')]));
-  for (const within of [inMap, inSet]) {
-    assert.equal((decoded(within(keys(300))) as Set<unknown>).size, 300);
-    assert.throws(() => decoded(within(keys(1500))), isBad);
-  }
-});
-
-test('whole floats that hash alike pay for it, however many other keys their map has', () => {
-  const floats: Buffer[] = [];
-  for (let i = 0; floats.length < 2000; i++) {
-    if (hashInteger(i) % 1024 !== 0) continue;
-    floats.push(hex('46 0000000000000000 6100'));
-    floats.at(-1)?.writeDoubleBE(i, 1);
-  }
-  const others = Array.from({ length: 70_000 }, (_, i) => Buffer.concat([text(6, `${i}`), hex('6100')]));
-  const spent = (pairs: Buffer[]): number => {
-    const reader = new TermReader(Buffer.concat([hex('74'), size32(pairs.length), ...pairs]));
-    const before = reader.memoryLeft;
-    reader.term();
-    return before - reader.memoryLeft;
-  };
-  assert.ok(spent([...others, ...floats]) - spent(others) > spent(floats) / 2);
-});
-
-test('what comes again and again in a set pays for the numbers that it may be compared with', () => {
-  const alike: number[] = [];
-  for (let i = 0; alike.length < 4000; i++) if (hashInteger(i) % 2048 === 0) alike.push(i);
-  const read = (numbers: number[], repeats: number): number => {
-    const items = form(['0', ...numbers, ...new Array<string>(repeats).fill('0')]);
-    const bytes = Buffer.concat([hex('83 68 03'), form(atom('$js')), form(atom('set')), items]);
-    return (decodeTerm(bytes) as Set<unknown>).size;
-  };
-  assert.throws(() => read(alike, 50_000), isBad);
-  assert.deepEqual([read(alike, 10), read([...alike.keys()], 50_000)], [4001, 4001]);
-});
-
 test('keys whose names only join to the same text are two', () => {
   const keys = [new ExportFun(atom('a:b'), atom('c'), 0), new ExportFun(atom('a'), atom('b:c'), 0)];
   assert.equal((decodeTerm(encodeTerm(new Map(keys.map((key) => [key, 1])))) as Map<unknown, 1>).size, 2);
-});
-
-test('texts that the engine hashes by their length pay for those of that length only', () => {
-  const texts = (step: number): Uint8Array =>
-    encodeTerm(new Set(Array.from({ length: 300 }, (_, i) => String(i).padEnd(17_000 + step * i))));
-  assert.equal((decodeTerm(texts(1)) as Set<string>).size, 300);
-  assert.throws(() => decodeTerm(texts(0)), isBad);
 });
 
 test('a map near the deepest level is not charged as one in a key', () => {
