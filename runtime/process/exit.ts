@@ -9,7 +9,6 @@ import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
 import { errorFields, rebuildError } from '../term/error-fields.ts';
 import { tuple, tuple2 } from '../term/tuple.ts';
-import { copyReason } from './large-reasons.ts';
 
 const NOCATCH = nameAtom('nocatch');
 const FILE = nameAtom('file');
@@ -73,22 +72,11 @@ export function readable(thrown: unknown): unknown {
 
 /** The exit reason of a process whose function threw `given`. Always a term that can be sent. */
 export function reasonOf(given: unknown): unknown {
-  return makeReason(given, copyTerm);
-}
-
-/** The same to end with, not to send: a large reason of another process in it stays shared, however deep it is. */
-export function endReasonOf(given: unknown): unknown {
-  return makeReason(given, copyReason);
-}
-
-type Make = (value: unknown) => unknown;
-
-function makeReason(given: unknown, copy: Make): unknown {
   const thrown = readable(given);
-  if (thrown instanceof ProcessExit) return sendable(copy, thrown.reason, (reason) => reason);
-  if (thrown instanceof ProcessError) return sendable(copy, thrown.reason, (reason) => tuple2(reason, stackOf(thrown)));
-  if (thrown instanceof Error) return sendable(copy, thrown, (error) => tuple2(error, stackOf(thrown)));
-  return sendable(copy, thrown, (value) => tuple2(tuple2(NOCATCH, value), [SOMEWHERE]));
+  if (thrown instanceof ProcessExit) return sendable(thrown.reason, (reason) => reason);
+  if (thrown instanceof ProcessError) return sendable(thrown.reason, (reason) => tuple2(reason, stackOf(thrown)));
+  if (thrown instanceof Error) return sendable(thrown, (error) => tuple2(error, stackOf(thrown)));
+  return sendable(thrown, (value) => tuple2(tuple2(NOCATCH, value), [SOMEWHERE]));
 }
 
 /** True when the reason came from an uncaught error and not from an exit: what a crash report is for. */
@@ -97,9 +85,9 @@ export function isCrash(thrown: unknown): boolean {
 }
 
 /** What can be sent by itself may be too deep inside of something. */
-function sendable(copy: Make, value: unknown, wrap: Make): unknown {
+function sendable(value: unknown, wrap: (value: unknown) => unknown): unknown {
   try {
-    return copy(wrap(value));
+    return copyTerm(wrap(value));
   } catch {
     return wrap(value instanceof Error ? withoutCause(value) : describeTerm(value));
   }

@@ -15,7 +15,7 @@ import type { Signal } from '../term/signal.ts';
 import { assertSpawnOptions } from './assert-options.ts';
 import { isThenable, runAs, runOutside } from './context.ts';
 import { kindOfExit, reportCrash, type ExitKind } from './crash.ts';
-import { endReasonOf } from './exit.ts';
+import { reasonOf } from './exit.ts';
 import { UNTIL_BEGUN } from './gate.ts';
 import { holdBack } from './hold.ts';
 import { createNameTable, type NameTable } from './names.ts';
@@ -23,7 +23,7 @@ import { createSolitude, type Outside } from './outside.ts';
 import { ELSEWHERE, GONE } from './place.ts';
 import type { ProcessState, Resident } from './process-state.ts';
 import type { Receiver } from './receiver.ts';
-import { toldReason } from './relations/own-reason.ts';
+import { toldReason, truncateReason } from './relations/own-reason.ts';
 import { Relations } from './relations/relations.ts';
 import type { SchedulerOptions } from './scheduler-options.ts';
 import { assertPid, giveName, toName } from './targets.ts';
@@ -333,7 +333,8 @@ export class Scheduler {
     this.#isEnding = false;
   }
 
-  #end(process: ProcessState, reason: unknown): void {
+  #end(process: ProcessState, wholeReason: unknown): void {
+    const reason = truncateReason(wholeReason);
     process.server?.beforeEnd?.();
     process.alive = false;
     process.exitReason = reason;
@@ -394,7 +395,7 @@ function onReturn(this: Resident): void {
 
 function onThrow(this: Resident, thrown: unknown): void {
   if (!this.alive) return;
-  const reason = endReasonOf(thrown);
+  const reason = reasonOf(thrown);
   reportCrash(this, pidThread(this.pid), thrown, reason);
   (this.scheduler as Scheduler).terminate(this, reason);
 }

@@ -46,19 +46,6 @@ export function copyInner(value: unknown): unknown {
   }
 }
 
-let isKept: ((part: object) => boolean) | null = null;
-
-/** As `copyTerm`, but the parts that `keeps` picks are taken as they are, unchecked. */
-export function copyAround(value: unknown, keeps: (part: object) => boolean): unknown {
-  const before = isKept;
-  isKept = keeps;
-  try {
-    return copyTerm(value);
-  } finally {
-    isKept = before;
-  }
-}
-
 function copyPrimitive(value: unknown, root: string): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') assertSendable(value, root);
   return value;
@@ -86,7 +73,7 @@ function copyValue(value: unknown, left: number): unknown {
 }
 
 function copyObject(value: object, left: number): unknown {
-  if (isAtom(value) || isKept?.(value) === true) return value;
+  if (isAtom(value)) return value;
   if (Array.isArray(value)) {
     if (left === 0) throw TOO_DEEP;
     return value instanceof Tuple ? copyTuple(value, left - 1) : copyList(value, left - 1);

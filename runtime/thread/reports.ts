@@ -4,12 +4,11 @@
  */
 import { crashChannel, distChannel, subscribe, supervisorChannel, traceChannel } from '../channels.ts';
 import { decodeOwn, encodeOwn } from '../codec/terms.ts';
-import { spendReport } from '../process/large-reasons.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
 import { describeValue } from '../term/describe-value.ts';
-import { isLarge } from '../term/is-large.ts';
 import { isTuple } from '../term/tuple.ts';
+import { isOversized } from '../process/relations/own-reason.ts';
 
 export type ReportKind = 'crash' | 'supervisor' | 'trace' | 'dist';
 
@@ -32,7 +31,6 @@ export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) =
   };
 }
 
-const PARTS_MAX = 1_000_000;
 const TERMS: readonly string[] = ['reason', 'error', 'message', 'state', 'lastMessage'];
 
 function withShortTerms(report: object): object {
@@ -45,11 +43,7 @@ function withShortTerms(report: object): object {
 }
 
 function shortTerm(term: unknown): unknown {
-  try {
-    return !spendReport(term) || isLarge(term, PARTS_MAX) ? describeValue(term) : term;
-  } catch {
-    return term; // a getter
-  }
+  return isOversized(term) ? describeValue(term) : term;
 }
 
 /** Publishes a report of another thread here. */

@@ -4,7 +4,6 @@
  * monitors them: with a scope or its node go its members.
  */
 import { SteadyMap } from '../../runtime/steady-map.ts';
-import { canBeWrapped } from '../start/can-be-wrapped.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown, type Down } from '../../runtime/process/message.ts';
@@ -129,7 +128,6 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #join(group: unknown, given: unknown): unknown {
     const pids = listOf(given);
-    if (!canBeWrapped(group)) return BADARG;
     if (pids.length === 0) return Array.isArray(given) && given.length === 0 ? OK : BADARG;
     if (pids.some((pid) => pid.nodeAtom !== this.self.nodeAtom)) return NOLOCAL;
     this.#local.add(group, pids);
@@ -189,7 +187,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     const peer = this.#peers.get(pid.key) ?? this.#addPeer(pid);
     const before = peer.groups;
     const now = new Groups();
-    for (const term of terms) if (isTuple(term) && canBeWrapped(term[0])) now.add(term[0], listOf(term[1]));
+    for (const term of terms) if (isTuple(term)) now.add(term[0], listOf(term[1]));
     for (const { group, pids } of now.entries()) this.#added(group, without(pids, before.members(group)));
     for (const { group, pids } of before.entries()) this.#removed(group, without(pids, now.members(group)));
     peer.groups = now;
@@ -198,7 +196,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   #onJoin(scope: Pid, group: unknown, pids: readonly Pid[]): void {
     const peer = this.#peers.get(scope.key);
     // From a scope that left meanwhile.
-    if (peer === undefined || !canBeWrapped(group)) return;
+    if (peer === undefined) return;
     peer.groups.add(group, pids);
     this.#added(group, pids);
   }

@@ -4,7 +4,6 @@
  */
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
-import { canBeWrapped } from '../start/can-be-wrapped.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isExit } from '../../runtime/process/message.ts';
@@ -122,7 +121,6 @@ export class RegistryServer extends GenServer<
 
   #answer(request: readonly unknown[], caller: Pid): unknown {
     const [what, subject, value] = Array.isArray(request) ? (request as unknown[]) : [];
-    if (!canBeWrapped(subject) || !canBeWrapped(value)) return REFUSED;
     switch (what) {
       case 'register':
         return this.#register(subject, caller, value);

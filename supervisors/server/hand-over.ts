@@ -7,7 +7,7 @@
  */
 import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { aliasOf, createDown, DOWN, isCast, isFrom } from '../../runtime/process/message.ts';
-import { endReasonOf } from '../../runtime/process/exit.ts';
+import { reasonOf } from '../../runtime/process/exit.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -96,7 +96,7 @@ export function limitEnd(self: Self, leaveMs: number | null, onLate: () => void)
     try {
       onLate();
     } catch (thrown) {
-      innerOf(self).end(endReasonOf(thrown));
+      innerOf(self).end(reasonOf(thrown));
     }
   };
   const timer = innerOf(self).scheduler.env.setTimer(leaveMs, onTime, true);

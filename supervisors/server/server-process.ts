@@ -9,7 +9,7 @@
 import { isThenable } from '../../runtime/process/context.ts';
 import { traceChannel, type ServerDetails, type TraceReport } from '../../runtime/channels.ts';
 import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
-import { endReasonOf, ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
+import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import { assertAlive, givingWay, hurryTo, innerOf } from '../../runtime/process/inner.ts';
 import { isCast, isFrom } from '../../runtime/process/message.ts';
@@ -298,11 +298,11 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   #fail(thrown: unknown): Promise<void> | null {
-    if (thrown instanceof Error) return this.#terminate(endReasonOf(thrown), thrown);
+    if (thrown instanceof Error) return this.#terminate(reasonOf(thrown), thrown);
     try {
       return this.#accept(thrown);
     } catch (again) {
-      return this.#terminate(endReasonOf(again), again);
+      return this.#terminate(reasonOf(again), again);
     }
   }
 
@@ -336,7 +336,7 @@ class ServerProcess implements ServerFace, SystemTarget {
       assertSendable(given, 'handOver()');
       handed = given;
     } catch (thrown) {
-      return this.#terminate(endReasonOf(thrown), thrown);
+      return this.#terminate(reasonOf(thrown), thrown);
     }
     try {
       await this.#leave(Exit.shutdown);

@@ -7,8 +7,7 @@ import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { onlyAsked } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
-import { isLargeReason } from '../../runtime/process/large-reasons.ts';
-import { shortReason } from '../../runtime/process/relations/own-reason.ts';
+import { truncateReason } from '../../runtime/process/relations/own-reason.ts';
 import { isKeptName, type DirectRef } from '../start/names.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -266,8 +265,7 @@ export async function stopServer(
     throw stopError('timeout', Exit.timeout, server, timeoutMs);
   }
   if ('failure' in lookup) throw lookup.failure;
-  if (equalTerms(down.reason, reason)) return;
-  if (isLargeReason(reason) && equalTerms(down.reason, shortReason(reason))) return;
+  if (equalTerms(down.reason, truncateReason(reason))) return;
   if (isRefusal(down.reason, Exit.noproc)) throw stopError('noproc', Exit.noproc, server, timeoutMs);
   throw stopError(isRefusal(down.reason, CALLING_SELF) ? 'calling_self' : 'exit', down.reason, server, timeoutMs);
 }

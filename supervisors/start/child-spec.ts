@@ -8,11 +8,11 @@ import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { termKey } from '../../runtime/term/map-keys.ts';
 import { kindOf } from '../../runtime/term/kind.ts';
-import { canBeWrapped } from './can-be-wrapped.ts';
 import { isForeign } from '../../runtime/term/foreign.ts';
 import { isStruct, struct } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTuple, tuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { isSendable } from '../../runtime/term/copy.ts';
 import { INFINITY, NOTSUP } from '../atoms.ts';
 import { ChildSpecError } from '../errors.ts';
 import type { ModuleStart } from './load.ts';
@@ -146,7 +146,7 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
   if (!('id' in fields))
     throw specError('id', undefined, 'given: it names the child', nameAtom('missing_id'), undefined);
   // what is no term at all, as a class, is equal only to itself; within a term it could not be told from another
-  if (typeof id === 'object' && id !== null && kindOf(id) !== 'refused' && !canBeWrapped(id))
+  if (typeof id === 'object' && id !== null && kindOf(id) !== 'refused' && !isSendable(id))
     throw specError('id', id, 'a term that can be sent', tagged('invalid_child_spec', describeTerm(id)), undefined);
   if (fields['start'] === undefined) {
     throw specError('start', undefined, 'a function, a class start or a module start', nameAtom('missing_start'), id);

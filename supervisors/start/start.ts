@@ -9,11 +9,13 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isRef, sameRef, type Ref } from '../../runtime/term/ref.ts';
-import { isTagged, isTuple, tuple2, tuple3, type TupleOf } from '../../runtime/term/tuple.ts';
+import { isTagged, isTuple, tuple2, tuple3, type TupleOf, tupleOf } from '../../runtime/term/tuple.ts';
+import { isSendable } from '../../runtime/term/copy.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
+import { isStruct, struct } from '../../runtime/term/opaque.ts';
 import { ERROR, IGNORE, OK, TIMEOUT } from '../atoms.ts';
 import { StartError } from '../errors.ts';
 import type { CallerOptions } from './caller.ts';
-import { madeSendable } from './can-be-wrapped.ts';
 import { claimKept, isKeptName, releaseKept, whereisKept, type ServerName } from './names.ts';
 
 const ACK: Atom = nameAtom('ack');
@@ -212,4 +214,23 @@ function claimLocal(self: Self, name: string | Atom, isLast: boolean): Pid | nul
 
 export function alreadyStarted(holder: Pid): StartResult {
   return failedStart(tuple2(ALREADY_STARTED, holder));
+}
+
+/**
+ * Replaces the parts of a reply that cannot be sent, such as a class used as a child id, by their descriptions, so that
+ * a process does not crash on its own reply. Only the outer `levels` of the reply keep their structure.
+ */
+export function madeSendable(term: unknown, levels = 4): unknown {
+  try {
+    // The lists stand for the tuples that a reply is wrapped in.
+    if (isSendable([[[[[[[[term]]]]]]]])) return term;
+  } catch {
+    // A getter threw.
+  }
+  const made = (part: unknown): unknown => madeSendable(part, levels - 1);
+  if (levels > 0 && Array.isArray(term))
+    return isTuple(term) ? tupleOf(Array.from(term, made)) : Array.from(term, made);
+  if (levels > 0 && isStruct(term))
+    return struct(Object.fromEntries(Object.entries(term).map(([name, part]) => [name, made(part)])));
+  return describeValue(term, 200);
 }

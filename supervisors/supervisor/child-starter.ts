@@ -17,7 +17,6 @@ import { textOf } from '../../runtime/term/describe-value.ts';
 import { markForeign } from '../../runtime/term/foreign.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, UNKNOWN_REQUEST } from '../atoms.ts';
-import { madeSendable } from '../start/can-be-wrapped.ts';
 import { GenServer } from '../server/gen-server.ts';
 import { Next, type Call, type CallResult, type From, type InitResult } from '../server/gen-server-types.ts';
 import { reasonOf } from '../../runtime/process/exit.ts';
@@ -41,12 +40,11 @@ export class ChildStarter extends GenServer<null, Call<unknown, unknown>, never,
   }
 
   override handleCall(request: unknown, from: From): CallResult<null, unknown> {
-    if (!isTagged(request, START_LINK, 3))
-      return Next.reply(tuple2(ERROR, tuple2(UNKNOWN_REQUEST, madeSendable(request))), null);
+    if (!isTagged(request, START_LINK, 3)) return Next.reply(tuple2(ERROR, tuple2(UNKNOWN_REQUEST, request)), null);
     const [, name, args] = request;
     const key = textOf(name);
     const found = Object.hasOwn(this.#classes, key) ? this.#classes[key] : undefined;
-    if (found === undefined) return Next.reply(tuple2(ERROR, tuple2(NOT_REGISTERED, madeSendable(name))), null);
+    if (found === undefined) return Next.reply(tuple2(ERROR, tuple2(NOT_REGISTERED, name)), null);
     markForeign(args);
     this.self.spawn((helper) => startFor(helper, found, args, from));
     return Next.noreply(null);

@@ -21,7 +21,6 @@ import {
   SUPERVISOR_DATA,
   UNKNOWN_REQUEST,
 } from '../atoms.ts';
-import { madeSendable } from '../start/can-be-wrapped.ts';
 import type { ChildKeeper, KeeperContext } from './child-keeper.ts';
 import { checkChildSpecs, describeSpec } from '../start/child-spec.ts';
 import { DynamicChildren } from './dynamic-children.ts';
@@ -36,6 +35,7 @@ import { begunChildren, mayLive } from './start-child.ts';
 import { StaticChildren } from './static-children.ts';
 import { checkFlags, type CheckedFlags } from './supervisor-flags.ts';
 import { WaitingExits } from './waiting-exits.ts';
+import { madeSendable } from '../start/start.ts';
 
 export const WHICH_CHILDREN: Atom = nameAtom('which_children');
 export const COUNT_CHILDREN: Atom = nameAtom('count_children');

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import { isLarge } from '../../runtime/term/is-large.ts';
 import { BitString } from '../../runtime/term/opaque.ts';
 import { assertSendable } from '../../runtime/term/sendable.ts';
 
@@ -58,11 +57,10 @@ test('the names of a wide object are listed once, and what is shown of it stays 
   assert.match(describeValue(value), /^\{ k1: 1,/);
 });
 
-test('a huge integer is not written out to be shown, or to be found large', (t) => {
+test('a huge integer is not written out to be shown', (t) => {
   const { mock } = t.mock.method(BigInt.prototype, 'toString');
   for (const huge of [1n << 8_000_000n, -1n << 8_000_000n]) {
     describeValue(huge);
-    assert.ok(isLarge([huge], 1000));
   }
   assert.equal(mock.callCount(), 0);
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { crashChannel, subscribe, type CrashReport } from '../../runtime/channels.ts';
-import { atom, Exit, isDown, isExit, LocalNode, tuple, type Self } from '../../runtime/index.ts';
+import { atom, isExit, LocalNode, type Self } from '../../runtime/index.ts';
 import { ExportFun } from '../../runtime/term/opaque.ts';
 import { freePort } from '../kit/ports.ts';
 
@@ -39,49 +39,6 @@ test('why a message could not be read is said also when it was for another threa
   const pid = a.spawn((self) => self.receive());
   await b.run((self) => self.send(pid, new ExportFun(atom('m'), atom('f'), 256)));
   assert.match(String(await refused), /the arity of a fun/);
-});
-
-test('a large reason is not copied for each who watches, nor into the report for another thread', async (t) => {
-  const node = await LocalNode.start({ threads: 1, logger: false });
-  t.after(() => node.stop());
-  const many = new Array<number>(1_100_000).fill(0);
-  await node.run(async (self) => {
-    const dear = [new Array(100).fill(new Uint8Array(1)), new Array(100).fill(2n ** 64n), { ['k'.repeat(1e5)]: 0 }];
-    for (const part of [
-      0,
-      ...dear,
-      many,
-      new Map([[0, { many }]]),
-      new Error('', { cause: many }),
-      new Uint8Array(1e6),
-    ]) {
-      const pid = self.spawn((own) => own.receive());
-      const [first, second] = [isDown(self.monitor(pid)), isDown(self.monitor(pid))];
-      self.exit(pid, [part]);
-      assert.equal((await self.receive(first)).reason === (await self.receive(second)).reason, part !== 0);
-    }
-    const report = new Promise<CrashReport>((resolve) => t.after(subscribe(crashChannel, resolve)));
-    const far = await self.spawn(placed, 'throwMessage', [], { thread: 1 });
-    for (const message of [many, many, 'now']) self.send(far, message);
-    assert.ok(JSON.stringify(await report).length < many.length);
-  });
-});
-
-test('of many on another thread the first get a large reason, and all get its tag', async (t) => {
-  const node = await LocalNode.start({ threads: 1, logger: false });
-  t.after(() => node.stop());
-  await node.run(async (self) => {
-    const countWhole = async (length: number): Promise<number> => {
-      const far = await self.spawn(placed, 'throwMessage', [], { thread: 1 });
-      const ends = Array.from({ length: 50 }, () => isDown(self.monitor(far)));
-      self.exit(far, tuple(Exit.shutdown, new Array(length).fill(0)));
-      const reasons: unknown[][] = [];
-      for (const isEnd of ends) reasons.push((await self.receive(isEnd)).reason as unknown[]);
-      assert.ok(reasons.every(([tag]) => tag === Exit.shutdown));
-      return reasons.filter(([, what]) => Array.isArray(what)).length;
-    };
-    assert.deepEqual([await countWhole(10_000), await countWhole(300_000)], [50, 4]);
-  });
 });
 
 test('an error with the body of a request is still that error in the report of another thread', async (t) => {

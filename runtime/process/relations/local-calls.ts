@@ -8,7 +8,7 @@ import { sameRef, type Ref } from '../../term/ref.ts';
 import { createDown, DOWN } from '../message.ts';
 import type { Refs } from '../home.ts';
 import { LocalCall, type ProcessState } from '../process-state.ts';
-import { reasonFor } from './own-reason.ts';
+import { copyTerm } from '../../term/copy.ts';
 
 const BUCKETS_MIN = 256;
 
@@ -105,7 +105,7 @@ export class LocalCalls {
     if (process.call !== null) this.#forget(process.call);
     for (let call = process.callers; call !== null; call = process.callers) {
       this.#forget(call);
-      call.caller.deliver(createDown(call.ref, process.pid, reasonFor(call.caller, reason), DOWN));
+      call.caller.deliver(createDown(call.ref, process.pid, copyTerm(reason), DOWN));
     }
   }
 }

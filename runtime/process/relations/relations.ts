@@ -19,11 +19,11 @@ import { createDown, createExitMessage, DOWN, isDownOf } from '../message.ts';
 import { NodeWatchers } from './node-watchers.ts';
 import { OF_REQUEST, type HeldMonitor, type ProcessState } from '../process-state.ts';
 import { ELSEWHERE, GONE } from '../place.ts';
-import { reasonFor, routeEnd } from './own-reason.ts';
 import type { Places, Refs, Ways } from '../home.ts';
 import type { DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName } from '../self.ts';
 import { effectOfExit, effectOfLinkExit, isUnlinkDone, stepLink, stepLinkIn, stepUnlink } from '../exit-rules.ts';
 import { assertMonitorOptions, assertPid, createNoProcError, resolveTarget, toName } from '../targets.ts';
+import { copyTerm } from '../../term/copy.ts';
 
 interface Home extends Places, Refs, Ways {
   isOwnNode(node: Atom, creation: number): boolean;
@@ -335,7 +335,7 @@ export class Relations {
   /** Nobody ends before all is cut: an end would tell those there of it, and so have the node dialled again. */
   #onLost(place: number | Atom, reason: unknown): void {
     const doomed = [...this.#faraway.take(place)].filter((self) => self.alive && this.#cut(self, place, reason));
-    for (const self of doomed) this.#scheduler.terminate(self, reasonFor(self, reason));
+    for (const self of doomed) this.#scheduler.terminate(self, copyTerm(reason));
   }
 
   /** True when that is to end it. */
@@ -349,11 +349,11 @@ export class Relations {
     if (isDoomed) self.close();
     for (const [key, { pid }] of cut) {
       if (isFatal) self.links?.delete(key);
-      else this.#breakLink(self, key, pid, reasonFor(self, reason));
+      else this.#breakLink(self, key, pid, copyTerm(reason));
     }
     for (const held of [...(self.monitors?.values() ?? [])]) {
       const there = held.target === null ? held.node === place : this.#faraway.isAt(held.target, place);
-      if (there) this.onDown(held.ref, self.pid, reasonFor(self, reason));
+      if (there) this.onDown(held.ref, self.pid, copyTerm(reason));
     }
     return isDoomed;
   }
@@ -381,8 +381,8 @@ export class Relations {
         if (name !== null) this.#byName.delete(key);
         this.#tellLink(self, scheduler.keyOf(from), reason);
         const other = scheduler.find(from);
-        if (other !== undefined) this.onDown(ref, from, reasonFor(other, reason));
-        else routeEnd(scheduler, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
+        if (other !== undefined) this.onDown(ref, from, copyTerm(reason));
+        else scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
       }
     }
     self.links?.forEachKey((key) => this.#tellLink(self, key, reason));
@@ -394,7 +394,8 @@ export class Relations {
     if (link?.active !== true) return;
     self.links?.delete(key);
     const other = this.#scheduler.find(link.pid);
-    if (other === undefined) routeEnd(this.#scheduler, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
-    else this.#breakLink(other, self.count, self.pid, other.trapping ? reasonFor(other, reason) : reason);
+    if (other === undefined)
+      this.#scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
+    else this.#breakLink(other, self.count, self.pid, other.trapping ? copyTerm(reason) : reason);
   }
 }

@@ -13,7 +13,6 @@ import type { SpawnReplySignal, SpawnRequestSignal } from '../../term/signal.ts'
 import { tuple } from '../../term/tuple.ts';
 import type { Refs, Ways } from '../home.ts';
 import type { ProcessState } from '../process-state.ts';
-import { routeEnd } from '../relations/own-reason.ts';
 import type { Relations } from '../relations/relations.ts';
 import { assertFlags } from '../assert-options.ts';
 import { isMonitorOptions, toName } from '../targets.ts';
@@ -150,7 +149,7 @@ export function disown(
   reason: unknown = Exit.noproc,
 ): void {
   if (!isPid(result)) return;
-  if (linked) routeEnd(scheduler, { kind: 'linkExit', from: to, to: result, reason });
+  if (linked) scheduler.route(result, { kind: 'linkExit', from: to, to: result, reason });
   if (monitored) scheduler.route(result, { kind: 'demonitor', from: to, to: result, ref });
 }
 
