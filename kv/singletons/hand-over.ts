@@ -7,7 +7,6 @@ import { isAnswerTo } from '../../runtime/process/message.ts';
 import type { ProcessInfo, Self } from '../../runtime/process/self.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Tuple } from '../../runtime/term/tuple.ts';
 import type { Start } from '../../supervisors/index.ts';
@@ -123,7 +122,6 @@ async function isWritten(write: () => Promise<unknown>): Promise<boolean> {
 /** The start of one that follows another: a class gets it in `init`, a function as its last argument. */
 export async function startAfter(self: Self, start: Start, handed: unknown): Promise<Start> {
   if (handed === undefined) return start;
-  markForeign(handed); // every peer can write where it lay
   if (typeof start === 'function') return (own, ...extra) => start(own, ...extra, handed);
   if ('server' in start) return { ...start, args: argsAfter(start.args, handed) };
   const { args = [] } = start;

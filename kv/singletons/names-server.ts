@@ -8,7 +8,6 @@ import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { markForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
 import {
@@ -87,9 +86,9 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
     if (this.#leaving !== null || findStart(scheduler, request) === null) return Next.reply(null, null);
     if (request.kind === 'offer') return Next.reply(this.#runners.size, null);
     const { key, shutdown, idleMs, isNext, module, exported, args, thread } = request;
-    markForeign(args);
-    const sent = { module, exported, args, thread };
-    const job = { key, start: toStart(scheduler, request), shutdown, idleMs, sent, isForeign: true };
+    const start = toStart(scheduler, request);
+    if (start === null) return Next.reply(null, null);
+    const job = { key, start, shutdown, idleMs, sent: { module, exported, args, thread } };
     return Next.reply(
       this.self.spawn((own) => runWhenAsked(own, job, isNext)),
       null,

@@ -3,14 +3,13 @@
  * where it is, and ends with it. So there are never two: the lock goes to the next runner when this one has ended, or
  * when it must have ended by the clock of its node, which is cut off.
  */
-import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isAnswerTo, GEN_CALL, isExit } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import { givenBy, type Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2, type Tuple } from '../../runtime/term/tuple.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
@@ -150,9 +149,7 @@ export class Runner {
         const reason = started.kind === 'error' ? started.reason : IGNORE;
         return { reason, left, answer: tuple2(ERROR, reason) };
       }
-      // a function may give any process, and a peer may have chosen its arguments
-      const isOwn = 'server' in start || (this.#job.isForeign !== true && left?.handed === undefined);
-      const pid = isOwn ? started.pid : givenBy(SOMEBODY, started.pid);
+      const { pid } = started;
       this.#tree.onStarted(pid);
       castTo(self, NAMES_SERVER, { kind: 'started', runner: self.pid, singleton: pid });
       // casts that stay in the store would come again at each start, also one that ends it

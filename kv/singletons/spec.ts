@@ -27,8 +27,6 @@ export interface Job {
   readonly sent: SentStart | null;
   /** After so long without calls it goes to sleep; null: never. */
   readonly idleMs: number | null;
-  /** Another node has asked for it. */
-  readonly isForeign?: boolean;
 }
 
 /** What another node can mean. */
@@ -97,9 +95,11 @@ export function findStart(
   return registered === undefined ? null : { server: { name: exported, runIn: registered as RunnableClass['runIn'] } };
 }
 
-/** For one that `findStart` has found. @throws nothing: a wrong argument fails the start */
-export function toStart(scheduler: Scheduler, sent: SentStart): Start {
+/** For a start that `findStart` has found. Returns null if its arguments would name modules to load. */
+export function toStart(scheduler: Scheduler, sent: SentStart): Start | null {
   const start = findStart(scheduler, sent) as SentAs;
+  const target = 'server' in start ? start.server : scheduler.spawner.registered(start.module, start.exported);
+  if (isRunnable(target) && target.loadsModulesFrom?.(sent.args[0]) === true) return null;
   const place = sent.thread === undefined ? {} : { thread: sent.thread as number };
   return 'server' in start ? { ...start, args: sent.args[0], ...place } : { ...start, args: sent.args, ...place };
 }

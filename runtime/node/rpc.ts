@@ -14,7 +14,6 @@ import type { Self } from '../process/self.ts';
 import { findRegistered, type ModuleTable } from '../process/spawn/load-function.ts';
 import { isAtom, nameAtom, type Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
-import { markForeign } from '../term/foreign.ts';
 import { givenBy, isPid, type Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { isTagged, isTuple, tuple, tuple2, tuple3 } from '../term/tuple.ts';
@@ -66,7 +65,6 @@ async function apply(modules: ModuleTable, self: Self, module: unknown, fn: unkn
   if (found === undefined || !Array.isArray(args)) {
     return { kind: ERROR, value: UNDEF, stack: [tuple(module, fn, args, [])] };
   }
-  markForeign(args);
   try {
     return { kind: RETURN, value: copyTerm(await found(...([self, ...args] as never[])), 'result') };
   } catch (thrown) {

@@ -1,6 +1,6 @@
 /**
- * Names that mean something to the layers above: no start by another node gets them, and a node that has as many names
- * as it may still has room for them. Each thread knows those that its own code has reserved.
+ * Names that the layers above register. A node whose name table is full still has room for them. Each thread knows the
+ * names that its own code has reserved.
  */
 const reserved: Set<string | RegExp> = new Set();
 

@@ -15,16 +15,13 @@
  * Source: Elixir 1.14, Registry.
  */
 import { definedOf } from '../../runtime/process/assert-options.ts';
-import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
-import { isForeign } from '../../runtime/term/foreign.ts';
-import { givenBy, isPid, type Pid } from '../../runtime/term/pid.ts';
+import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2, type TupleOf } from '../../runtime/term/tuple.ts';
 import { ERROR } from '../atoms.ts';
 import { callRegistry } from './call-registry.ts';
@@ -83,14 +80,9 @@ export const registryNames: NameRegistry = {
   },
 };
 
-/** Another node may call anything its registry: what is asked of that counts as the doing of another node. */
-function registryOf(name: unknown): RegistryRef | Pid {
+function registryOf(name: unknown): RegistryRef {
   if (!Array.isArray(name)) throw new BadArgumentError('a name of Registry is what Registry.via gives');
-  const [registry] = name as unknown as ViaKey;
-  if (!isForeign(name)) return registry;
-  const pid = nodeWhereis(registry);
-  if (pid === undefined) throw new BadArgumentError(`no registry is called ${textOf(registry)}`);
-  return givenBy(SOMEBODY, pid);
+  return (name as unknown as ViaKey)[0];
 }
 
 /**

@@ -22,7 +22,6 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import { markForeign } from '../../runtime/term/foreign.ts';
 import { NodeLocal } from '../../runtime/term/node-local.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
@@ -34,7 +33,7 @@ import type { CallOptions } from './behaviour.ts';
 import { GenServer } from './gen-server.ts';
 import { Next, type Call, type CallResult, type CastResult, type From, type InitResult } from './gen-server-types.ts';
 import type { MaybePromise, ServerRef } from './gen-server-types.ts';
-import { assertOwn, loadFunction, type ModuleStart } from '../start/load.ts';
+import { loadFunction, type ModuleStart } from '../start/load.ts';
 import type { DirectRef, GlobalName, ViaName } from '../start/names.ts';
 import { isLibraryModule, startClass } from '../start/start-class.ts';
 import { pidOf, START_OPTIONS, type StartOptions } from '../start/start.ts';
@@ -120,10 +119,7 @@ function applyTo(self: Self, sent: unknown, state: unknown): unknown {
   const { module, exported, args = [] } = isModuleStart(given) ? given : refuseShape(given);
   if (isOwn) return loadFunction(self, { module, exported }, 'agent').then((fn) => fn(state, ...args));
   const registered = innerOf(self).scheduler.spawner.registered(module, exported);
-  if (registered !== undefined && !isLibraryModule(module)) {
-    markForeign(args);
-    return registered(...([state, ...args] as never[]));
-  }
+  if (registered !== undefined && !isLibraryModule(module)) return registered(...([state, ...args] as never[]));
   throw new QuorateError('notsup', `agent: another node named ${exported} of ${module}, which is not registered here`);
 }
 
@@ -283,7 +279,6 @@ function ask(
 function packFunction(self: Self, agent: ServerRef, fn: AgentFunction<never, unknown>): NodeLocal {
   if (typeof fn !== 'function') {
     if (!isModuleStart(fn)) refuseShape(fn);
-    assertOwn(fn, 'agent');
     return new NodeLocal(copyTerm(fn));
   }
   const target = resolveServer(self, agent);

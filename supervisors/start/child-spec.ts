@@ -8,12 +8,11 @@ import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { termKey } from '../../runtime/term/map-keys.ts';
 import { kindOf } from '../../runtime/term/kind.ts';
-import { isForeign } from '../../runtime/term/foreign.ts';
 import { isStruct, struct } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTuple, tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { isSendable } from '../../runtime/term/copy.ts';
-import { INFINITY, NOTSUP } from '../atoms.ts';
+import { INFINITY } from '../atoms.ts';
 import { ChildSpecError } from '../errors.ts';
 import type { ModuleStart } from './load.ts';
 import type { ServerName } from './names.ts';
@@ -156,10 +155,6 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
     const right =
       'a function that is no class, { module, exported, args } or { server, args } with a class that extends GenServer';
     throw specError('start', fields['start'], right, tagged('invalid_mfa', fields['start']), id);
-  }
-  if (isForeign(fields['start'])) {
-    const right = 'of this program: it came from another node, which cannot name what runs here';
-    throw specError('start', fields['start'], right, NOTSUP, id);
   }
   const restart = readWord(RESTARTS, 'restart', fields, 'permanent', 'invalid_restart_type', id);
   const { significant: isSignificant = false, modules: named = modulesOf(start) } = fields;

@@ -16,10 +16,9 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
-import { isForeign } from '../../runtime/term/foreign.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { assertOwn, loadExport } from './load.ts';
+import { loadExport } from './load.ts';
 import { canonicalId } from './canonical-id.ts';
 
 /** What a name of a `{ via }` is looked up in. All of it works on any thread that has the registry. */
@@ -232,7 +231,6 @@ export function keptTerm(ref: ViaName | GlobalName): unknown {
 /** A name as it can be sent to another thread. @throws `badarg` for a registry without `module` */
 export function packName(name: ServerName | undefined): unknown {
   if (name === undefined || !isKeptName(name) || !('via' in name)) return name;
-  assertOwn(name.via, 'a registry of names');
   const { module, name: own, exported = own } = registryOf(name);
   if (module !== undefined && exported !== undefined) return { via: { module, exported }, name: name.name };
   throw new BadArgumentError(
@@ -248,8 +246,13 @@ export async function unpackName(self: Self, packed: unknown): Promise<ServerNam
   const isVia = typeof packed === 'object' && packed !== null && 'via' in packed;
   if (!isVia || isRegistry(packed.via)) return packed as ServerName | undefined;
   const { via, name } = packed as unknown as { via: { module: string; exported: string }; name: unknown };
-  if (!isForeign(packed)) return { via: (await loadExport(self, via, 'a registry of names')) as NameRegistry, name };
-  if ((via as typeof via | null)?.exported === REGISTRY.exported)
-    return { via: (await loadExport(self, REGISTRY, 'names')) as NameRegistry, name };
+  return { via: (await loadExport(self, via, 'a registry of names')) as NameRegistry, name };
+}
+
+/** Like `unpackName`, for a start that another node requested. The only registry that it may name is `Registry`. */
+export async function unpackRemoteName(self: Self, packed: unknown): Promise<ServerName | undefined> {
+  if (typeof packed !== 'object' || packed === null || !('via' in packed)) return packed as ServerName | undefined;
+  if ((packed.via as { exported?: unknown } | null)?.exported === REGISTRY.exported)
+    return unpackName(self, { ...packed, via: REGISTRY });
   throw new QuorateError('notsup', 'a start by another node can have a name of this node, of Registry, or { global }');
 }

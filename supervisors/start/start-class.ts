@@ -2,19 +2,17 @@
  * Starting an instance of a class as a process: on this thread from the class itself, on another from the module that
  * exports it. The new process runs `runIn` of the class.
  */
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { assertAlive, innerOf } from '../../runtime/process/inner.ts';
-import { isReserved } from '../../runtime/process/reserved-names.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { ModuleTable, PlacedFunction } from '../../runtime/process/spawn/load-function.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { describeValue, textOf } from '../../runtime/term/describe-value.ts';
-import { markCopy, marksOf, type Marks } from '../../runtime/term/foreign.ts';
+import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { stateOfHolder } from './holder.ts';
-import { assertOwn, loadFunction, type ModuleStart } from './load.ts';
-import { isKeptName, packName, unpackName, type ServerName } from './names.ts';
+import { loadFunction, type ModuleStart } from './load.ts';
+import { isKeptName, packName, unpackName, type ServerName, unpackRemoteName } from './names.ts';
 import { alreadyStarted, holderOf, isStarter, pidOf, startAndWait } from './start.ts';
 import type { AwaitStartOptions, Starter, StartOptions, StartResult } from './start.ts';
 
@@ -27,6 +25,8 @@ export interface RunnableClass {
   readonly exported?: string;
   /** @internal runs an instance in the process `self` until it ends */
   runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void>;
+  /** @internal True if the class would load modules that `args` names. Such a start is refused to other nodes. */
+  loadsModulesFrom?(args: unknown): boolean;
 }
 
 /**
@@ -75,9 +75,8 @@ export async function startClass(
   }
   const { module, exported } = moduleOf(behaviour);
   const packedName = packName(name);
-  const marks = marksOf([packedName, args]); // nothing is looked into behind large arguments
   const spawn = (starter: Starter): Promise<[Pid, Ref]> =>
-    self.spawnMonitor(import.meta.url, 'runPlaced', [module, exported, args, starter, packedName, marks], {
+    self.spawnMonitor(import.meta.url, 'runPlaced', [module, exported, args, starter, packedName], {
       thread,
       link,
     });
@@ -108,9 +107,9 @@ export function startable(...classes: readonly RunnableClass[]): ModuleTable {
     functions[exportedOf(one)] = async (self: Self, args: unknown, starter: unknown, name: unknown) => {
       if (!isStarter(starter))
         throw new BadArgumentError(`the start of ${one.name} has no {Pid, Ref, Parent} to answer`);
-      if (isReserved(textOf(name)))
-        throw new BadArgumentError(`a start by another node cannot have the name ${textOf(name)}`);
-      return one.runIn(self, args, starter, await unpackName(self, name));
+      if (one.loadsModulesFrom?.(args) === true)
+        throw new QuorateError('notsup', `another node cannot choose the children of ${one.name}`);
+      return one.runIn(self, args, starter, await unpackRemoteName(self, name));
     };
   }
   return { [STARTABLE]: functions };
@@ -155,9 +154,7 @@ export async function runPlaced(
   args: unknown,
   starter: Starter,
   name: unknown,
-  marks: Marks,
 ): Promise<void> {
-  markCopy([name, args], marks);
   const found: unknown = await loadFunction(self, { module, exported }, 'start');
   if (!isRunnable(found)) throw new BadArgumentError(`${exported} of ${module} is not a server or supervisor class`);
   const unpacked = await unpackName(self, name);
@@ -180,9 +177,8 @@ export function exportedOf(startable: RunnableClass): string {
   return (Object.hasOwn(startable, 'exported') ? startable.exported : undefined) ?? startable.name;
 }
 
-/** Where a class can be found again. @throws `badarg` without its own `static module`; `notsup` for a peer's data */
+/** Where a class can be found again. @throws `badarg` without its own `static module` */
 export function moduleOf(startable: RunnableClass): ModuleStart {
-  assertOwn(startable, 'start');
   const { module, name } = startable;
   if (module !== undefined && Object.hasOwn(startable, 'module')) return { module, exported: exportedOf(startable) };
   throw new BadArgumentError(

@@ -37,6 +37,8 @@ export interface ChildKeeper {
   onExit(pid: Pid, reason: unknown): Promise<boolean>;
   tryAgain(id: unknown): Promise<boolean>;
   startChild(given: unknown): Promise<unknown>;
+  /** As in `RunnableClass`, for the arguments that `startChild` adds to a template. */
+  loadsModulesFrom?(args: readonly unknown[]): Promise<boolean>;
   restartChild(id: unknown): Promise<unknown>;
   terminateChild(id: unknown): Promise<unknown>;
   deleteChild(id: unknown): unknown;

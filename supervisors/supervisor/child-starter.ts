@@ -14,9 +14,8 @@
  */
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
-import { markForeign } from '../../runtime/term/foreign.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
-import { ERROR, UNKNOWN_REQUEST } from '../atoms.ts';
+import { ERROR, UNKNOWN_REQUEST, NOTSUP } from '../atoms.ts';
 import { GenServer } from '../server/gen-server.ts';
 import { Next, type Call, type CallResult, type From, type InitResult } from '../server/gen-server-types.ts';
 import { reasonOf } from '../../runtime/process/exit.ts';
@@ -45,7 +44,7 @@ export class ChildStarter extends GenServer<null, Call<unknown, unknown>, never,
     const key = textOf(name);
     const found = Object.hasOwn(this.#classes, key) ? this.#classes[key] : undefined;
     if (found === undefined) return Next.reply(tuple2(ERROR, tuple2(NOT_REGISTERED, name)), null);
-    markForeign(args);
+    if (found.loadsModulesFrom?.(args) === true) return Next.reply(tuple2(ERROR, NOTSUP), null);
     this.self.spawn((helper) => startFor(helper, found, args, from));
     return Next.noreply(null);
   }

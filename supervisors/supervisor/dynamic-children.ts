@@ -11,6 +11,9 @@ import type { ChildCounts, ChildKeeper, KeeperContext } from './child-keeper.ts'
 import { specTerm, type CheckedSpec } from '../start/child-spec.ts';
 import { PidChildren } from './pid-children.ts';
 import { readyTerm } from './static-children.ts';
+import { loadExport } from '../start/load.ts';
+import { isRunnable } from '../start/start-class.ts';
+import { argumentOf } from './start-child.ts';
 
 const NOT_FOUND: Atom = nameAtom('not_found');
 const SIMPLE_ONE_FOR_ONE: Atom = nameAtom('simple_one_for_one');
@@ -27,6 +30,15 @@ export class DynamicChildren extends PidChildren implements ChildKeeper {
   async startChild(given: unknown): Promise<unknown> {
     if (!Array.isArray(given)) return tuple2(ERROR, BADARG);
     return readyTerm(await this.add(this.#template, given as readonly unknown[]));
+  }
+
+  async loadsModulesFrom(args: readonly unknown[]): Promise<boolean> {
+    const { start } = this.#template;
+    if (typeof start === 'function' || args.length === 0) return false;
+    // If the template's module cannot be loaded, the start reports that.
+    const found =
+      'server' in start ? start.server : await loadExport(this.context.self, start, 'start').catch(() => null);
+    return isRunnable(found) && found.loadsModulesFrom?.(argumentOf(args)) === true;
   }
 
   async restartChild(): Promise<unknown> {

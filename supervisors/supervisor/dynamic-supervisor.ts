@@ -15,7 +15,6 @@ import { definedOf, hasFields } from '../../runtime/process/assert-options.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
-import { isForeign } from '../../runtime/term/foreign.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { IGNORE, SUPERVISOR_DATA } from '../atoms.ts';
@@ -213,9 +212,6 @@ const makeBoundedKeeper: KeeperMaker = ({ flags: given }, createContext) => {
       throw fieldError('maxChildren', maxChildren, 'a whole number >= 0, or Infinity');
     }
     if (!Array.isArray(extraArguments)) throw fieldError('extraArguments', extraArguments, 'a list');
-    // they would go to functions that were never registered
-    if (isForeign(extraArguments))
-      throw fieldError('extraArguments', extraArguments, 'of this program, not of another node');
     return { keeper: new BoundedChildren(createContext(flags), maxChildren, extraArguments) };
   } catch (error) {
     if (error instanceof ChildSpecError) return { failed: tuple2(SUPERVISOR_DATA, error.reason) };

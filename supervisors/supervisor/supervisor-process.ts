@@ -9,6 +9,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import { NodeLocal } from '../../runtime/term/node-local.ts';
 import {
   BAD_RETURN,
   BAD_START_SPEC,
@@ -20,6 +21,7 @@ import {
   START_SPEC,
   SUPERVISOR_DATA,
   UNKNOWN_REQUEST,
+  NOTSUP,
 } from '../atoms.ts';
 import type { ChildKeeper, KeeperContext } from './child-keeper.ts';
 import { checkChildSpecs, describeSpec } from '../start/child-spec.ts';
@@ -29,7 +31,7 @@ import { Next, type CallResult, type CastResult, type InitResult } from '../serv
 import { bequeath, descendFrom } from './orphans.ts';
 import { RestartWindow } from './restart-intensity.ts';
 import { reportChild } from './report.ts';
-import { START_CHILD, unpack } from './sent-starts.ts';
+import { START_CHILD } from './sent-starts.ts';
 import type { ServerCallbacks } from '../server/server-process.ts';
 import { begunChildren, mayLive } from './start-child.ts';
 import { StaticChildren } from './static-children.ts';
@@ -133,7 +135,11 @@ export class SupervisorProcess implements ServerCallbacks {
     const [what, subject] = request;
     switch (what) {
       case START_CHILD:
-        return children.startChild(unpack(subject));
+        if (subject instanceof NodeLocal) return children.startChild(subject.value);
+        // The request is from another node. It may pass arguments to a template, but it may not name a module.
+        if (!Array.isArray(subject) || (await children.loadsModulesFrom?.(subject)) === true)
+          return tuple2(ERROR, NOTSUP);
+        return children.startChild(subject);
       case RESTART_CHILD:
         return children.restartChild(subject);
       case TERMINATE_CHILD:

@@ -122,6 +122,13 @@ export class Supervisor<Args = SupervisorInit> {
     return runServer(self, new SupervisorProcess(self, new this<unknown>()), args, starter, name);
   }
 
+  /** @internal The default `init` takes its child specifications from the argument. */
+  static loadsModulesFrom(args: unknown): boolean {
+    if (this.prototype.init !== Supervisor.prototype.init) return false;
+    const children = (args as Partial<SupervisorInit> | null | undefined)?.children;
+    return !Array.isArray(children) || children.length > 0;
+  }
+
   /**
    * The spec of this supervisor as a child of another, as `GenServer.childSpec`.
    *

@@ -11,7 +11,7 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isRef, type Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
-import { assertOwn, loadFunction, type ModuleStart } from '../start/load.ts';
+import { loadFunction, type ModuleStart } from '../start/load.ts';
 
 const GO: Atom = nameAtom('$task');
 
@@ -35,7 +35,6 @@ export async function runWaitingTask(self: Self, owner: Pid, fn: (self: Self) =>
 }
 
 export function startPlacedTask(self: Self, start: ModuleStart, options: PlacedSpawnOptions): Promise<Pid> {
-  assertOwn(start, 'task');
   const { module, exported, args = [] } = start;
   return self.spawn(import.meta.url, 'runPlacedTask', [{ module, exported, args }, self.pid], options);
 }

@@ -19,7 +19,7 @@ import type { ChildSpec, Shutdown } from '../start/child-spec.ts';
 import { DynamicSupervisor } from '../supervisor/dynamic-supervisor.ts';
 import { SupervisorError } from '../errors.ts';
 import type { MaybePromise, ServerRef } from '../server/gen-server-types.ts';
-import { assertOwn, type ModuleStart } from '../start/load.ts';
+import type { ModuleStart } from '../start/load.ts';
 import { runPlacedTask, runWaitingTask } from './task-process.ts';
 import { STREAM, type StreamOptions, streamTasks } from './task-stream.ts';
 import type { TaskFunction, TaskOutcome } from './task-result.ts';
@@ -165,7 +165,6 @@ async function startChildTask(
   shutdown: Shutdown = 5000,
   restart: ChildSpec['restart'] = 'temporary',
 ): Promise<Pid> {
-  if (typeof fn !== 'function') assertOwn(fn, 'task');
   const start: ChildSpec['start'] =
     typeof fn === 'function'
       ? (parent) => parent.spawnLink((own) => (owner === null ? fn(own) : runWaitingTask(own, owner, fn)))

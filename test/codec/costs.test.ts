@@ -14,12 +14,10 @@ import { ExportFun } from '../../runtime/term/opaque.ts';
 import { Pid } from '../../runtime/term/pid.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
-import { isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import { KEY_DEPTH_MAX } from '../../runtime/term/map-keys.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
 import { costOf } from '../kit/cost.ts';
 import { heapKept } from '../kit/heap.ts';
-import { unlessThorough } from '../kit/thorough.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 const size32 = (size: number): Buffer => hex(size.toString(16).padStart(8, '0'));
@@ -139,13 +137,6 @@ test('what goes along with a message, and the message, share what one may take',
 
 test('a map of millions of keys is refused before the first is read', () => {
   assert.throws(() => decodeTerm(Buffer.concat([hex('83 74'), size32(3e6), Buffer.alloc(6e6)])), /more than one may/);
-});
-
-test('millions of objects are marked as foreign in seconds', { skip: unlessThorough }, () => {
-  const objects = Array.from({ length: 3_500_000 }, () => ({}));
-  const from = process.cpuUsage();
-  markForeign(objects);
-  assert.ok(process.cpuUsage(from).user < 15_000_000 && isForeign(objects[0]));
 });
 
 test('fields named by numbers take no room for all numbers below, in what came and in its copies', () => {

@@ -89,7 +89,7 @@ agent2: exits
 agent_there: exits
 registered: 42
 prototype: exits
-startable: error
+startable: down
 via: down
 named: 7
 thread: notsup

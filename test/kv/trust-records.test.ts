@@ -9,10 +9,10 @@ import { plain } from '../../kv/operations/results.ts';
 import { runRequest } from '../../kv/operations/run-request.ts';
 import type { ScheduleRecord } from '../../kv/schedule/record.ts';
 import { recordKeyOf } from '../../kv/schedule/register.ts';
-import { CLUSTER, STOPPING } from '../../kv/server/cast.ts';
+import { CLUSTER } from '../../kv/server/cast.ts';
 import { keptKeyOf, lockKeyOf, NAMES_SERVER, NODE_STOPS, WHERE } from '../../kv/singletons/messages.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
-import { atom, Exit, isDown, tuple, type Atom, type Self } from '../../runtime/index.ts';
+import { atom, Exit, isDown, tuple, type Self } from '../../runtime/index.ts';
 import { givenBy, Pid } from '../../runtime/term/pid.ts';
 import {
   Agent,
@@ -20,7 +20,6 @@ import {
   getState,
   Next,
   replyTo,
-  startable,
   Supervisor,
   type From,
   type InitResult,
@@ -225,30 +224,6 @@ test('nothing is kept of schedules that were stopped', (t) =>
       return ref;
     });
     await eventually(() => heapKept() > 0 && signal.deref() === undefined);
-  }));
-
-test("a peer gets no name of the store, and ends none of its processes as a singleton's", (t) =>
-  withInside(async (cluster) => {
-    const find = (self: Self, name: Atom): unknown => self.whereis(name);
-    const quorate = await cluster.start(1, { ...ALONE, modules: { app: { find }, ...startable(Still) } });
-    await quorate.ready();
-    const { name: node } = quorate.node;
-    const server = quorate.node.whereis(CLUSTER);
-    const peer = await cluster.stranger('peer@127.0.0.1');
-    t.after(() => peer.stop());
-    await quorate.registers.set(tuple(atom('$handed_over'), 1), { handed: CLUSTER, casts: [] }, OWN);
-    await peer.run(async (self) => {
-      for (const name of [STOPPING, 'later.Acceptor', LOCK_BUCKET])
-        await assert.rejects(Still.start(undefined, { self, node, name }), /cannot have the name/);
-      const job = { key: 1, module: 'app', exported: 'find', args: [], shutdown: 'brutalKill', idleMs: null };
-      const request = { kind: 'start', ...job, isNext: false };
-      const runner = (await GenServer.call(tuple(NAMES_SERVER, atom(node)), request, { self })) as Pid;
-      await GenServer.call(runner, WHERE, { self });
-      const isEnd = isDown(self.monitor(runner));
-      void quorate.node.run(() => Paxtor.withLock(lockKeyOf(1), { steal: true }, () => null)).catch(() => null);
-      await self.receive(isEnd);
-    });
-    assert.equal(quorate.node.whereis(CLUSTER), server);
   }));
 
 test('a singleton that is ended as if its node stopped is started again', () =>

@@ -6,21 +6,18 @@ import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
 import { KeyTable } from '../../kv/bucket/memory/key-table.ts';
 import { foundConfig } from '../../kv/cluster/config.ts';
 import { PROTOCOL_VERSION } from '../../kv/cluster/messages/system-messages.ts';
-import { PaxosKV, Paxtor, Register, type Quorate } from '../../kv/index.ts';
+import { PaxosKV, Paxtor, type Quorate } from '../../kv/index.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
 import { guard, REFUSED } from '../../kv/server/gate.ts';
-import { isDown, type LocalNode, type Self } from '../../runtime/index.ts';
+import { NAMES_SERVER } from '../../kv/singletons/messages.ts';
+import { isDown, type LocalNode, type Self, isPid } from '../../runtime/index.ts';
 import type { ProcessState } from '../../runtime/process/process-state.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
-import { marksOf, isForeign, markForeign } from '../../runtime/term/foreign.ts';
 import { ImproperList } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
-import { GenServer, startable, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
-import { packData, packSpec, unpack } from '../../supervisors/supervisor/sent-starts.ts';
-import { inProcess } from '../kit/scheduler.ts';
+import { GenServer, startable, Supervisor } from '../../supervisors/index.ts';
 import { PlacedCounter } from '../supervisors/placed-counter.ts';
 import { eventually, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 
@@ -301,27 +298,18 @@ test('a size that no cluster can have is refused where it arrives', (t) =>
     }
   }));
 
-test('what a peer has left in the store for a singleton names no module to load', () =>
+test('a peer cannot choose the children of a singleton that is a plain supervisor', (t) =>
   withInside(async (cluster) => {
     const { node } = await startAlone(cluster);
-    const handed = { children: [{ id: 1, start: { module: 'data:text/javascript,', exported: 'f' } }] };
-    const start = (self: Self, init: unknown): Promise<Pid> => Supervisor.startLink(init as SupervisorInit, { self });
-    await node.run(async () => {
-      await Register.set(tuple(a('$handed_over'), 'pool'), { handed, casts: [] }, { bucket: 'Paxtor' });
-      await assert.rejects(Paxtor.whereis(Paxtor.name('pool', { id: 'pool', start })), /notsup|another node/);
-    });
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    // Naming a singleton lets other nodes start its class here.
+    await node.run(() => Paxtor.name('pool', Supervisor.childSpec({ children: [] })));
+    const start = (children: readonly unknown[]): Promise<unknown> => {
+      const job = { key: 'pool', module: '$startable', exported: 'Supervisor', args: [{ children }] };
+      const request = { kind: 'start', ...job, shutdown: 'brutalKill', idleMs: null, isNext: false };
+      return peer.run((self) => GenServer.call(tuple(NAMES_SERVER, node.nodeAtom), request, { self }));
+    };
+    assert.equal(await start([{ id: 1, start: { module: 'data:text/javascript,', exported: 'f' } }]), null);
+    assert.ok(isPid(await start([])));
   }));
-
-test(
-  'what is from a peer stays so on its way to a supervisor of this node',
-  inProcess(async (self) => {
-    const given = { cause: { module: 'theirs' } };
-    markForeign(new Error('', given));
-    const spec = { id: 1, start: { module: 'own', exported: 'f', args: [given.cause] } };
-    const { start } = unpack(copyTerm(packSpec('thread', spec))) as typeof spec;
-    const [argument] = unpack(copyTerm(packData('thread', [given.cause]))) as unknown[];
-    assert.deepEqual([start, start.args[0], argument].map(isForeign), [false, true, true]);
-    markForeign([a('worker'), self.pid]);
-    assert.equal(marksOf({ id: a('worker'), args: [self.pid] }), false);
-  }),
-);

@@ -4,7 +4,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { DynamicSupervisor, GenServer, Next, Supervisor } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From, InitResult } from '../../supervisors/index.ts';
-import type { DynamicSupervisorInit, NameRegistry, SupervisorInit } from '../../supervisors/index.ts';
+import type { DynamicSupervisorInit, SupervisorInit } from '../../supervisors/index.ts';
 
 export type PlacedCall = Call<'get', number> | Call<'thread', number> | Call<'crash', never>;
 
@@ -29,26 +29,9 @@ export class PlacedTree extends Supervisor<number> {
   }
 }
 
-export class PlacedGiven extends Supervisor<SupervisorInit> {
-  static readonly module: string = import.meta.url;
-
-  override init(given: SupervisorInit): SupervisorInit {
-    return given;
-  }
-}
-
 export class PlacedDynamic extends DynamicSupervisor {
   static readonly module: string = import.meta.url;
 }
-
-/** Gives any name to everybody. */
-export const anyName: NameRegistry = {
-  name: 'anyName',
-  module: import.meta.url,
-  whereis: () => undefined,
-  register: () => true,
-  unregister: () => undefined,
-};
 
 /** Calls a counter by its global name and says on which thread it is. */
 export async function askByName(self: Self, to: Pid, name: unknown): Promise<void> {

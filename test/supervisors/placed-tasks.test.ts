@@ -4,7 +4,6 @@ import { after, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { atom, Exit, isDown, isTagged, LocalNode, traceChannel, tuple } from '../../runtime/index.ts';
 import type { Pid, Self, TraceReport } from '../../runtime/index.ts';
-import { markForeign } from '../../runtime/term/foreign.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import { resume, suspend, Task, TaskSupervisor, trace } from '../../supervisors/index.ts';
 import { runPlaced } from '../../supervisors/start/start-class.ts';
@@ -125,14 +124,6 @@ test('ignore lets a task go on alone: neither its result nor its end reaches the
     assert.equal(self.processInfo().messageQueueLen, 0);
     const [, foreign] = self.spawnMonitor((own) => Task.ignore(task, { self: own }));
     assert.notEqual((await self.receive(isDown(foreign), PATIENCE)).reason, Exit.normal, 'of another owner: badarg');
-  }));
-
-test('a supervised task of a module of this node takes an argument from another', () =>
-  run(async () => {
-    const [supervisor, list] = [await TaskSupervisor.startLink(), [1000]];
-    markForeign(list);
-    const task = await TaskSupervisor.asyncNolink(supervisor, { module: MODULE, exported: 'leave', args: [list] });
-    assert.deepEqual(await Task.yield(task), { kind: 'exit', reason: [1000] });
   }));
 
 test('neither a task nor a server begins in a process that has ended while its module was loaded', async (t) => {

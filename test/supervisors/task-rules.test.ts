@@ -2,10 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, Exit, isDown, type Pid, type Self } from '../../runtime/index.ts';
-import { markForeign } from '../../runtime/term/foreign.ts';
 import { Agent, Pg, Registry, Task, TaskSupervisor } from '../../supervisors/index.ts';
-import { loadExport, loadFunction } from '../../supervisors/start/load.ts';
-import { packName } from '../../supervisors/start/names.ts';
 import { createTestNode } from './kit.ts';
 
 const node = createTestNode();
@@ -50,30 +47,6 @@ test('a slow item of a stream in order does not hold up the work on the next one
     const kinds: string[] = [];
     for await (const { kind } of Task.asyncStream([0, 1, 2, 3, 4], work, { maxConcurrency: 2 })) kinds.push(kind);
     assert.deepEqual(kinds, Array(5).fill('ok'));
-  }));
-
-test('what is from a peer names no module for an agent or a task', () =>
-  node.run(async () => {
-    const named = { module: 'data:text/javascript,export const f = () => 1', exported: 'f' };
-    const [agent, tasks] = [await Agent.startLink(() => 0), await TaskSupervisor.startLink()];
-    assert.equal(await Agent.get(agent, named), 1);
-    markForeign(named);
-    await assert.rejects(Agent.get(agent, named), { code: 'notsup' });
-    await assert.rejects(TaskSupervisor.startTask(tasks, named), { code: 'notsup' });
-    await assert.rejects(Task.asyncPlaced(named), { code: 'notsup' });
-  }));
-
-test('nor does it by the extraArguments of a supervisor, or as a registry', () =>
-  node.run(async (self) => {
-    self.trapExit(true);
-    const named = { module: 'data:text/javascript,export const f = () => 1', exported: 'f' };
-    const args = { extraArguments: [named, null] };
-    markForeign(args);
-    await assert.rejects(TaskSupervisor.startLink(args), /extra arguments .* not from another node/);
-    // whichever way it takes to where modules are loaded
-    await assert.rejects(loadFunction(self, named, 'task'), { code: 'notsup' });
-    await assert.rejects(loadExport(self, named, 'task'), { code: 'notsup' });
-    assert.throws(() => packName({ via: named as never, name: 1 }), { code: 'notsup' });
   }));
 
 test('a task is what was named, with its own arguments, whatever extraArguments its supervisor has', () =>

@@ -8,7 +8,6 @@ import { BadArgumentError, QuorateError, toPlainError, type PlainError } from '.
 import { importModule } from '../../imports.ts';
 import { atom, isAtom, nameAtom, type Atom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
-import { markForeign } from '../../term/foreign.ts';
 import { Exit } from '../../term/exit-reason.ts';
 import { isPid, pidThread, type Pid } from '../../term/pid.ts';
 import type { Ref } from '../../term/ref.ts';
@@ -219,10 +218,7 @@ export class Spawner {
     if (!signal.options.every(isOtpOption)) this.#answer(signal, BADOPT);
     else if (found === undefined) this.#answer(signal, NOTSUP);
     else if (!Array.isArray(args)) this.#answer(signal, BADARG);
-    else {
-      markForeign(args);
-      this.#answer(signal, this.#beginRequested(signal, found, fn.name, args, undefined));
-    }
+    else this.#answer(signal, this.#beginRequested(signal, found, fn.name, args, undefined));
   }
 
   /** Somebody on another thread of this node wants a process here. Always answered. */
