@@ -106,7 +106,7 @@ interface Outcome {
 }
 
 /** These read the compiler's output, change it, look for its names in stacks, or import the package by its name. */
-const AS_COMPILED = /^dist.test.(?:sim|tooling|docs|types|http-api|kv.trust-helpers)\b/;
+const AS_COMPILED = /^dist.test.(?:sim|tooling|docs|types|http-api)\b/;
 
 /** Runs the files while the library, and the programs that they start, come from bundles. */
 async function runBundled(files: readonly string[], run: (placed: readonly string[]) => number): Promise<number> {

@@ -55,15 +55,6 @@ export function beatenTerm({ ticket, place, epoch, number, count, lives }: Beate
   return tuple(PROTOCOL_VERSION, BEATEN, ticket, place, epoch, number, count, bytes);
 }
 
-/** Is this another node's beat, by the look of it? Answers go to its sender, so it must be of the node that sends. */
-export function isBeatTerm(term: unknown, from: string | null): boolean {
-  return isTuple(term) && term[1] === BEAT && isPid(term[2]) && term[2].node === from;
-}
-
-export function isBeatenTerm(term: unknown): boolean {
-  return isTuple(term) && typeof term[0] === 'number' && term[1] === BEATEN;
-}
-
 /** Null for another message. Throws `bad_frame`. */
 export function readBeat(term: unknown): Beat | null {
   if (!isTuple(term) || term[1] !== BEAT) return null;

@@ -14,6 +14,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { PARTITIONS_MAX } from '../cluster/partitions.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { acceptorName } from '../cluster/messages/view.ts';
 import { destroyKept } from './acceptor/take-boot.ts';
 import { storageOfNode } from './attach.ts';
@@ -25,7 +26,6 @@ import { layoutOf } from './routes.ts';
 import { seatSpec } from './seat-server.ts';
 import type { SweepTimes } from './table.ts';
 import { createPartition, type Partition, type BucketStorage } from './partition.ts';
-import { runShielded } from '../server/gate.ts';
 
 export interface BucketOptions {
   /** The name of the bucket, the same on all nodes. Names that begin with `$` are kept for the cluster. */
@@ -178,6 +178,6 @@ export const Bucket: {
         'bucket_runs',
         `bucket ${bucket} is in Redis servers: stop it on all nodes, then delete the key ${hashOf(bucket)} on each server`,
       );
-    await withScheduler((at) => runShielded(at, (self) => destroyKept(self, bucket)));
+    await withScheduler((at) => runProcess(at, (self) => destroyKept(self, bucket)));
   },
 };

@@ -4,7 +4,7 @@
  * one may have done is `unknown` then, and the rest `ended`. Deadlines are the proposer's; should its thread not answer
  * at all, the caller's own clock ends the wait a little later.
  */
-import type { TermWriter } from '../../runtime/codec/term-writer.ts';
+import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import type { TimerHandle } from '../../runtime/env.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -13,11 +13,9 @@ import type { Self } from '../../runtime/process/self.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
 import { UNKNOWN } from '../paxos/decide.ts';
-import { guard, spawnShut } from '../server/gate.ts';
 import {
   ABSENT,
   cancelTerm,
-  createHopWriter,
   ENDED,
   LOST,
   isOutcomesTerm,
@@ -29,6 +27,7 @@ import {
   type Settled,
 } from './requests.ts';
 import { withRoute, type Route } from './routes.ts';
+import { markInternal } from '../server/processes.ts';
 
 /** How much longer than its deadline an operation waits for the thread of the proposer. */
 const GRACE_MS = 1000;
@@ -101,7 +100,7 @@ class StoreClient {
   readonly #scheduler: Scheduler;
   readonly #waiting: Map<number, Waiting> = new Map();
   #self: Self | null = null;
-  readonly #writer: TermWriter = createHopWriter();
+  readonly #writer: TermWriter = new TermWriter();
   #cancelled: number[] = [];
   #isFlushing = false;
   #ids = 0;
@@ -111,7 +110,7 @@ class StoreClient {
   constructor(scheduler: Scheduler, proposer: Pid) {
     this.#scheduler = scheduler;
     this.proposer = proposer;
-    spawnShut(scheduler, (self) => this.#live(self));
+    scheduler.spawn((self) => this.#live(self));
   }
 
   /** The operation's id. */
@@ -155,7 +154,7 @@ class StoreClient {
 
   async #live(self: Self): Promise<void> {
     this.#self = self;
-    guard(self, 'a client of the store');
+    markInternal(self);
     innerOf(self).duty = 'servant';
     self.signal.addEventListener('abort', () => this.#close());
     const isGone = isDown(self.monitor(this.proposer));

@@ -5,6 +5,7 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 import { partitionOf } from '../cluster/partitions.ts';
@@ -25,7 +26,6 @@ import { SHARDS, shardAt } from './memory/sealed-table.ts';
 import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { lookInTurn } from './looks.ts';
 import { tellTrouble } from '../server/cast.ts';
-import { runShielded } from '../server/gate.ts';
 
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;
@@ -315,7 +315,7 @@ function allOrEnough({ env }: Scheduler, asked: readonly Promise<Said>[], enough
 /** From a process of its own: a process waits for one answer at a time. Null: there is none. */
 async function ask<T>(at: Scheduler, call: (self: Self) => Promise<T>): Promise<T | null> {
   try {
-    return await runShielded(at, call);
+    return await runProcess(at, call);
   } catch (error) {
     if (isNoAnswer(error)) return null;
     throw error;

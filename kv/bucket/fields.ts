@@ -6,7 +6,7 @@
  * the receiver's clock, since it would poison every clock that hears of it. Everything wrong is a `bad_frame`.
  */
 import { OWN_ATOMS } from '../../runtime/codec/atom-budget.ts';
-import { KEY_COST, SOMEBODY } from '../../runtime/codec/byte-reader.ts';
+import { KEY_COST } from '../../runtime/codec/byte-reader.ts';
 import type { ByteWriter } from '../../runtime/codec/byte-writer.ts';
 import { readLatin1, writeLatin1 } from '../../runtime/codec/latin1.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
@@ -46,15 +46,13 @@ export class FieldReader extends TermReader {
   constructor(bytes: Uint8Array, roundMax: number = Number.MAX_SAFE_INTEGER, isOwn = false) {
     super(bytes, 0, bytes.length, isOwn ? OWN : undefined);
     this.roundMax = roundMax;
-    if (!isOwn) this.giver = SOMEBODY;
   }
 
-  /** For what was read before, or written here. Who gave its pids is not kept: they count as given by another node. */
+  /** For what was read before, or written here. */
   static again(bytes: Uint8Array, start = 0, end: number = bytes.length): FieldReader {
     const reader = new FieldReader(bytes, undefined, true);
     // it costs nothing, but must mean what it meant when it was judged
     reader.isOwnNode = false;
-    reader.giver = SOMEBODY;
     reader.position = start;
     reader.end = end;
     return reader;

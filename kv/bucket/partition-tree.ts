@@ -14,7 +14,6 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { pidOf, startAndWait, type Starter } from '../../supervisors/start/start.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
-import { guard, guardSupervisor } from '../server/gate.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { takeBoot } from './acceptor/take-boot.ts';
 import { LearnerServer } from './learner/learner-server.ts';
@@ -27,6 +26,7 @@ import {
   type ForeignMembers,
   type PartitionOptions,
 } from './partition.ts';
+import { markInternal } from '../server/processes.ts';
 
 export const INTENSITY: Pick<SupervisorInit, 'intensity' | 'periodMs'> = { intensity: 5, periodMs: 5000 };
 
@@ -61,7 +61,7 @@ export function tripleOf(shared: Partition): SupervisorInit {
   const { bucket, partition } = shared;
   const withHolder = (start: (self: Self) => Promise<Pid>) =>
     patient(shared.env, (self) => {
-      guardSupervisor(self, bucket);
+      markInternal(self);
       shared.table.holder = self.pid;
       return start(self);
     });
@@ -86,7 +86,7 @@ export function tripleOf(shared: Partition): SupervisorInit {
 export function foreignOf(bucket: string, createMembers: () => ForeignMembers, env: Env): SupervisorInit {
   const options = { bucket, partitions: 1, partition: 0, boot: null, ownerPid: null, storage: 'memory' } as const;
   const start = (self: Self): Promise<Pid> => {
-    guardSupervisor(self, bucket);
+    markInternal(self);
     const shared = createPartition(options, env, createMembers());
     return ProposerServer.startLink(shared, { self, name: proposerName(bucket) });
   };
@@ -131,7 +131,7 @@ export function partitionSpecs(
     id: `partition ${partition}`,
     type: 'supervisor' as const,
     start: patient(env, async (self) => {
-      guardSupervisor(self, bucket);
+      markInternal(self);
       standIn(self, bucket);
       if (partition === 0) boot = await takeBoot(self, { bucket, partitions, storage, env });
       const args: PartitionArgs = { bucket, partitions, partition, boot, ownerPid: self.pid, storage, sweepTimes };
@@ -147,7 +147,7 @@ function standIn(supervisor: Self, bucket: string): void {
   const name = standInName(bucket);
   if (supervisor.whereis(name) !== undefined) return;
   const last = (self: Self): Promise<unknown> => {
-    guard(self, name);
+    markInternal(self);
     return self.receive(isDown(self.monitor(supervisor.pid)));
   };
   supervisor.spawn(last, { name });

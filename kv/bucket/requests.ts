@@ -147,13 +147,6 @@ function createClaim(
   return operation;
 }
 
-/** For threads of this node: who gave the pids that are written goes along. */
-export function createHopWriter(): TermWriter {
-  const writer = new TermWriter();
-  writer.toOwnNode = true;
-  return writer;
-}
-
 export function runTerm(client: Pid, bytes: Uint8Array): unknown {
   return tuple3(RUN, client, bytes);
 }

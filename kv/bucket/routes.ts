@@ -6,12 +6,12 @@ import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import { proposerName } from '../cluster/messages/view.ts';
 import type { Key } from '../paxos/messages.ts';
 import { ProposerServer, type Readiness } from './proposer/proposer-server.ts';
-import { runShielded } from '../server/gate.ts';
 
 export interface Route {
   readonly proposer: Pid;
@@ -72,7 +72,7 @@ function knownOf(at: Scheduler, bucket: string, first: Pid): Known {
 
 async function ask(at: Scheduler, about: Known): Promise<void> {
   try {
-    const answer = await runShielded(at, (self) => ProposerServer.call(about.first, { kind: 'ready' }, { self }));
+    const answer = await runProcess(at, (self) => ProposerServer.call(about.first, { kind: 'ready' }, { self }));
     about.partitions = answer.partitions;
   } catch (error) {
     about.asking = null;
@@ -104,7 +104,7 @@ async function readinessOf(at: Scheduler, bucket: string, partition: number): Pr
   const proposer = nameAtom(proposerName(bucket, partition));
   try {
     // not from the caller: it may be a process that waits for something else already
-    return await runShielded(at, (self) => ProposerServer.call(proposer, { kind: 'ready' }, { self }));
+    return await runProcess(at, (self) => ProposerServer.call(proposer, { kind: 'ready' }, { self }));
   } catch (error) {
     if (!isNoAnswer(error)) throw error;
     return null;

@@ -7,7 +7,6 @@ import { Next, type CallResult, type CastResult, type ChildSpec, type InitResult
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import { acceptorName } from '../cluster/messages/view.ts';
 import { CLUSTER, STOPPING } from '../server/cast.ts';
-import type { Taken } from '../server/gate.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 
@@ -39,7 +38,6 @@ const nothing: Shape = () => false;
 class SeatServer extends StoreServer<Seat, never, never, Seat> {
   protected override readonly asks: Shape = nothing;
   protected override readonly tells: Shape = nothing;
-  protected override readonly taken: Taken = {};
 
   protected override begin(seat: Seat): InitResult<Seat> {
     this.self.trapExit(true);

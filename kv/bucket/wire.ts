@@ -113,11 +113,6 @@ export interface FarMember extends Addressee {
   readonly to: RemoteName;
 }
 
-/** Whether an answer has the ticket, its third element, of another node than it comes from. */
-export function isBorrowed(answer: unknown, from: string | null, asked: readonly (FarMember | null)[]): boolean {
-  return isTuple(answer) && asked.some((one) => one !== null && one.ticket === answer[2] && one.to[1].name !== from);
-}
-
 export interface RequestBatch {
   readonly from: Pid;
   readonly seal: number;
@@ -137,18 +132,6 @@ export interface ReplyBatch {
   readonly bytes: Uint8Array;
   /** The highest round it may name. */
   readonly roundMax: number;
-}
-
-/**
- * Is this a message of another node's proposer, by the look of it? Answers go to it, so it must be of the node that
- * sends.
- */
-export function isRequestTerm(term: unknown, from: string | null): boolean {
-  return isTuple(term) && term[1] === REQUEST && isPid(term[2]) && term[2].node === from;
-}
-
-export function isReplyTerm(term: unknown): boolean {
-  return isTuple(term) && typeof term[0] === 'number' && term[1] === REPLY;
 }
 
 /**

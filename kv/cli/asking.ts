@@ -13,6 +13,7 @@ import { createEpmd } from '../../runtime/node/open-directory.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { tuple2, type TupleOf } from '../../runtime/term/tuple.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import { list } from '../cluster/list-names.ts';
@@ -26,7 +27,6 @@ import { CommandError } from './exit-codes.ts';
 import { nodesIn, stateFolder } from './local-state.ts';
 import { tell } from './print.ts';
 import type { AskedNode } from './commands.ts';
-import { runShielded } from '../server/gate.ts';
 
 const HOST = '127.0.0.1';
 const STATUS_MS = 5000;
@@ -142,7 +142,7 @@ function nobody(
 
 export function statusAt({ node, name }: Asking, timeoutMs: number = STATUS_MS): Promise<ClusterStatus> {
   return calling(name, () =>
-    runShielded(node.scheduler, (self) => ClusterServer.call(serverAt(name), { kind: 'status' }, { self, timeoutMs })),
+    runProcess(node.scheduler, (self) => ClusterServer.call(serverAt(name), { kind: 'status' }, { self, timeoutMs })),
   );
 }
 
@@ -166,7 +166,7 @@ export async function demand({ node, name }: Asking, request: Request, timeoutMs
   const answer = await calling(
     name,
     () =>
-      runShielded(node.scheduler, (self) =>
+      runProcess(node.scheduler, (self) =>
         ClusterServer.call(serverAt(name), call, { self, timeoutMs: timeoutMs + STATUS_MS }),
       ),
     '; steps that were taken stay, and the members may finish it: see quorate status',

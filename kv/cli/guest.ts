@@ -8,13 +8,13 @@ import type { BucketSpec } from '../node/cluster-tree.ts';
 import { realEnv, sleep } from '../../runtime/env.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { hasCode } from '../../runtime/errors.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { checkLockTimes, type LockTimes } from '../locks/times.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
 import { startAsking, statusAt, type Asking } from './asking.ts';
 import { CommandError } from './exit-codes.ts';
 import type { AskedNode } from './commands.ts';
-import { runShielded } from '../server/gate.ts';
 
 /** Others are let in so long after a holder was last heard. */
 export const TAKEOVER_MS = 1000;
@@ -57,7 +57,7 @@ export async function startGuest(
       node,
       by: asking.name,
       async stop() {
-        await runShielded(node.scheduler, (self) => stopClusterRoot(self, root));
+        await runProcess(node.scheduler, (self) => stopClusterRoot(self, root));
         await asking.stop();
       },
     };
@@ -78,7 +78,7 @@ async function waitForFounding(asking: Asking, timeoutMs: number): Promise<Clust
 
 async function waitForLocks(node: LocalNode, timeoutMs: number): Promise<void> {
   try {
-    await runShielded(node.scheduler, () => waitForBucket(LOCK_BUCKET, { timeoutMs }));
+    await runProcess(node.scheduler, () => waitForBucket(LOCK_BUCKET, { timeoutMs }));
   } catch (error) {
     if (!hasCode(error, 'timeout')) throw error;
     throw new CommandError('unreachable', (error as Error).message, error);

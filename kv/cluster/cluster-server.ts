@@ -24,10 +24,9 @@ import {
 } from '../../supervisors/index.ts';
 import type { Incarnation, NodeName } from '../paxos/messages.ts';
 import { CLUSTER } from '../server/cast.ts';
-import type { Taken } from '../server/gate.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
-import { isCallFromAfar, isClusterCall, isClusterCast } from './messages/call-shapes.ts';
+import { isClusterCall, isClusterCast } from './messages/call-shapes.ts';
 import { refusalOf, type BucketUp, type ClusterCall } from './calls.ts';
 import type { ClusterArgs } from './cluster-args.ts';
 import { createCluster, stepCluster } from './core.ts';
@@ -66,10 +65,6 @@ interface Owner {
 export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, ClusterArgs> {
   protected override readonly asks: Shape = isClusterCall;
   protected override readonly tells: Shape = isClusterCast;
-  protected override readonly taken: Taken = {
-    calls: isCallFromAfar,
-    messages: (message, from) => isSystemTerm(message) && message[2].node === from,
-  };
   #args!: ClusterArgs;
   #state!: ClusterState;
   #keeper!: RecordKeeper;

@@ -2,19 +2,18 @@
  * A holder hears of the loss of its lock when its thread gets to it. One with a thread of its own may be in a loop that
  * never ends: so somebody outside of that thread sees to its end, the lock server, or its stand-in when that is gone.
  */
-import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { givenBy, nobodyOf, samePid, type Pid } from '../../runtime/term/pid.ts';
+import { nobodyOf, samePid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple } from '../../runtime/term/tuple.ts';
 import { tellTrouble } from '../server/cast.ts';
-import { guard } from '../server/gate.ts';
 import { LOCK_STAND_IN, type AcquireCast, type WorksForCast } from './messages.ts';
 import { leastTakeoverMs, type LockTimes } from './times.ts';
+import { markInternal } from '../server/processes.ts';
 
 /** `{holding, Client, Server, IsHolding}` */
 const HOLDING: Atom = nameAtom('holding');
@@ -28,8 +27,7 @@ export class Losers {
   readonly #workers: Map<string, Pid> = new Map();
 
   addWorker({ holder, worker }: WorksForCast): void {
-    // a peer may have had a say in who that is: so not a process of the store
-    this.#workers.set(holder.key, givenBy(SOMEBODY, worker));
+    this.#workers.set(holder.key, worker);
   }
 
   onEnded(holder: Pid): void {
@@ -84,7 +82,7 @@ export function tellStandIn(at: Scheduler, client: Pid, server: Pid, isHolding: 
 
 /** The process `LOCK_STAND_IN`. */
 export async function standInForLocks(self: Self, times: LockTimes): Promise<never> {
-  guard(self, 'who stands in for the locks');
+  markInternal(self);
   const { scheduler } = innerOf(self);
   const holders = new Map<string, readonly [client: Pid, server: Pid]>();
   const watched = new Set<string>();

@@ -93,10 +93,6 @@ export class Heartbeat {
     return this.#pulse.config?.epoch ?? 0;
   }
 
-  get asked(): readonly (FarMember | null)[] {
-    return this.#members;
-  }
-
   now(): number {
     return this.#shared.env.now() + this.#sleptMs;
   }

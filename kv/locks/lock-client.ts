@@ -13,7 +13,6 @@ import type { Ref } from '../../runtime/term/ref.ts';
 import { castTerm } from '../server/cast.ts';
 import { createTicket } from '../bucket/wire.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';
-import { guard, spawnShut } from '../server/gate.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import { pause } from '../operations/run-request.ts';
@@ -30,6 +29,7 @@ import {
   type LockCast,
   type Silence,
 } from './messages.ts';
+import { markInternal } from '../server/processes.ts';
 
 export interface Wanted extends HoldWish {
   /** Whose end releases the lock; null: only the end of this thread does. */
@@ -158,7 +158,7 @@ class LockClient implements Tidings {
     this.env = scheduler.env;
     this.server = server;
     this.#ids = createTicket(scheduler.env);
-    this.#pid = spawnShut(scheduler, (self) => this.#live(self));
+    this.#pid = scheduler.spawn((self) => this.#live(self));
     this.#process = scheduler.find(this.#pid) as Resident;
   }
 
@@ -227,7 +227,7 @@ class LockClient implements Tidings {
   }
 
   async #live(self: Self): Promise<void> {
-    guard(self, 'a client of the locks');
+    markInternal(self);
     innerOf(self).duty = 'servant';
     self.signal.addEventListener('abort', () => this.#close());
     const isGone = isDown(self.monitor(this.server));

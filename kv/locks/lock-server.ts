@@ -10,13 +10,11 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { CallError, callServer, Next, replyTo } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, ChildSpec, From, InitResult } from '../../supervisors/index.ts';
 import { Attachment } from '../bucket/attach.ts';
-import { isBeatenTerm, isMovedTerm, readBeaten, readMoved } from '../bucket/beats.ts';
+import { isMovedTerm, readBeaten, readMoved } from '../bucket/beats.ts';
 import { takeOrDrop } from '../server/cast.ts';
 import { takePart, type Partition } from '../bucket/partition.ts';
-import { isBorrowed } from '../bucket/wire.ts';
 import { isViewCast } from '../cluster/messages/call-shapes.ts';
 import type { ViewCast } from '../cluster/messages/view.ts';
-import type { Taken } from '../server/gate.ts';
 import { isFlag, union, type Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { Holds } from './holds.ts';
@@ -41,12 +39,6 @@ const isAnyDown = isDown();
 export class LockServer extends StoreServer<null, Call<DrainRequest, null>, LockCast | ViewCast, LockServerArgs> {
   protected override readonly asks: Shape = union({ drain: { isFinal: isFlag } });
   protected override readonly tells: Shape = (message) => isLockCast(message) || isViewCast(message);
-  protected override readonly taken: Taken = {
-    messages: (message, from) =>
-      isBeatenTerm(message) || isMovedTerm(message)
-        ? !isBorrowed(message, from, this.#holds.heartbeat.asked)
-        : isNoticeTerm(message),
-  };
   /** Processes with tickets and their clients, by pid; and what watches them. */
   readonly #watched: Map<string, Ref> = new Map();
   #holds!: Holds;

@@ -3,15 +3,15 @@ import type { LocalNode } from '../../runtime/index.ts';
 import { currentSelf, runAs } from '../../runtime/process/context.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { guard, spawnShut } from '../server/gate.ts';
+import { markInternal } from '../server/processes.ts';
 
 type Functions = Readonly<Record<string, (...args: never[]) => unknown>>;
 
 /** A process that does nothing but be there until the node stops. */
 export function startCaller(node: LocalNode): Promise<Self> {
   return new Promise((resolve) => {
-    spawnShut(node, (self) => {
-      guard(self, "who calls the store for the program's node");
+    node.spawn((self) => {
+      markInternal(self);
       resolve(self);
       return new Promise(() => undefined);
     });

@@ -14,6 +14,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { waitForLog } from '../bucket/disk/log-server.ts';
@@ -27,13 +28,13 @@ import { createMemoryStorage, type RecordStorage } from '../cluster/record/recor
 import { endsInTime } from '../cluster/record/hang.ts';
 import { defaultStateDir } from '../cluster/record/state-folder.ts';
 import { CLUSTER } from '../server/cast.ts';
-import { guard, guardSupervisor, runShielded, spawnShut } from '../server/gate.ts';
 import { lockServerSpec } from '../locks/lock-server.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { LOCK_TIMES, type LockTimes } from '../locks/times.ts';
 import { START_WATCH, tellStep } from '../server/start-steps.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { watchStart } from './start-watch.ts';
+import { markInternal } from '../server/processes.ts';
 
 const CLUSTER_STARTED: Atom = nameAtom('$clusterStarted');
 const CLUSTER_FAILED: Atom = nameAtom('$clusterFailed');
@@ -73,13 +74,13 @@ export async function startClusterRoot(
   say?: (text: string) => void,
 ): Promise<Pid> {
   const { systemThread, name } = node;
-  const answer = await runShielded(node.scheduler, async (self) => {
+  const answer = await runProcess(node.scheduler, async (self) => {
     const starter = self.pid;
     self.register(START_WATCH);
     const module = new URL('./cluster-tree.js', import.meta.url).href;
     const root =
       systemThread === 0
-        ? spawnShut(node, (own) => runClusterRoot(own, starter, tree, parts))
+        ? node.spawn((own) => runClusterRoot(own, starter, tree, parts))
         : await self.spawn(module, 'runClusterRoot', [starter, tree], { thread: systemThread });
     self.monitor(root);
     const given = await watchStart(self, say);
@@ -111,7 +112,7 @@ export async function runClusterRoot(
   parts: LocalParts = {},
 ): Promise<void> {
   self.trapExit(true);
-  guard(self, 'the root of the store');
+  markInternal(self);
   for (const { bucket } of tree.buckets) reserveNames(bucket); // on this thread too
   const { env = realEnv } = parts;
   let storage: RecordStorage | null = null;
@@ -185,7 +186,7 @@ function startTree(self: Self, starter: Pid, tree: TreeOptions, storage: RecordS
   const args = { options, locks: ofLocks, silenceMs, storage, env, log: () => undefined, ...createKept() };
   const ofBuckets = { buckets: tree.buckets.map(({ bucket }) => bucket), keepsByDefault: tree.storage === 'disk' };
   const cluster = clusterChild({ ...args, ...ofBuckets }, (own) => {
-    guardSupervisor(own, 'the supervisor of the store');
+    markInternal(own);
     own.send(starter, own.pid);
     tellStep(innerOf(own).scheduler, `the boot record in ${storage.place}`);
   });

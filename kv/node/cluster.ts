@@ -33,9 +33,10 @@ import type { ClusterStatus } from '../cluster/status.ts';
 import { aborted, StoreError } from '../errors.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
 import { CLUSTER } from '../server/cast.ts';
-import { guard, runShielded } from '../server/gate.ts';
 import { asListener } from '../server/as-listener.ts';
 import { DOWN, GEN_CAST } from '../../runtime/process/message.ts';
+import { runProcess } from '../../runtime/process/run.ts';
+import { markInternal } from '../server/processes.ts';
 
 /** How long a request of an operator is worked on, and how long its answer may be on the way. */
 const REQUEST_MS = 60_000;
@@ -69,7 +70,7 @@ export const CLUSTER_EVENTS: Record<keyof ClusterEvents, true> = {
 
 /** Follows the cluster's process of this node for as long as `self` lives, and emits what it says. */
 export async function followCluster(self: Self, events: EventEmitter<ClusterEvents>): Promise<never> {
-  guard(self, 'who follows the cluster');
+  markInternal(self);
   let last: ClusterStatus | null = null;
   const onStatus = (status: ClusterStatus): void => {
     const isNew = last === null || last.hasQuorum !== status.hasQuorum || last.connected !== status.connected;
@@ -151,7 +152,7 @@ async function request(wanted: Request, options: RequestOptions = {}): Promise<v
 /** Asks from a process of its own: the caller may be one that waits for something else. */
 async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
   try {
-    return await withScheduler((at) => runShielded(at, ask));
+    return await withScheduler((at) => runProcess(at, ask));
   } catch (error) {
     if (!(error instanceof CallError) || error.code === 'timeout') throw error;
     if (error.code !== 'noproc') {

@@ -12,7 +12,7 @@ import { isDialable } from '../cluster/options.ts';
 import { pause, RETRY_MS } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
-import { guard, runApart } from '../server/gate.ts';
+import { markInternal, runApart } from '../server/processes.ts';
 
 /**
  * `dns:HOST`: a node at each address that the name has, of IPv6 if this node's name has one. `srv:NAME`: one at each
@@ -62,7 +62,7 @@ function isList(found: unknown): found is Iterable<string> {
 
 /** Tells the cluster's process of this node whom to look for. `onFailed` hears of the first of several failures. */
 export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: (why: string) => void): Promise<void> {
-  guard(self, 'who looks for nodes');
+  markInternal(self);
   let names: readonly string[] = [];
   let failure: string | null = null;
   const fail = (error: unknown): void => {
@@ -77,7 +77,7 @@ export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: 
     return pause(env, AGAIN_MS, by.signal);
   };
   const look = async (own: Self): Promise<void> => {
-    guard(own, 'who looks for nodes');
+    markInternal(own);
     while (!own.signal.aborted) {
       try {
         const found = await answerOf(find, env, own.signal);

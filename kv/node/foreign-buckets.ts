@@ -6,11 +6,11 @@ import type { Env } from '../../runtime/env.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { StartError } from '../../supervisors/index.ts';
 import { Bucket } from '../bucket/bucket.ts';
 import { localBucket } from '../bucket/local.ts';
 import type { NodeBucket } from './quorate-options.ts';
-import { runShielded } from '../server/gate.ts';
 
 /** Their supervisors. Rejects with `redis_settings`, and as `Bucket.startLink`. */
 export function startForeign(node: LocalNode, buckets: readonly NodeBucket[], env: Env | undefined): Promise<Pid[]> {
@@ -26,7 +26,7 @@ export function startForeign(node: LocalNode, buckets: readonly NodeBucket[], en
       throw error instanceof StartError ? (error.cause ?? error) : error;
     }
   };
-  return Promise.all(buckets.map((one) => runShielded(node.scheduler, (self) => start(self, one))));
+  return Promise.all(buckets.map((one) => runProcess(node.scheduler, (self) => start(self, one))));
 }
 
 /** What is awaited, in words, by those that cannot decide anything now. */

@@ -25,8 +25,8 @@ import { stateOfHolder, type HolderState } from '../../supervisors/start/holder.
 import { StoreError } from '../errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Failed, Refused } from '../operations/results.ts';
-import { guard, spawnShut } from '../server/gate.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
+import { markInternal } from '../server/processes.ts';
 
 /** Sets up the names in worker threads. */
 export const GLOBAL_NAMES_ENTRY: string = new URL('./global-names-entry.js', import.meta.url).href;
@@ -97,8 +97,8 @@ function isKnownDead(pid: Pid): boolean {
 function register(name: unknown, self: Self): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const owner = self.pid;
-    const keeper = spawnShut(self, async (own) => {
-      guard(own, 'the keeper of a global name');
+    const keeper = self.spawn(async (own) => {
+      markInternal(own);
       const isOwnerDown = isDown(own.monitor(owner));
       own.signal.addEventListener('abort', () =>
         reject(refused('register', name, { error: 'unknown', outcome: 'unknown', message: 'its keeper was ended' })),

@@ -3,11 +3,11 @@ import type { LocalNode, Self, ThreadStats } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { CallError, callServer } from '../../supervisors/index.ts';
 import type { PartitionMetrics } from '../bucket/proposer/proposer-server.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { proposerName } from '../cluster/messages/view.ts';
-import { runShielded } from '../server/gate.ts';
 import type { StoreKeeper } from './store-keeper.ts';
 
 export interface BucketMetrics extends PartitionMetrics {
@@ -66,7 +66,7 @@ export class Meter {
       return { ...one, loopDelayMs };
     });
     const queued = threads.flatMap(({ queuedBytes }) => Object.entries(queuedBytes));
-    const peers = queued.map(([name, bytes]) => runShielded(scheduler, (self) => peerMetrics(self, name, bytes)));
+    const peers = queued.map(([name, bytes]) => runProcess(scheduler, (self) => peerMetrics(self, name, bytes)));
     return { threads, peers: await Promise.all(peers), buckets: (await buckets).filter((one) => one !== null) };
   }
 
@@ -77,7 +77,7 @@ export class Meter {
       const proposer = this.#node.whereis(proposerName(bucket, partition));
       if (proposer === undefined) return asked;
       if (this.#store.explainStuck(bucket, proposer) !== null) continue;
-      const answer = runShielded(this.#node.scheduler, (self) => callServer(self, proposer, { kind: 'metrics' }));
+      const answer = runProcess(this.#node.scheduler, (self) => callServer(self, proposer, { kind: 'metrics' }));
       asked.push(
         answer.then(
           (own) => ({ bucket, partition, ...(own as PartitionMetrics) }),

@@ -21,6 +21,7 @@ import { silenceMsOf } from '../../runtime/node/network-options.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
 import { assertKnown, assertOptions, assertTimeout } from '../../runtime/process/assert-options.ts';
 import { reserveNames } from '../../runtime/process/reserved-names.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
 import { PARTITION_MODULE } from '../bucket/partition-tree.ts';
@@ -62,7 +63,6 @@ import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
 import { survivalLine } from './survival.ts';
 import { Versions } from '../keys/versions.ts';
-import { runShielded, spawnShut } from '../server/gate.ts';
 
 export interface Quorate {
   readonly node: LocalNode;
@@ -259,15 +259,15 @@ class RunningQuorate implements Quorate {
 
   async start(): Promise<void> {
     if (this.#hasGlobalNames) installGlobalNames();
-    const follower = spawnShut(this.node, (self) => followCluster(self, this.#events));
-    spawnShut(this.node, runAnchor, { name: ANCHOR });
+    const follower = this.node.spawn((self) => followCluster(self, this.#events));
+    this.node.spawn(runAnchor, { name: ANCHOR });
     // a bucket with damaged files does not start before others are found
     if (this.#finder !== null) this.#look(this.#finder);
     await this.#store.start();
     // it need not wait for its next look
     this.node.send(follower, null);
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
-    if (this.#tree.locks !== null) await runShielded(this.node.scheduler, (self) => startNamesServer(self));
+    if (this.#tree.locks !== null) await runProcess(this.node.scheduler, (self) => startNamesServer(self));
     await this.#observatory.start(() => this.#meter.threads());
     const caller = await startCaller(this.node);
     this.kv = boundTo(caller, PaxosKV);
@@ -312,13 +312,13 @@ class RunningQuorate implements Quorate {
 
   ready(options: WaitOptions = {}): Promise<Ready> {
     const buckets = [...this.#tree.buckets, ...this.#foreign].map(({ bucket }) => bucket);
-    const ask = (): Promise<Ready> => runShielded(this.node.scheduler, (self) => whenReady(self, buckets, options));
+    const ask = (): Promise<Ready> => runProcess(this.node.scheduler, (self) => whenReady(self, buckets, options));
     return this.#stopping.unless('ready', ask).finally(() => this.#noteReady());
   }
 
   #look(find: Finder): void {
     const onFailed = (why: string): void => tellListeners(this.#events, 'log', 'error', why);
-    spawnShut(this.node, (self) => keepLooking(self, this.#env ?? realEnv, find, onFailed));
+    this.node.spawn((self) => keepLooking(self, this.#env ?? realEnv, find, onFailed));
   }
 
   #isServing(): boolean {

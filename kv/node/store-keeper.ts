@@ -11,6 +11,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import type { Say } from '../bucket/acceptor/kept-table.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import { defaultStateDir } from '../cluster/record/state-folder.ts';
@@ -19,10 +20,10 @@ import { standInForLocks } from '../locks/deaf.ts';
 import { drainLocks } from '../locks/lock-server.ts';
 import { LOCK_STAND_IN } from '../locks/messages.ts';
 import { STOPPING } from '../server/cast.ts';
-import { guard, runShielded, spawnShut } from '../server/gate.ts';
 import { leaveNames } from '../singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
 import { HeldFolder } from './held-folder.ts';
+import { markInternal } from '../server/processes.ts';
 
 const AGAIN_MS = 1000;
 /** A thread that stands still for so long answers no request; and for so long, it will hardly go on. */
@@ -70,9 +71,9 @@ export class StoreKeeper {
     const names = this.#tree.buckets.map(({ bucket }) => standInName(bucket));
     const { locks } = this.#tree;
     if (node.systemThread !== 0) {
-      this.#standIns = names.map((name) => spawnShut(node, standIn, { name }));
+      this.#standIns = names.map((name) => node.spawn(standIn, { name }));
       if (locks !== null)
-        this.#standIns.push(spawnShut(node, (self) => standInForLocks(self, locks), { name: LOCK_STAND_IN }));
+        this.#standIns.push(node.spawn((self) => standInForLocks(self, locks), { name: LOCK_STAND_IN }));
     }
     await this.#startRoot(this.#tree);
     if (node.systemThread !== 0) this.#unsubscribe = subscribe(distChannel, this.#onDist);
@@ -121,8 +122,8 @@ export class StoreKeeper {
   /** Says so when that part of the store ends. */
   watch(part: Pid): void {
     const isRoot = part === this.#root;
-    spawnShut(this.#node, async (self) => {
-      guard(self, 'who watches the store');
+    this.#node.spawn(async (self) => {
+      markInternal(self);
       const { reason } = await self.receive(isDown(self.monitor(part)));
       const comesBack = isRoot && mayBeThreadEnd(reason) && this.#node.systemThread !== 0;
       if (isRoot && !comesBack) for (const pid of this.#standIns) self.exit(pid, Exit.kill);
@@ -136,17 +137,15 @@ export class StoreKeeper {
     this.#unsubscribe?.();
     const root = this.#root;
     if (root === null || this.#isStopped) return;
-    if (!this.#node.isStopping) spawnShut(this.#node, standIn, { name: STOPPING });
+    if (!this.#node.isStopping) this.#node.spawn(standIn, { name: STOPPING });
     const look = repeat(AGAIN_MS, () => this.#endIfStuck());
     try {
       if (this.#tree.locks !== null) {
         // each waits for answers in a process of its own
-        await Promise.all([leaveNames, drainLocks].map((leave) => runShielded(this.#node.scheduler, leave)));
-        await runShielded(this.#node.scheduler, (self) => drainLocks(self, true));
+        await Promise.all([leaveNames, drainLocks].map((leave) => runProcess(this.#node.scheduler, leave)));
+        await runProcess(this.#node.scheduler, (self) => drainLocks(self, true));
       }
-      await runShielded(this.#node.scheduler, (self) =>
-        stopClusterRoot(self, root, (text) => this.#say('error', text)),
-      );
+      await runProcess(this.#node.scheduler, (self) => stopClusterRoot(self, root, (text) => this.#say('error', text)));
     } catch (error) {
       // these processes end with a node that is stopped under them
       if (!this.#node.isStopping) throw error;
@@ -203,6 +202,6 @@ export class StoreKeeper {
 }
 
 function standIn(self: Self): Promise<unknown> {
-  guard(self, 'who stands in for a bucket');
+  markInternal(self);
   return self.receive();
 }

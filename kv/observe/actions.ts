@@ -43,10 +43,10 @@ export async function act(self: Self, action: Action, nodes: readonly string[]):
   }
 }
 
-/** The page is trusted with no more than a peer is, also on its own node. */
+/** The dashboard does not stop processes that the node needs. */
 export function stopRefusal(found: ProcessAnswer | null): ActionAnswer | null {
   if (found === null) return refused('it has ended, or does not answer');
-  return found.isGuarded ? refused(`${found.pid} is a part of its node, and ends with that`) : null;
+  return found.isInternal ? refused(`${found.pid} is a part of its node, and ends with that`) : null;
 }
 
 /** As a supervisor ends a child: who traps exits may finish. */

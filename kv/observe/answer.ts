@@ -1,6 +1,7 @@
 /** What the page asks for, by its path below the token, and what it gets. */
 import type { LocalNode } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { DURATIONS_MS } from '../bucket/proposer/operation-counts.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { act, isAction, stopRefusal } from './actions.ts';
@@ -20,7 +21,6 @@ import { Fresh } from './fresh.ts';
 import { allKeys, observeKey, observeKeys } from './keys.ts';
 import type { OneProcess, Processes } from './reporter.ts';
 import { observeWork } from './work.ts';
-import { runShielded } from '../server/gate.ts';
 
 const FRESH_MS = 900;
 const FIND_MAX = 200;
@@ -48,17 +48,17 @@ export class Answers {
         return this.#cluster(given('from') || this.#nodes.first);
       case 'work':
         return this.#fresh.get(`work ${given('find')}`, () =>
-          runShielded(this.#node.scheduler, (self) =>
+          runProcess(this.#node.scheduler, (self) =>
             observeWork(innerOf(self).scheduler.env.systemTime(), given('find')),
           ),
         );
       case 'keys':
         return this.#fresh
-          .get(`keys ${bucket}`, () => runShielded(this.#node.scheduler, () => allKeys(bucket)))
+          .get(`keys ${bucket}`, () => runProcess(this.#node.scheduler, () => allKeys(bucket)))
           .then((all) => observeKeys(bucket, all, given('find')));
       case 'key':
         // a key may be as long as it likes
-        return runShielded(this.#node.scheduler, () => observeKey(bucket, query.get('id') ?? ''));
+        return runProcess(this.#node.scheduler, () => observeKey(bucket, query.get('id') ?? ''));
       case 'trees':
         return this.#fresh.get('trees', () => this.#trees(), 1);
       case 'processes':
@@ -82,7 +82,7 @@ export class Answers {
       const refusal = stopRefusal(await this.#process(asked.node, { kind: 'process', id: asked.id }));
       if (refusal !== null) return refusal;
     }
-    return runShielded(this.#node.scheduler, (self) => act(self, asked, this.#nodes.names));
+    return runProcess(this.#node.scheduler, (self) => act(self, asked, this.#nodes.names));
   }
 
   async #cluster(from: string): Promise<ClusterAnswer> {

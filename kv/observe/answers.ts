@@ -236,7 +236,7 @@ export interface ProcessAnswer extends ObservedProcess {
   readonly monitoredBy: readonly string[];
   readonly trapsExits: boolean;
   /** The node needs it: it cannot be stopped. */
-  readonly isGuarded: boolean;
+  readonly isInternal: boolean;
 }
 
 /** A process in its tree; `children` of a worker is empty. */

@@ -167,6 +167,6 @@ function detailOf(process: Resident): ProcessAnswer {
     monitors: some(monitors),
     monitoredBy: some(monitoredBy),
     trapsExits: trapExit,
-    isGuarded: process.gate !== null,
+    isInternal: process.isInternal,
   };
 }

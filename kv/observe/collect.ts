@@ -5,10 +5,10 @@
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { CallError, callServer } from '../../supervisors/index.ts';
 import type { NodeFigures, ObservedNode, StoreStatus } from './answers.ts';
 import { OBSERVER, type Question } from './reporter.ts';
-import { runShielded } from '../server/gate.ts';
 
 /** More nodes than that are not asked. */
 const NODES_MAX = 300;
@@ -48,7 +48,7 @@ export class Collector {
     const server = tuple2(OBSERVER, nameAtom(node));
     const timeoutMs = question.kind === 'figures' ? ANSWER_MS : SEARCH_MS;
     try {
-      const value = (await runShielded(this.#at, (self) => callServer(self, server, question, timeoutMs))) as T | null;
+      const value = (await runProcess(this.#at, (self) => callServer(self, server, question, timeoutMs))) as T | null;
       return value === null ? { ok: false, silent: 'late' } : { ok: true, value };
     } catch (error) {
       if (!(error instanceof CallError)) throw error;

@@ -1,13 +1,13 @@
 /** The part that a node has in observing: its diary, the process that tells others how it is, and pages of its own. */
 import type { LocalNode } from '../../runtime/index.ts';
 import type { LogLevel } from '../../runtime/log.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import type { NodeFigures } from './answers.ts';
 import { Diary } from './diary.ts';
 import { nodeFigures, type Measured } from './figures.ts';
 import { serveObserver, type ObserverPage } from './observe.ts';
 import type { ObserveOptions } from './options.ts';
 import { startReporter, type ReporterArgs } from './reporter.ts';
-import { runShielded } from '../server/gate.ts';
 
 /** How many nodes are here the page shows itself. */
 const COUNTS = '[quorum:';
@@ -27,7 +27,7 @@ export class Observatory {
 
   start(threads: ReporterArgs['threads']): Promise<void> {
     const reporter = { threads, diary: this.#diary, figures: () => this.#figures() };
-    return runShielded(this.#node.scheduler, (self) => startReporter(self, reporter));
+    return runProcess(this.#node.scheduler, (self) => startReporter(self, reporter));
   }
 
   async #figures(): Promise<NodeFigures> {

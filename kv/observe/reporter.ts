@@ -7,9 +7,9 @@ import type { ThreadStats } from '../../runtime/index.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { Next, replyTo, Supervisor } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From } from '../../supervisors/index.ts';
-import { guardSupervisor, type Taken, runShielded } from '../server/gate.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import type { Branch, NodeFigures, ProcessAnswer } from './answers.ts';
@@ -17,6 +17,7 @@ import { pidOf, takeCensus, type Counted, type Order } from './census.ts';
 import type { Diary } from './diary.ts';
 import { Fresh } from './fresh.ts';
 import { treesOf } from './trees.ts';
+import { markInternal } from '../server/processes.ts';
 
 export const OBSERVER: Atom = nameAtom('Quorate.Observer');
 
@@ -73,7 +74,6 @@ export interface ReporterArgs {
 class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
   protected override readonly asks: Shape = isQuestion;
   protected override readonly tells: Shape = () => false;
-  protected override readonly taken: Taken = { calls: isQuestion };
   #args!: ReporterArgs;
   #fresh!: Fresh;
   #looking = 0;
@@ -104,7 +104,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
     if (this.#looking >= LOOKING_MAX) return Promise.reject(new Error('too many look at once'));
     this.#looking += 1;
     const { scheduler } = innerOf(this.self);
-    return runShielded<unknown>(scheduler, async (own) => {
+    return runProcess<unknown>(scheduler, async (own) => {
       const threads = (await this.#args.threads()).map(({ thread }) => thread);
       switch (question.kind) {
         case 'trees':
@@ -128,7 +128,7 @@ async function findOne(self: Self, threads: readonly number[], id: string): Prom
 /** Called on the thread that started the node; ends with it. */
 export async function startReporter(self: Self, args: ReporterArgs): Promise<void> {
   const start = (own: Self): Promise<Pid> => {
-    guardSupervisor(own, 'the supervisor of Quorate.Observer');
+    markInternal(own);
     return Reporter.startLink(args, { self: own, name: OBSERVER });
   };
   const supervisor = await Supervisor.startLink({ children: [{ id: 'observer', start }] }, { self });

@@ -4,11 +4,11 @@ import type { Self } from '../../runtime/process/self.ts';
 import { describeName } from './ids.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { pidCount, pidThread, type Pid } from '../../runtime/term/pid.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { Supervisor, type ChildInfo } from '../../supervisors/index.ts';
 import { within } from '../operations/within.ts';
 import type { Branch, ObservedProcess } from './answers.ts';
 import { idOf, pidOf, takeCensus } from './census.ts';
-import { runShielded } from '../server/gate.ts';
 
 const SUPERVISORS_MAX = 500;
 /** So many children are listed; of a supervisor with far more only their number is asked. */
@@ -66,7 +66,7 @@ function childBranch(
 async function childrenOf(self: Self, supervisor: Pid): Promise<Children | null> {
   const { scheduler } = innerOf(self);
   let asker: Pid | undefined;
-  const asked = runShielded(scheduler, async (own): Promise<Children> => {
+  const asked = runProcess(scheduler, async (own): Promise<Children> => {
     asker = own.pid;
     const { specs, active } = await Supervisor.countChildren(supervisor, { self: own });
     const count = Math.max(specs, active);

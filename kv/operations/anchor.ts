@@ -8,16 +8,17 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { GenServer, replyTo, type From } from '../../supervisors/index.ts';
 import { isNoAnswer } from '../bucket/routes.ts';
-import { guard, runShielded } from '../server/gate.ts';
+import { markInternal } from '../server/processes.ts';
 
 export const ANCHOR: Atom = nameAtom('Quorate.Anchor');
 const WHO: Atom = nameAtom('who');
 const ANSWER_MS = 500;
 
 export async function runAnchor(self: Self): Promise<never> {
-  guard(self, ANCHOR.name, { calls: (request) => request === WHO });
+  markInternal(self);
   for (;;) {
     const message = await self.receive();
     if (isTagged(message, GEN_CALL, 3) && message[2] === WHO) replyTo(self, message[1] as From, self.pid);
@@ -28,7 +29,7 @@ export async function runAnchor(self: Self): Promise<never> {
 export async function askAnchor(at: Scheduler, node: string, withinMs: number): Promise<Pid | undefined> {
   const [to, timeoutMs] = [tuple2(ANCHOR, nameAtom(node)), Math.min(ANSWER_MS, Math.floor(withinMs))];
   try {
-    const answer: unknown = await runShielded(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));
+    const answer: unknown = await runProcess(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));
     return isPid(answer) && answer.node === node ? answer : undefined;
   } catch (error) {
     if (isNoAnswer(error)) return undefined;

@@ -18,7 +18,6 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { pause } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble, STOPPING } from '../server/cast.ts';
-import { guard, shielded } from '../server/gate.ts';
 import { asListener } from '../server/as-listener.ts';
 import { describeEnd, runJob, takeForDead, type Job } from './job.ts';
 import {
@@ -36,6 +35,7 @@ import {
 } from './record.ts';
 import { changeRecord, dropCopy, findCopy, keepCopy, recordKeyOf, unlessOfStore } from './register.ts';
 import { readRecord } from './read-record.ts';
+import { markInternal } from '../server/processes.ts';
 
 /**
  * An instance waits for a moment of its own before it asks for a tick: the first has it then, and the others need not
@@ -102,8 +102,8 @@ export class Instance {
   /** Until the process ends. */
   async live(): Promise<never> {
     const self = this.#self;
-    const { name, stop } = this.#wanted;
-    guard(self, `schedule ${name}`);
+    const { stop } = this.#wanted;
+    markInternal(self);
     self.signal.addEventListener('abort', () => this.#timer?.cancel());
     onAbort(stop, () => this.#lookWhetherOver());
     this.#lookWhetherOver();
@@ -115,8 +115,7 @@ export class Instance {
       const lost = begun === undefined ? this.#runOfLost(ref) : begun.hasReturned ? undefined : begun.run;
       // while the node stops, so may what the job is linked to
       const hasFailed = begun !== undefined && this.#at.whereis(STOPPING) === undefined;
-      if (lost !== undefined)
-        self.spawn(shielded((own) => this.#bury(own, lost, hasFailed ? describeEnd(reason) : null)));
+      if (lost !== undefined) self.spawn((own) => this.#bury(own, lost, hasFailed ? describeEnd(reason) : null));
       this.#lookWhetherOver();
     }
   }
@@ -128,7 +127,7 @@ export class Instance {
 
   async #follow(own: Self): Promise<void> {
     const { name } = this.#wanted;
-    guard(own, `who follows schedule ${name}`);
+    markInternal(own);
     for (let isTold = false; !own.signal.aborted;) {
       try {
         await this.#agree(own);
@@ -252,7 +251,7 @@ export class Instance {
     const begun = new Set([...this.#begun.values()].map(({ run }) => run.claim));
     for (const run of running)
       if (samePid(run.runner, this.#self.pid) && !begun.has(run.claim))
-        this.#self.spawn(shielded((own) => this.#bury(own, run, null)));
+        this.#self.spawn((own) => this.#bury(own, run, null));
   }
 
   #arm(record: ScheduleRecord): void {

@@ -21,7 +21,6 @@ import { PaxosKV } from '../keys/paxos-kv.ts';
 import { pause as pauseFor, presentScheduler, refuseNoNode, refuseUnanswered } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
 import { stateOfHolder } from '../../supervisors/start/holder.ts';
-import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { readPlan, type ScheduleOptions } from './options.ts';
@@ -29,6 +28,7 @@ import { DUE_MAX, hasTick, idByHand, pauseOrResume, runNow, type ScheduleRecord 
 import { changeRecord, getRecord, keepCopy, recordKeyOf, removeRecord, SCHEDULE } from './register.ts';
 import { explainUntaken, pastTickOf, statusOf, UNTAKEN_MS, type PastTick, type ScheduleStatus } from './status.ts';
 import { readRecord } from './read-record.ts';
+import { inCallerOrHelper } from '../server/processes.ts';
 
 interface Started {
   readonly stop: AbortSignal;
@@ -91,7 +91,7 @@ function start(name: string, when: string | number, job: Job, options: ScheduleO
   const ended = new Promise<void>((onEnded) => {
     const begun = new Promise<void>((onAgreed) => {
       const wanted = { name, plan, job, stop, onAgreed };
-      spawnShut(at, (self) => {
+      at.spawn((self) => {
         self.signal.addEventListener('abort', () => (onAgreed(), onEnded()));
         return new Instance(self, at, wanted).live();
       });
@@ -288,7 +288,7 @@ async function changed(
 ): Promise<ScheduleRecord> {
   assertName(of, name);
   for (const begun of [...(beginning.get(name) ?? [])]) await begun;
-  const record = await inCallerOrShielded('unknown', async (self) => {
+  const record = await inCallerOrHelper('unknown', async (self) => {
     const after = await changeRecord(self, name, (before, nowMs) => before && step(before, nowMs));
     await keepCopy(self, after); // else the instances see to it
     return after;

@@ -1,10 +1,9 @@
 /** Listeners of the application are called by processes of ours, which must not end by what ends "the caller". */
 import { currentSelf, runAs } from '../../runtime/process/context.ts';
-import { shutUntilBegun } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
-import { guard } from './gate.ts';
+import { markInternal } from './processes.ts';
 
 const listeners: WeakMap<Scheduler, Self> = new WeakMap();
 
@@ -19,10 +18,9 @@ export function asListener(tell: () => void): void {
 
 function startListener(scheduler: Scheduler): Self {
   const made = scheduler.create(async (self) => {
-    guard(self, 'who calls listeners');
+    markInternal(self);
     for (;;) await self.receive();
   });
-  shutUntilBegun(made.pid);
   made.duty = 'servant';
   scheduler.begin(made);
   listeners.set(scheduler, made);

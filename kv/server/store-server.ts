@@ -1,13 +1,12 @@
 /**
- * A server of the store. It must not end by what it is sent: from other nodes it takes what `taken` says, and calls and
- * casts of another shape than `asks` and `tells` say are refused wherever they come from, before anything is done with
- * them.
+ * A server of the store. A malformed message must not crash it, so calls and casts are checked against `asks` and
+ * `tells` before they are handled. Each server decodes its other messages strictly in `handleInfo`.
  */
 import { hasCode } from '../../runtime/errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
-import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
+import { nameAtom } from '../../runtime/term/atom.ts';
 import {
   GenServer,
   Next,
@@ -20,8 +19,12 @@ import {
   type RequestOf,
 } from '../../supervisors/index.ts';
 import { StateError } from '../errors.ts';
-import { guard, REFUSED, Refusals, type Taken } from './gate.ts';
+import { castTo, CLUSTER } from './cast.ts';
+import { markInternal } from './processes.ts';
 import type { Shape } from './shape.ts';
+
+/** The reply to a malformed call. */
+export const REFUSED: unknown = tuple2(nameAtom('error'), nameAtom('badarg'));
 
 const REFUSALS: readonly string[] = ['kept_on_disk', 'no_state_dir', 'partitions_differ'];
 
@@ -35,9 +38,7 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
   /** The shape of all its calls, and of its casts. */
   protected abstract readonly asks: Shape;
   protected abstract readonly tells: Shape;
-  /** What other nodes may say. */
-  protected abstract readonly taken: Taken;
-  #refusals!: Refusals;
+  #refusedCount = 0;
 
   /** As `init`, `handleCall` and `handleCast` of any server. */
   protected abstract begin(args: InitArgs): MaybePromise<InitResult<State>>;
@@ -49,9 +50,7 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
   protected abstract onCast(message: Cast, state: State): MaybePromise<CastResult<State>>;
 
   override init(args: InitArgs): MaybePromise<InitResult<State>> {
-    const name = nameOf(this.self) ?? this.constructor.name;
-    this.#refusals = new Refusals(this.self, name);
-    guard(this.self, name, this.taken);
+    markInternal(this.self);
     const begun = this.begin(args);
     return begun instanceof Promise ? begun.catch(refuseStart) : begun;
   }
@@ -62,14 +61,22 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
     state: State,
   ): MaybePromise<CallResult<State, Requests['reply']>> {
     if (this.asks(request)) return this.onCall(request, from, state);
-    this.#refusals.add(from[0].node);
+    this.#reportRefusal();
     return Next.reply(REFUSED as Requests['reply'], state);
   }
 
   override handleCast(message: Cast, state: State): MaybePromise<CastResult<State>> {
     if (this.tells(message)) return this.onCast(message, state);
-    this.#refusals.add('this node');
+    this.#reportRefusal();
     return Next.noreply(state);
+  }
+
+  /** Logs the 1st, 10th, 100th and so on, so that a faulty sender cannot flood the log. */
+  #reportRefusal(): void {
+    const count = ++this.#refusedCount;
+    if (!Number.isInteger(Math.log10(count))) return;
+    const name = innerOf(this.self).registeredName?.name ?? this.constructor.name;
+    castTo(this.self, CLUSTER, { kind: 'trouble', text: `${name} refused a malformed message (${count} so far)` });
   }
 }
 
@@ -77,8 +84,4 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
 function refuseStart(error: unknown): InitResult<never> {
   if (!(error instanceof StateError) && !REFUSALS.some((code) => hasCode(error, code))) throw error;
   return Next.fail(tuple2(Exit.shutdown, error));
-}
-
-function nameOf(self: Self): string | undefined {
-  return innerOf(self).registeredName?.name;
 }

@@ -26,7 +26,6 @@ import { runWhenAsked } from './runner.ts';
 import { AGAIN_MS_MAX, AGAIN_MS_MIN, askRunner, runnerOf, startOn } from './runners.ts';
 import type { Job } from './spec.ts';
 import { Unheard, type Send, type Way } from './unheard.ts';
-import { shielded, spawnShut } from '../server/gate.ts';
 
 export interface Named extends Job {
   /** Of its lock. */
@@ -142,7 +141,7 @@ function look(at: Scheduler, named: Named, all: Map<Key, Known>, former: Known |
     }
     if (isPresent()) all.delete(named.lockKey);
   };
-  spawnShut(at, shielded(run));
+  at.spawn(run);
   all.set(named.lockKey, known);
   return known;
 }
@@ -179,7 +178,6 @@ export async function lookUp(self: Self, { lockKey, timeoutMs }: Named): Promise
   return pidIn(answer);
 }
 
-/** A name would lead to any process of this node, and not tell who gave it. */
 function pidIn(answer: unknown): Pid | undefined {
   return isTagged(answer, OK, 2) && isPid(answer[1]) ? answer[1] : undefined;
 }

@@ -126,7 +126,7 @@ export function isTakenFrom(runner: Pid, message: unknown): boolean {
 
 const isAnything: Shape = () => true;
 
-export const isPlacing: Shape = union({
+const isPlacing: Shape = union({
   offer: { module: isText, exported: isText },
   start: {
     key: isAnything,
@@ -140,7 +140,7 @@ export const isPlacing: Shape = union({
 });
 const isLeaving: Shape = union({ leave: {} });
 export const isNamesRequest: Shape = (request) => isPlacing(request) || isLeaving(request);
-export const isTakenCast: Shape = union({ taken: { key: isText, runner: isPid } });
+const isTakenCast: Shape = union({ taken: { key: isText, runner: isPid } });
 const isOwnCast: Shape = union({
   runs: { key: isText, runner: isPid },
   started: { runner: isPid, singleton: isPid },

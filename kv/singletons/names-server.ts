@@ -3,13 +3,13 @@
  * and starts here what other nodes place on it. It also says when a singleton has another runner: who still calls one
  * on a node that stands still would go on until that is disconnected.
  */
-import { GEN_CAST, isDown } from '../../runtime/process/message.ts';
+import { isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { tuple2 } from '../../runtime/term/tuple.ts';
 import {
   Next,
   replyTo,
@@ -22,23 +22,15 @@ import {
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 import { castTerm, castTo, CLUSTER } from '../server/cast.ts';
-import { guardSupervisor, type Taken } from '../server/gate.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
-import {
-  isNamesCast,
-  isNamesRequest,
-  isPlacing,
-  isTakenCast,
-  NAMES_SERVER,
-  NODE_STOPS,
-  takenTerm,
-} from './messages.ts';
+import { isNamesCast, isNamesRequest, NAMES_SERVER, NODE_STOPS, takenTerm } from './messages.ts';
 import type { LeaveRequest, LooksCast, NamesCast, NamesRequest, RunsCast, TakenCast } from './messages.ts';
 import { addTo, removeFrom } from '../../runtime/sets.ts';
 import { runWhenAsked } from './runner.ts';
 import { askRunner } from './runners.ts';
 import { findStart, toStart } from './spec.ts';
+import { markInternal } from '../server/processes.ts';
 
 const isAnyDown = isDown();
 /** How long a node that stops waits for the next of what it runs to go on elsewhere. */
@@ -55,10 +47,6 @@ const MORE: Atom = nameAtom('$more');
 class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
   protected override readonly asks: Shape = isNamesRequest;
   protected override readonly tells: Shape = isNamesCast;
-  protected override readonly taken: Taken = {
-    calls: isPlacing,
-    messages: (message) => isTagged(message, GEN_CAST, 2) && isTakenCast(message[1]),
-  };
   readonly #runners: Map<string, Pid> = new Map();
   /** By their runners. One that is killed, or dies with its thread, frees the lock and cannot end what it ran. */
   readonly #singletons: Map<string, Pid> = new Map();
@@ -176,7 +164,7 @@ export async function leaveNames(self: Self): Promise<void> {
 /** Called on the thread that started the node; ends with it. */
 export async function startNamesServer(self: Self): Promise<void> {
   const start = (own: Self): Promise<Pid> => {
-    guardSupervisor(own, 'the supervisor of Paxtor.Names');
+    markInternal(own);
     return NamesServer.startLink(null, { self: own, name: NAMES_SERVER });
   };
   const supervisor = await Supervisor.startLink({ children: [{ id: 'names', start }] }, { self });

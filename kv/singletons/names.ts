@@ -23,7 +23,6 @@ import type {
 import type { ArgsOf } from '../../supervisors/server/gen-server-types.ts';
 import { inTurn, sendAs } from '../../supervisors/start/names.ts';
 import { KeyMap } from '../key-map.ts';
-import { inCallerOrShielded, spawnShut } from '../server/gate.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import type { Key } from '../paxos/messages.ts';
@@ -34,6 +33,7 @@ import { readSingletonOptions, type SingletonOptions } from './options.ts';
 import { holdOf } from './runner.ts';
 import { checkSingleton, type SingletonSpec } from './spec.ts';
 import { standBy, standByForEver } from './stand-by.ts';
+import { inCallerOrHelper } from '../server/processes.ts';
 
 /** How a singleton is kept in its supervisor, as any child. */
 export type StandingOptions = Partial<Pick<ChildSpec, 'id' | 'restart' | 'significant'>>;
@@ -165,7 +165,7 @@ export function lookup<Server>(given: NameOfServer<Server>): Promise<ServerPid<S
 export function lookup(given: ViaName): Promise<Pid | undefined>;
 export function lookup(given: ViaName): Promise<Pid | undefined> {
   const named = namedOf('Paxtor.lookup', given);
-  return inCallerOrShielded('not-applied', (self) => lookUp(self, named));
+  return inCallerOrHelper('not-applied', (self) => lookUp(self, named));
 }
 
 /**
@@ -185,7 +185,7 @@ export function move<Server>(given: NameOfServer<Server>): Promise<ServerPid<Ser
 export function move(given: ViaName): Promise<Pid>;
 export function move(given: ViaName): Promise<Pid> {
   const named = namedOf('Paxtor.move', given);
-  return inCallerOrShielded('unknown', (self) => moveAway(self, named));
+  return inCallerOrHelper('unknown', (self) => moveAway(self, named));
 }
 
 /**
@@ -227,7 +227,7 @@ function standByOnce(at: Scheduler, named: Named): void {
   if (all === undefined) standing.set(at, (all = new KeyMap()));
   if (all.has(named.lockKey)) return;
   all.set(named.lockKey, true);
-  spawnShut(at, (self) => standByForEver(self, named));
+  at.spawn((self) => standByForEver(self, named));
 }
 
 function namedOf(of: string, given: ViaName): Named {

@@ -9,9 +9,9 @@ import { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import { hashText } from '../paxos/hash.ts';
-import { runApart } from '../server/gate.ts';
 import { NAMES_SERVER, type OfferRequest, type SentStart } from './messages.ts';
 import type { Job } from './spec.ts';
+import { runApart } from '../server/processes.ts';
 
 /**
  * `local`: where it is first used. `hash`: the same node for a key as long as the same nodes can run it. A function

@@ -12,6 +12,7 @@ import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2, type Tuple } from '../../runtime/term/tuple.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { askToHandOver, readHandedOver, type HandedOver } from '../../supervisors/server/hand-over.ts';
 import type { StartResult } from '../../supervisors/start/start.ts';
@@ -21,7 +22,6 @@ import type { LossReason } from '../locks/messages.ts';
 import { obtain } from '../locks/obtain.ts';
 import type { Manner } from '../paxos/tickets.ts';
 import { castTerm, castTo, tellTrouble } from '../server/cast.ts';
-import { guard, runShielded } from '../server/gate.ts';
 import { endHandingOver, findKept, forgetKept, keep, kindOf, startAfter, tellIfKilled } from './hand-over.ts';
 import {
   AGAIN,
@@ -37,6 +37,7 @@ import {
 import { askRunner, canMove, startNext } from './runners.ts';
 import type { Job } from './spec.ts';
 import { Tree } from './tree.ts';
+import { markInternal } from '../server/processes.ts';
 
 const OK: Atom = nameAtom('ok');
 const ERROR: Atom = nameAtom('error');
@@ -103,7 +104,7 @@ export class Runner {
     this.#job = job;
     this.#parent = parent;
     this.#tree = new Tree(self);
-    guard(self, 'the runner of a singleton', { calls: (request) => request === WHERE || request === MOVE });
+    markInternal(self);
   }
 
   takeLock(manner: Manner, timeoutMs: number): Promise<TicketHold | null> {
@@ -140,7 +141,7 @@ export class Runner {
   /** From its start to its end, and again when something came for it while it fell asleep. */
   async #live(hold: Hold): Promise<End> {
     const self = this.#self;
-    const { key, start } = this.#job;
+    const { key } = this.#job;
     const kept = await findKept(hold, this.#job);
     for (let left = kept; ;) {
       const started = await this.#start(left?.handed);
@@ -228,9 +229,9 @@ export class Runner {
       : null;
   }
 
-  /** In a process that takes the answers of other nodes, which this one does not. */
+  /** Runs `fn` in a helper process, so that its receives do not touch the runner's mailbox. */
   #aside<T>(fn: (own: Self) => Promise<T>): Promise<T> {
-    return runShielded(innerOf(this.#self).scheduler, fn);
+    return runProcess(innerOf(this.#self).scheduler, fn);
   }
 
   /** The lock is lost: what runs here has to be gone at once, whatever it does and whether it traps exits. */

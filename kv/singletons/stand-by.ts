@@ -9,10 +9,10 @@ import { endChild } from '../../supervisors/supervisor/start-child.ts';
 import { StoreError } from '../errors.ts';
 import type { TicketHold } from '../locks/hold.ts';
 import { STOPPING } from '../server/cast.ts';
-import { guard } from '../server/gate.ts';
 import { LOCK_LOST, MOVED, NODE_STOPS } from './messages.ts';
 import { Runner } from './runner.ts';
 import type { Job } from './spec.ts';
+import { markInternal } from '../server/processes.ts';
 
 /** Until a lock service that is not there is looked for again. */
 const AGAIN_MS = 100;
@@ -26,7 +26,7 @@ const RESTART_MS_MAX = 10_000;
  */
 export async function standBy(self: Self, job: Job): Promise<void> {
   self.trapExit(true);
-  guard(self, 'who stands by for a singleton');
+  markInternal(self);
   for (;;) {
     let hasRun = false;
     const runner = self.spawnLink(async (own) => {
@@ -52,7 +52,7 @@ export async function standBy(self: Self, job: Job): Promise<void> {
  */
 export async function standByForEver(self: Self, job: Job): Promise<void> {
   self.trapExit(true);
-  guard(self, 'who stands by for a singleton');
+  markInternal(self);
   const { env } = innerOf(self).scheduler;
   for (let waitMs = RESTART_MS_MIN; ; waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
     const startedMs = env.now();

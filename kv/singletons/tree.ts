@@ -1,18 +1,18 @@
 /** What runs below a singleton, as far as its supervisors are on its thread: none of it may outlast the lock. */
-import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { revived } from '../../runtime/process/relations/own-reason.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
-import { givenBy, pidThread, type Pid } from '../../runtime/term/pid.ts';
+import { pidThread, type Pid } from '../../runtime/term/pid.ts';
+import { runProcess } from '../../runtime/process/run.ts';
 import { inherit } from '../../supervisors/supervisor/orphans.ts';
 import { begunChildren, endChildren, mayLive } from '../../supervisors/supervisor/start-child.ts';
 import { LOCK_SERVER } from '../locks/messages.ts';
 import { within } from '../operations/within.ts';
 import { castTo } from '../server/cast.ts';
-import { guard, runShielded } from '../server/gate.ts';
+import { markInternal } from '../server/processes.ts';
 
 const DEPUTY_MS = 1000;
 
@@ -32,7 +32,7 @@ export class Tree {
   onStarted(top: Pid): void {
     const { scheduler } = innerOf(this.#self);
     if (scheduler.find(top) === undefined) this.#watchFromAfar(top);
-    const process = findOpen(scheduler, top);
+    const process = scheduler.find(top);
     this.#top = top;
     if (process !== undefined) revived.add(process.pid);
     if (process?.server?.kind === 'supervisor') inherit(process, this.#adopt);
@@ -49,7 +49,7 @@ export class Tree {
     for (const pid of orphans) this.#orphans.set(pid.key, pid);
     if (!alive || orphans.length === 0) return;
     // where no process is to be had they are only kept for longer
-    runShielded(scheduler, (own) => this.#forgetWhenGone(own, orphans)).catch(() => undefined);
+    runProcess(scheduler, (own) => this.#forgetWhenGone(own, orphans)).catch(() => undefined);
   };
 
   /** To find out later would mean to wait for their nodes then. */
@@ -67,7 +67,7 @@ export class Tree {
     const { scheduler } = innerOf(this.#self);
     const found = new Map([...tops, ...this.#orphans.values()].map((pid) => [pid.key, pid]));
     for (const pid of found.values())
-      for (const child of findOpen(scheduler, pid)?.server?.children ?? []) found.set(child.key, child);
+      for (const child of scheduler.find(pid)?.server?.children ?? []) found.set(child.key, child);
     return [...found.values()].filter((pid) => mayLive(this.#self, pid));
   }
 
@@ -112,10 +112,9 @@ export class Tree {
  * @public
  */
 export async function runDeputy(self: Self, top: Pid, runner: Pid): Promise<void> {
-  guard(self, 'the deputy of the runner of a singleton');
+  markInternal(self);
   const tree = new Tree(self);
-  // a peer may have had a say in who that is: so not a process of the store
-  tree.onStarted(givenBy(SOMEBODY, top));
+  tree.onStarted(top);
   for (const needed of [top, runner, LOCK_SERVER]) self.monitor(needed);
   await self.receive(isDown());
   tree.kill();
@@ -126,10 +125,4 @@ export async function runDeputy(self: Self, top: Pid, runner: Pid): Promise<void
 async function whenWatching(at: Scheduler, deputy: Pid): Promise<Pid> {
   while ((await at.processInfo(deputy))?.monitors.length === 0);
   return deputy;
-}
-
-/** Whoever may not end a process does not get at its children either: their pids would not tell who named them. */
-function findOpen(at: Scheduler, pid: Pid): ReturnType<Scheduler['find']> {
-  const process = at.find(pid);
-  return process?.isOpenTo(pid) === true ? process : undefined;
 }

@@ -7,6 +7,7 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { isLearnedTerm } from '../bucket/learner/feed-terms.ts';
@@ -17,8 +18,8 @@ import { layoutOf } from '../bucket/routes.ts';
 import type { Selector } from '../bucket/selector.ts';
 import { learnerName, proposerName } from '../cluster/messages/view.ts';
 import { noBucket } from '../errors.ts';
-import { guard } from '../server/gate.ts';
 import { sameIncarnation } from '../paxos/quorum.ts';
+import { markInternal } from '../server/processes.ts';
 
 const CALL_MS = 1000;
 
@@ -49,8 +50,6 @@ export class Feeders {
   readonly #at: Scheduler;
   readonly #self: Self;
   readonly #plan: WatchPlan;
-  /** Other nodes, which were members then. */
-  readonly #asked: Set<string> = new Set();
   readonly #fedAtMs: Map<string, number>;
   #ids = 0;
 
@@ -60,16 +59,12 @@ export class Feeders {
     this.#plan = plan;
     this.#fedAtMs = fedAtMs.get(at) ?? new Map<string, number>();
     fedAtMs.set(at, this.#fedAtMs);
-    // fed by learners and answered by them, here and elsewhere
-    guard(self, 'a watcher', {
-      messages: (message, from) => {
-        if (from === null || !this.#asked.has(from)) return false;
-        if (!isLearnedTerm(message)) return isTuple(message) && message.length === 2;
-        const feeder = this.withId(message[1]);
-        if (feeder !== undefined) this.#fedAtMs.set(feeder.name, at.env.now());
-        return true;
-      },
-    });
+    markInternal(self);
+    // The time is noted on arrival, because the watcher does not read its mailbox while it waits in `ask`.
+    innerOf(self).onRemoteMessage = (message) => {
+      const feeder = isLearnedTerm(message) ? this.withId(message[1]) : undefined;
+      if (feeder !== undefined) this.#fedAtMs.set(feeder.name, at.env.now());
+    };
   }
 
   /** Undefined: it was given up. */
@@ -111,7 +106,6 @@ export class Feeders {
   async #activeMember(partition: number): Promise<RemoteName | null> {
     const name = nameAtom(learnerName(this.#plan.bucket, partition));
     for (const node of await this.#members(partition)) {
-      this.#asked.add(node);
       const there = tuple2(name, nameAtom(node));
       if (await this.#isActive(there)) return there;
     }

@@ -10,7 +10,6 @@ import { StoreError } from '../errors.ts';
 import { encodeKey, type Checked } from '../key.ts';
 import { readWatchOptions, type WatchOptions } from '../operations/kv-options.ts';
 import { presentScheduler } from '../operations/run-request.ts';
-import { spawnShut } from '../server/gate.ts';
 import { EventQueue } from './event-queue.ts';
 import type { WatchPlan } from './feeders.ts';
 import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
@@ -104,7 +103,7 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
       return queue;
     }
     const unlisten = ends.map((one) => onAbort(one, stop));
-    spawnShut(at, async (self) => {
+    at.spawn(async (self) => {
       this.#process = self;
       self.signal.addEventListener('abort', () => {
         queue.end();

@@ -4,7 +4,7 @@
  * is WireError.
  */
 import { WireError } from '../errors.ts';
-import { nameAtom, type Atom, type AtomValue } from '../term/atom.ts';
+import type { AtomValue } from '../term/atom.ts';
 import { KEY_DEPTH_MAX } from '../term/map-keys.ts';
 import type { Pid } from '../term/pid.ts';
 import { DEPTH_MAX } from '../term/sendable.ts';
@@ -28,9 +28,6 @@ export interface DecodeOptions {
   readonly pid?: (pid: Pid) => Pid;
 }
 
-/** Who gave what has come a way that does not tell: no node has that name. */
-export const SOMEBODY: Atom = nameAtom('nonode@nohost');
-
 const MEMORY_MAX = 512 * 1024 * 1024;
 /** Of each element of a list or tuple. */
 export const ELEMENT_COST = 16;
@@ -52,8 +49,6 @@ export abstract class ByteReader {
   keepFloats: boolean;
   /** Whether what comes next was written by this node. */
   isOwnNode = false;
-  /** The other node that what comes next is from: the pids and references of others in it are given by it. */
-  giver: Atom | null = null;
   /**
    * @internal memory that may still be taken, besides what the bytes take, and characters of regular expressions that
    * may still come

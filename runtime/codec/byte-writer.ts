@@ -12,8 +12,6 @@ export const TOO_LARGE: Error = new RangeError('too large');
 export class ByteWriter {
   buffer: Uint8Array;
   position = 0;
-  /** A thread of this node reads it: who gave a pid or reference goes along. */
-  toOwnNode = false;
   bytesMax: number = Infinity;
   readonly #size: number;
 

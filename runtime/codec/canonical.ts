@@ -2,7 +2,7 @@
  * One string per term, for use as a key of Maps and for comparing bytes: terms that are equal at a BEAM node (`=:=`)
  * have the same.
  */
-import { SOMEBODY, type DecodeOptions } from './byte-reader.ts';
+import type { DecodeOptions } from './byte-reader.ts';
 import { readLatin1 } from './latin1.ts';
 import { TermReader } from './term-reader.ts';
 import { TermWriter } from './term-writer.ts';
@@ -33,10 +33,9 @@ export function canonicalKey(value: unknown, asKey = false, bytesMax: number = I
   return key;
 }
 
-/** The term that a canonical key stands for. Nobody knows any more who gave the pids in it. */
+/** The term that a canonical key stands for. */
 export function decodeCanonicalKey(key: string, options?: DecodeOptions): unknown {
   const bytes = Buffer.from(key, 'latin1');
   const reader = new TermReader(bytes, 0, bytes.length, options);
-  reader.giver = SOMEBODY;
   return reader.term();
 }

@@ -28,18 +28,12 @@ export interface PendingSignal {
 
 const UNLINK_ID_MAX = 2n ** 64n - 1n;
 
-/**
- * `giver`: the other node that it comes from; the older forms have a term in it, the reason of an exit.
- *
- * @throws `bad_frame` (WireError)
- */
-export function readControl(reader: TermReader, giver: Atom | null = null): PendingSignal {
+/** @throws `bad_frame` (WireError) */
+export function readControl(reader: TermReader): PendingSignal {
   const common = readCommon(reader);
   if (common !== null) return common;
   const start = reader.position;
-  reader.giver = giver;
   const value = reader.term();
-  reader.giver = null;
   if (!(value instanceof Tuple)) throw new WireError('a control message is not a tuple', start);
   const pending = new ControlFields(value, start).signal();
   pending.memoryLeft = reader.memoryLeft;
@@ -84,16 +78,11 @@ function readMessage(reader: TermReader, op: number, size: number): PendingSigna
   return null;
 }
 
-/** The whole signal of that other node; its payload, if it has one, comes next. */
-export function readForeign(pending: PendingSignal, reader: TermReader, node: Atom): Signal {
+/** The whole signal of another node; its payload, if it has one, comes next. */
+export function readForeign(pending: PendingSignal, reader: TermReader): Signal {
   if (pending.payload === null) return pending.signal;
-  reader.giver = node;
   reader.memoryLeft = pending.memoryLeft ?? reader.memoryLeft;
-  try {
-    return completeSignal(pending, reader.term());
-  } finally {
-    reader.giver = null;
-  }
+  return completeSignal(pending, reader.term());
 }
 
 /** Puts the payload into the pending signal, which is then whole. */

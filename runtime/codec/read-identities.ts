@@ -1,6 +1,5 @@
 /** Pids, references, ports and funs, in all forms that peers of any age use. */
 import { ExportFun, Fun, Port } from '../term/opaque.ts';
-import type { Atom } from '../term/atom.ts';
 import { isPid, Pid } from '../term/pid.ts';
 import { Ref, REF_WORDS_MAX } from '../term/ref.ts';
 import { readName } from './read-atoms.ts';
@@ -13,30 +12,10 @@ export function readPid(reader: ByteReader, tag: number): Pid {
   const id = reader.u32();
   const serial = reader.u32();
   const pid = new Pid(node, id, serial, tag === Tag.PID ? reader.u8() : reader.u32());
-  if (reader.giver !== null && reader.giver !== node) return given(pid, reader.giver);
   return reader.pid === undefined ? pid : reader.pid(pid);
 }
 
 export function readRef(reader: ByteReader, tag: number): Ref {
-  const ref = readWords(reader, tag);
-  return reader.giver === null || reader.giver === ref.nodeAtom ? ref : given(ref, reader.giver);
-}
-
-function given<T extends Pid | Ref>(identity: T, giver: Atom): T {
-  identity.giver = giver;
-  return identity;
-}
-
-/** Only a thread of this node can say who gave what. */
-export function readGiven(reader: ByteReader): unknown {
-  if (!reader.isOwnNode) reader.fail(`tag ${Tag.GIVEN} is for threads of one node`);
-  reader.giver = readName(reader);
-  const identity = reader.value(0);
-  reader.giver = null;
-  return identity;
-}
-
-function readWords(reader: ByteReader, tag: number): Ref {
   if (tag === Tag.REFERENCE) {
     const node = readName(reader);
     const word = reader.u32();

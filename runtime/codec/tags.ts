@@ -31,6 +31,3 @@ export const MAP = 116;
 export const ATOM_UTF8 = 118;
 export const SMALL_ATOM_UTF8 = 119;
 export const V4_PORT = 120;
-
-/** Ours, between threads of a node: the name of another node, and the pid or reference that it gave. */
-export const GIVEN = 255;

@@ -5,7 +5,7 @@ import { WireError } from '../errors.ts';
 import { ByteReader } from './byte-reader.ts';
 import { readAtom } from './read-atoms.ts';
 import { readList, readStringList, readTuple } from './read-containers.ts';
-import { readExportFun, readFun, readGiven, readPid, readPort, readRef } from './read-identities.ts';
+import { readExportFun, readFun, readPid, readPort, readRef } from './read-identities.ts';
 import { readMap } from './read-maps.ts';
 import { readBigint, readFloat, readFloatText } from './read-numbers.ts';
 import { readBinary, readBits } from './read-text.ts';
@@ -92,8 +92,6 @@ function readRare(reader: TermReader, tag: number, left: number): unknown {
       return readPort(reader, tag);
     case Tag.NEW_FUN:
       return readFun(reader, left);
-    case Tag.GIVEN:
-      return readGiven(reader);
     case Tag.EXPORT:
       return readExportFun(reader);
     default:

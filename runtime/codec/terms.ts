@@ -3,7 +3,7 @@ import { inflateSync } from 'node:zlib';
 import { WireError } from '../errors.ts';
 import { readLatin1, writeLatin1 } from './latin1.ts';
 import * as Tag from './tags.ts';
-import { SOMEBODY, type DecodeOptions } from './byte-reader.ts';
+import type { DecodeOptions } from './byte-reader.ts';
 import { TermReader } from './term-reader.ts';
 import { OWN_ATOMS } from './atom-budget.ts';
 import { TermWriter } from './term-writer.ts';
@@ -17,24 +17,15 @@ export const INFLATED_BYTES_MAX: number = 64 * 1024 * 1024;
  * @throws `not_sendable`
  */
 export function encodeTerm(value: unknown): Uint8Array {
-  return encode(value, false);
-}
-
-/** For another thread of this node: pids and references remember which node gave them. */
-export function encodeOwn(value: unknown): Uint8Array {
-  return encode(value, true);
-}
-
-export function decodeOwn(bytes: Uint8Array): unknown {
-  return decodeTerm(bytes, { isOwnNode: true, atoms: OWN_ATOMS, keepFloats: true });
-}
-
-function encode(value: unknown, toOwnNode: boolean): Uint8Array {
   const writer = new TermWriter(512);
-  writer.toOwnNode = toOwnNode;
   writer.u8(Tag.VERSION);
   writer.term(value, 'term');
   return writer.copy();
+}
+
+/** Decodes bytes from another thread of this node. */
+export function decodeOwn(bytes: Uint8Array): unknown {
+  return decodeTerm(bytes, { isOwnNode: true, atoms: OWN_ATOMS, keepFloats: true });
 }
 
 const TEXT_BYTES_KEPT_MAX = 64 * 1024;
@@ -59,7 +50,7 @@ export function termToText(value: unknown, root = 'term', bytesMax: number = Inf
 }
 
 /**
- * The term that `termToText` made the text of. Nobody knows any more who gave the pids in it.
+ * The term that `termToText` made the text of.
  *
  * @throws `bad_frame` (WireError)
  */
@@ -69,7 +60,6 @@ export function textToTerm(text: string): unknown {
   writeLatin1(bytes, 0, text);
   if (length <= TEXT_BYTES_KEPT_MAX) reading = bytes;
   const reader = new TermReader(bytes, 0, length);
-  reader.giver = SOMEBODY;
   const value = reader.term();
   if (reader.position < length) reader.fail(`${length - reader.position} bytes follow the term`);
   return value;

@@ -170,13 +170,7 @@ export function encodeAtom(name: string): Uint8Array {
   return new Uint8Array([...header, ...text]);
 }
 
-function writeGiver(writer: ByteWriter, giver: Atom): void {
-  writer.u8(Tag.GIVEN);
-  writeAtom(writer, giver);
-}
-
 export function writePid(writer: ByteWriter, pid: Pid): void {
-  if (pid.giver !== null && writer.toOwnNode) writeGiver(writer, pid.giver);
   writer.u8(Tag.PID_V4);
   writeAtom(writer, pid.nodeAtom);
   writer.reserve(12);
@@ -188,7 +182,6 @@ export function writePid(writer: ByteWriter, pid: Pid): void {
 }
 
 export function writeRef(writer: ByteWriter, ref: Ref): void {
-  if (ref.giver !== null && writer.toOwnNode) writeGiver(writer, ref.giver);
   const { size } = ref;
   // as many words as are announced, whatever was written into its fields: more would be read as the next terms
   if (!Number.isInteger(size) || size < 1 || size > REF_WORDS_MAX) throw REFUSED;

@@ -69,7 +69,7 @@ export class Inbox {
     const kept = this.#sends.find(bytes, start);
     if (kept !== null) return this.#deliver(kept, bytes, this.#sends.end, versioned);
     const reader = new TermReader(bytes, start, bytes.length, this.#decode);
-    const pending = readControl(reader, this.#options.node);
+    const pending = readControl(reader);
     const { signal } = pending;
     const speaker = signal.kind === 'spawnReply' ? signal.result : 'from' in signal ? signal.from : null;
     if (signal.kind !== 'groupLeader' && !isFrom(speaker, this.#options.node)) {

@@ -7,7 +7,6 @@ import type { Self } from '../process/self.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import { isTagged, isTuple, tuple2 } from '../term/tuple.ts';
-import { shutUntilBegun } from '../process/gate.ts';
 import { innerOf } from '../process/inner.ts';
 import { aliasOf, GEN_CALL, isDown } from '../process/message.ts';
 import { NET_KERNEL } from '../process/spawn/spawn-requests.ts';
@@ -21,19 +20,16 @@ export function startNetKernel(scheduler: Scheduler): void {
   keepRunning(scheduler, NET_KERNEL, netKernel);
 }
 
-/**
- * Starts a process that other nodes need under that name, and starts it again when it has ended: whoever has the cookie
- * can end it. Who watches over it lets nobody in.
- */
+/** Starts a process that other nodes need under that name, and restarts it whenever it ends. */
 export function keepRunning(scheduler: Scheduler, name: Atom, fn: (self: Self) => Promise<void>): void {
   const keep = async (self: Self): Promise<never> => {
-    innerOf(self).gate = () => false;
+    innerOf(self).isInternal = true;
     for (;;) {
       const [, ref] = self.spawnMonitor(fn, { name, implicitSelf: false });
       await self.receive(isDown(ref));
     }
   };
-  shutUntilBegun(scheduler.spawn(keep, { implicitSelf: false }));
+  scheduler.spawn(keep, { implicitSelf: false });
 }
 
 async function netKernel(self: Self): Promise<void> {
@@ -41,16 +37,14 @@ async function netKernel(self: Self): Promise<void> {
   self.setAsyncDist(true);
   for (;;) {
     const message = await self.receive();
-    if (isTagged(message, IO_REQUEST, 4) && isPid(message[1]) && message[1].giver === null)
-      self.send(tuple2(USER, message[1].nodeAtom), message);
+    if (isTagged(message, IO_REQUEST, 4) && isPid(message[1])) self.send(tuple2(USER, message[1].nodeAtom), message);
     if (!isTagged(message, GEN_CALL, 3) || !isTagged(message[2], IS_AUTH)) continue;
     const from = message[1];
     if (isTuple(from) && isPid(from[0])) replyToCall(self, from[0], from[1], YES);
   }
 }
 
-/** A tag `[alias | Ref]` is answered to the alias, so that late answers go nowhere. No third node is answered. */
+/** A tag `[alias | Ref]` is answered to the alias, so that late answers go nowhere. */
 export function replyToCall(self: Self, caller: Pid, tag: unknown, answer: unknown): void {
-  const to = aliasOf(tag) ?? caller;
-  if (to.giver === null) self.send(to, tuple2(tag, answer));
+  self.send(aliasOf(tag) ?? caller, tuple2(tag, answer));
 }

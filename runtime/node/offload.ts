@@ -2,7 +2,7 @@
  * Offloaded calls: CPU-bound work on a thread where it holds up no process. The function is no process and gets only
  * its arguments.
  */
-import { encodeOwn } from '../codec/terms.ts';
+import { encodeTerm } from '../codec/terms.ts';
 import { BadArgumentError } from '../errors.ts';
 import { onAbort } from '../on-abort.ts';
 import { assertKnown } from '../process/assert-options.ts';
@@ -30,7 +30,7 @@ export async function offloadFrom(
   if (signal !== undefined && !(signal instanceof AbortSignal)) {
     throw new BadArgumentError('offload: signal must be an AbortSignal');
   }
-  const work = { module, exported, args: encodeOwn(args) };
+  const work = { module, exported, args: encodeTerm(args) };
   const own = new AbortController();
   const stops = [signal, ended].map((given) => {
     const abort = (): void => own.abort(given?.reason);

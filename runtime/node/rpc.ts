@@ -7,14 +7,13 @@
  * Source: OTP 25, erpc.erl and rpc.erl. Options about standard output (`send_stdout_to_caller`, group leaders) mean
  * nothing here.
  */
-import { SOMEBODY } from '../codec/byte-reader.ts';
 import { ProcessExit, reasonOf } from '../process/exit.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
 import { findRegistered, type ModuleTable } from '../process/spawn/load-function.ts';
 import { isAtom, nameAtom, type Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
-import { givenBy, isPid, type Pid } from '../term/pid.ts';
+import { isPid, type Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { isTagged, isTuple, tuple, tuple2, tuple3 } from '../term/tuple.ts';
 import { keepRunning, replyToCall } from './net-kernel.ts';
@@ -98,7 +97,7 @@ async function rex(self: Self, modules: ModuleTable): Promise<void> {
       if (call !== null && isTagged(request, BLOCK_CALL, 5)) await untilEnded(self, call);
     } else if (label === GEN_CAST && isTagged(from, CAST, 5)) {
       serve(self, modules, from, () => undefined);
-    } else if (isPid(label) && label.giver === null && message.length === 2) serveOld(self, modules, label, from);
+    } else if (isPid(label) && message.length === 2) serveOld(self, modules, label, from);
   }
 }
 
@@ -115,13 +114,10 @@ function serveOld(self: Self, modules: ModuleTable, from: Pid, request: unknown)
   else serve(self, modules, request, (other, answer) => other.send(from, tuple2(REX, answer)));
 }
 
-/**
- * Of `rpc:sbcast`. The message counts as that of a stranger: the request has the shape of an answer, which any peer can
- * have a server of a third node send here.
- */
+/** Serves `rpc:sbcast`. */
 function passOn(self: Self, from: Pid, name: unknown, message: unknown): void {
   const pid = isAtom(name) ? self.whereis(name) : undefined;
-  if (pid !== undefined) self.send(givenBy(SOMEBODY, pid), message);
+  if (pid !== undefined) self.send(pid, message);
   self.send(from, tuple3(REX, self.nodeAtom, pid === undefined ? tuple2(NONEXISTING_NAME, name) : self.nodeAtom));
 }
 

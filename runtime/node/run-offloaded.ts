@@ -1,5 +1,5 @@
 /** What a thread does for an offloaded call. */
-import { decodeOwn, encodeOwn } from '../codec/terms.ts';
+import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { QuorateError, toPlainError } from '../errors.ts';
 import { loadFunction, type ModuleTable } from '../process/spawn/load-function.ts';
 import type { OffloadAnswer } from '../thread/offload-answer.ts';
@@ -31,7 +31,7 @@ export async function runOffloaded(task: OffloadTask, modules: ModuleTable): Pro
 
 function encoded(kind: 'result' | 'thrown', value: unknown): OffloadAnswer {
   try {
-    const bytes = encodeOwn(value);
+    const bytes = encodeTerm(value);
     return kind === 'result' ? { result: bytes } : { thrown: bytes };
   } catch (error) {
     return { failed: toPlainError(error) };

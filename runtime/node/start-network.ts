@@ -149,7 +149,7 @@ function onSignal(
     return;
   }
   const reader = payload && new TermReader(payload, 0, payload.length, decode);
-  dispatchForeign(scheduler, reader === null ? signal : readForeign(pending, reader, peer.node), peer.node);
+  dispatchForeign(scheduler, reader === null ? signal : readForeign(pending, reader), peer.node);
 }
 
 /**

@@ -8,7 +8,7 @@
  * `modules` are found by the names given there.
  */
 import { once } from 'node:events';
-import { decodeOwn, encodeOwn } from '../codec/terms.ts';
+import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { realEnv } from '../env.ts';
 import { QuorateError, stringOf, toPlainError, type PlainError } from '../errors.ts';
 import type { Scheduler } from '../process/scheduler.ts';
@@ -158,7 +158,7 @@ function createControl(
     // after the ports that this thread began with, some of which may be those of threads that have ended since
     attach: (other, port, table) => whenLoaded(() => thread.attach(other, port, table)),
     threadLost: (other, reason) => whenLoaded(() => thread.threadLost(other, decodeOwn(reason))),
-    processes: () => encodeOwn(processList(scheduler)),
+    processes: () => encodeTerm(processList(scheduler)),
     stats: () => statsOf(thread),
     async startNetwork(options, resolver) {
       const directory = createDirectory(options, resolver);

@@ -6,7 +6,7 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { distChannel } from '../channels.ts';
 import { createSharedTable, clearSharedTable, findRunning } from '../process/table.ts';
-import { decodeOwn, encodeOwn } from '../codec/terms.ts';
+import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { isDoneWithin, realEnv, sleep } from '../env.ts';
 import { fromPlainError, messageOf, QuorateError } from '../errors.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
@@ -342,7 +342,7 @@ export class Threads {
     this.#controls.delete(thread);
     this.#controlPorts.get(thread)?.close();
     clearSharedTable(this.#tables[thread] as SharedArrayBuffer);
-    const bytes = encodeOwn(reason);
+    const bytes = encodeTerm(reason);
     const told = [...this.#controls.keys()].map((other) =>
       this.call(other, (control) => control.threadLost(thread, bytes)),
     );

@@ -1,20 +1,17 @@
 /** What each kind of signal that arrives from another thread or node does here. */
 import type { Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
-import { giverOf, isLetIn, type Guarded } from './gate.ts';
+import type { Places } from './home.ts';
+import type { Relations } from './relations/relations.ts';
 import type { Spawner } from './spawn/spawner.ts';
 
-interface Dispatcher extends Guarded {
+interface Dispatcher extends Places {
+  readonly relations: Relations;
   readonly spawner: Spawner;
 }
 
-/** For a signal of this node. Its terms are this thread's own. */
-export function dispatchOwn(scheduler: Dispatcher, signal: Signal): void {
-  const giver = giverOf(signal);
-  if (giver === null || isLetIn(scheduler, signal, giver)) dispatchSignal(scheduler, signal);
-}
-
-function dispatchSignal(scheduler: Dispatcher, signal: Signal): void {
+/** The terms of the signal must already be copies that belong to this thread. */
+export function dispatchSignal(scheduler: Dispatcher, signal: Signal): void {
   const { relations } = scheduler;
   switch (signal.kind) {
     case 'send':
@@ -69,5 +66,8 @@ function dispatchSignal(scheduler: Dispatcher, signal: Signal): void {
 export function dispatchForeign(scheduler: Dispatcher, signal: Signal, node: Atom): void {
   if (signal.kind === 'spawnRequest') scheduler.spawner.onForeignRequest(signal);
   else if (signal.kind === 'spawnReply') scheduler.spawner.onReply(signal, node);
-  else if (isLetIn(scheduler, signal, node)) dispatchSignal(scheduler, signal);
+  else {
+    if (signal.kind === 'send') scheduler.find(signal.to)?.onRemoteMessage?.(signal.message);
+    dispatchSignal(scheduler, signal);
+  }
 }

@@ -7,7 +7,7 @@ import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import type { ServerFace } from './crash.ts';
 import { ProcessExit } from './exit.ts';
-import type { Duty, Gate, HeldMonitor } from './process-state.ts';
+import type { Duty, HeldMonitor } from './process-state.ts';
 import type { MailMark } from './receiver.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Matcher, Predicate, Self } from './self.ts';
@@ -22,7 +22,8 @@ export interface InnerSelf extends Self {
   noteLinks(isOn: boolean): void;
   readonly server: ServerFace | null;
   becomeServer(server: ServerFace): void;
-  gate: Gate | null;
+  isInternal: boolean;
+  onRemoteMessage: ((message: unknown) => void) | null;
   duty: Duty | null;
   /** Whom its messages are from, which decides their order: itself, or whom it stands in for. */
   readonly sender: Pid;

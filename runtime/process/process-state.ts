@@ -54,9 +54,6 @@ export class LocalCall {
   }
 }
 
-/** Is a message from that node let in? */
-export type Gate = (message: unknown, from: Atom) => boolean;
-
 /**
  * `servant`: it works for others of its thread, which lasts no longer for it. A pid: it does one thing in the place of
  * that sender, or of code that has no process.
@@ -69,8 +66,10 @@ export abstract class ProcessState extends Receiver {
   readonly count: number;
   start: ProcessFunction;
   trapping = false;
-  /** What it takes from other nodes; null: everything. */
-  gate: Gate | null = null;
+  /** True for a process that the library runs for itself. It is not traced, and the dashboard does not stop it. */
+  isInternal = false;
+  /** Called when a message from another node arrives for the pid, even while the process is busy. */
+  onRemoteMessage: ((message: unknown) => void) | null = null;
   duty: Duty | null = null;
   /** Never held back by a connection that is over its mark. */
   asyncDist = false;
@@ -117,11 +116,6 @@ export abstract class ProcessState extends Receiver {
   }
 
   abstract info(): ProcessInfo;
-
-  /** Whether who acts by way of `pid`, which names this process, may do as a process of this node: see gate.ts. */
-  isOpenTo(pid: Pid): boolean {
-    return this.gate === null || pid.giver === null;
-  }
 
   noteLinks(isOn: boolean): void {
     (this.links ??= new SteadyMap()).added = isOn ? new Set() : null;

@@ -16,7 +16,6 @@ import { assertSpawnOptions } from './assert-options.ts';
 import { isThenable, runAs, runOutside } from './context.ts';
 import { kindOfExit, reportCrash, type ExitKind } from './crash.ts';
 import { reasonOf } from './exit.ts';
-import { UNTIL_BEGUN } from './gate.ts';
 import { holdBack } from './hold.ts';
 import { createNameTable, type NameTable } from './names.ts';
 import { createSolitude, type Outside } from './outside.ts';
@@ -27,8 +26,7 @@ import { toldReason, truncateReason } from './relations/own-reason.ts';
 import { Relations } from './relations/relations.ts';
 import type { SchedulerOptions } from './scheduler-options.ts';
 import { assertPid, giveName, toName } from './targets.ts';
-import { dispatchOwn } from './dispatch.ts';
-import { infoGivenBy } from './given-info.ts';
+import { dispatchSignal } from './dispatch.ts';
 import { sendAway, sendExit, sendToAlias, sendToName } from './send-away.ts';
 import { DelayedSends } from './delayed-sends.ts';
 import type { Destination, ProcessFunction, ProcessInfo, SpawnOptions } from './self.ts';
@@ -160,8 +158,7 @@ export class Scheduler {
     const place = this.locate(pid);
     if (place === ELSEWHERE) throw new BadArgumentError(`processInfo: ${pid.toString()} is a process of another node`);
     if (place === GONE) return undefined;
-    const info = place === this.thread ? this.find(pid)?.info() : await this.outside.processInfo(pid);
-    return info === undefined || pid.giver === null ? info : infoGivenBy(pid.giver, info);
+    return place === this.thread ? this.find(pid)?.info() : this.outside.processInfo(pid);
   }
 
   // Names
@@ -190,7 +187,7 @@ export class Scheduler {
   send(from: Pid, to: Destination, message: unknown, context?: unknown): void {
     if (isPid(to)) {
       const target = this.find(to);
-      if (target !== undefined && target.isOpenTo(to)) target.deliver(copyTerm(message), context);
+      if (target !== undefined) target.deliver(copyTerm(message), context);
       else sendAway(this, from, to, message, context);
     } else if (isRef(to)) sendToAlias(this, from, to, message, context);
     else sendToName(this, from, to, message, context);
@@ -204,10 +201,10 @@ export class Scheduler {
     const last = message.length - 1;
     if (isPid(to)) {
       const target = this.find(to);
-      if (target === undefined || !target.isOpenTo(to)) return sendAway(this, from, to, message, context);
+      if (target === undefined) return sendAway(this, from, to, message, context);
       message[last] = copyTerm(message[last]);
       target.deliver(message, context);
-    } else if (to.giver === null && this.isOwnNode(to.nodeAtom, to.creation) && refThread(to) === this.thread) {
+    } else if (this.isOwnNode(to.nodeAtom, to.creation) && refThread(to) === this.thread) {
       message[last] = copyTerm(message[last]);
       this.relations.sendAlias(to, message);
     } else sendToAlias(this, from, to, message, context);
@@ -248,7 +245,7 @@ export class Scheduler {
 
   /** A signal arrived from another thread or node; its terms are this thread's own. */
   onSignal(signal: Signal): void {
-    dispatchOwn(this, signal);
+    dispatchSignal(this, signal);
   }
 
   // Life
@@ -257,7 +254,6 @@ export class Scheduler {
     if (typeof fn !== 'function') throw new BadArgumentError(`spawn: takes a function, not ${typeof fn}`);
     if (options !== NO_OPTIONS) assertSpawnOptions(options);
     const process = this.create(fn);
-    if (parent?.gate != null) process.gate = UNTIL_BEGUN;
     if (options.trapExit === true) process.trapping = true;
     if (options.name !== undefined) {
       try {
@@ -302,7 +298,6 @@ export class Scheduler {
 
   #run(process: Resident): void {
     if (!process.alive) return;
-    if (process.gate === UNTIL_BEGUN) process.gate = null;
     let result: unknown;
     this.#table.showStarting(process);
     try {

@@ -22,12 +22,10 @@ interface Sender extends Places, Ways {
 
 export function sendAway(scheduler: Sender, from: Pid, to: Pid, message: unknown, context: unknown): void {
   const place = scheduler.locate(to);
-  const isHere = place === scheduler.thread;
-  const sent = isHere || place === GONE ? copyTerm(message) : message;
-  if (place === GONE || (isHere && to.giver === null)) return;
-  const signal = withContext({ kind: 'send', from, to, message: sent }, context);
+  // The receiver is gone, but a message that cannot be sent must still throw.
+  if (place === scheduler.thread || place === GONE) return void copyTerm(message);
+  const signal = withContext({ kind: 'send', from, to, message }, context);
   if (place === ELSEWHERE) scheduler.routeToNode(to.nodeAtom, signal);
-  else if (isHere) scheduler.onSignal(signal);
   else scheduler.outside.toThread(place, signal);
 }
 
@@ -72,7 +70,7 @@ export function sendExit(scheduler: Sender, from: Pid, to: Pid, reason: unknown)
   assertPid(to, 'exit');
   const target = scheduler.find(to);
   const place = scheduler.locate(to);
-  if (target?.isOpenTo(to) === true) scheduler.relations.onExit(from, target, copyTerm(reason, 'reason'));
+  if (target !== undefined) scheduler.relations.onExit(from, target, copyTerm(reason, 'reason'));
   else if (place !== scheduler.thread && place !== GONE) scheduler.route(to, { kind: 'exit', from, to, reason }, place);
 }
 

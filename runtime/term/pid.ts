@@ -20,10 +20,6 @@ export class Pid {
   readonly id: number;
   readonly serial: number;
   readonly creation: number;
-  /**
-   * The other node that named the process to this one, or null: what is done by way of this pid is its doing. @internal
-   */
-  giver: Atom | null = null;
   #key: string | undefined;
   /** Private, or Node would print the process, and all that it holds, with an uncaught error that has the pid. */
   #target: object | null = null;
@@ -116,13 +112,6 @@ export function makePid(node: Atom, creation: number, thread: number, count: num
 /** A pid that nobody has, for what is sent from outside of any process of that thread. @internal */
 export function nobodyOf(at: { readonly nodeName: Atom; readonly creation: number; readonly thread: number }): Pid {
   return makePid(at.nodeName, at.creation, at.thread, 0);
-}
-
-/** The same process, as if that node had named it: for who finds it by a name that came from there. @internal */
-export function givenBy(giver: Atom, { nodeAtom, id, serial, creation }: Pid): Pid {
-  const pid = new Pid(nodeAtom, id, serial, creation);
-  pid.giver = giver;
-  return pid;
 }
 
 showAs(Pid.prototype, function (this: Pid) {

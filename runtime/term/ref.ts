@@ -20,8 +20,6 @@ export class Ref {
   /** How many words there are: 1 to 5. */
   readonly size: number;
   readonly more: readonly number[] | null;
-  /** As that of a pid. @internal */
-  giver: Atom | null = null;
   #key: string | undefined;
 
   /** @internal use `makeRef()` */

@@ -344,7 +344,7 @@ export class Mesh {
     try {
       const pending = readControl(reader);
       const node = named ?? (senderNode(pending.signal) as Atom);
-      dispatchForeign(this.#scheduler, readForeign(pending, reader, node), node);
+      dispatchForeign(this.#scheduler, readForeign(pending, reader), node);
     } catch (error) {
       if (!hasCode(error, 'bad_frame')) reportFault(this.#node, error);
       this.#events.onMalformed(connectionId, (error as Error).message);

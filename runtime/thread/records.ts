@@ -3,7 +3,7 @@
  *
  * A batch is a sequence of records: kind (8 bits), then
  * - MESSAGE: id and serial of the receiver (32 bits each), the message; ALIAS: the alias's three words (32 bits each),
- *   the message. Nearly all records are these; their pids and references are of this node, given by no other one, and
+ *   the message. Nearly all records are these; their pids and references are of this node, and
  *   whoever sent does not matter to the receiver;
  * - SIGNAL, for all other signals, and for messages with which something goes along (process/follower.ts): the control
  *   tuple, and its payload if it has one;
@@ -31,14 +31,13 @@ import { senderNode, type Signal } from '../term/signal.ts';
 import * as Kind from './record-kinds.ts';
 
 export function writeSignal(writer: TermWriter, signal: Signal): void {
-  writer.toOwnNode = true;
   const isPlain = !('context' in signal);
-  if (isPlain && signal.kind === 'send' && signal.to.giver === null) {
+  if (isPlain && signal.kind === 'send') {
     writer.u8(Kind.MESSAGE);
     writer.u32(signal.to.id);
     writer.u32(signal.to.serial);
     writeSized(writer, signal.message);
-  } else if (isPlain && signal.kind === 'sendAlias' && signal.alias.giver === null) {
+  } else if (isPlain && signal.kind === 'sendAlias') {
     writer.u8(Kind.ALIAS);
     writer.u32(signal.alias.word0);
     writer.u32(signal.alias.word1);
@@ -112,7 +111,6 @@ export function writeRemote(
   { signal, control }: PendingSignal,
   payload: Uint8Array | null,
 ): void {
-  writer.toOwnNode = false;
   writer.u8(Kind.REMOTE);
   writer.u32(0);
   writer.u32(connectionId);
@@ -141,7 +139,6 @@ export function writeRemoteFloats(
 }
 
 export function writeForward(writer: TermWriter, node: Atom, signal: Signal): void {
-  writer.toOwnNode = false;
   writer.u8(Kind.FORWARD);
   writer.term(node);
   writer.u32(0);
@@ -169,14 +166,12 @@ export function writeMalformed(writer: TermWriter, connectionId: number, why: st
 }
 
 export function writeQuestion(writer: TermWriter, id: number, question: unknown): void {
-  writer.toOwnNode = true;
   writer.u8(Kind.QUESTION);
   writer.u32(id);
   writeSized(writer, question);
 }
 
 export function writeAnswer(writer: TermWriter, id: number, answer: unknown): void {
-  writer.toOwnNode = true;
   writer.u8(Kind.ANSWER);
   writer.u32(id);
   writeSized(writer, answer);

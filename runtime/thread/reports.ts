@@ -3,7 +3,7 @@
  * another subscriber sees every thread's. What in a report cannot be sent, or is large, goes as its description.
  */
 import { crashChannel, distChannel, subscribe, supervisorChannel, traceChannel } from '../channels.ts';
-import { decodeOwn, encodeOwn } from '../codec/terms.ts';
+import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
 import { describeValue } from '../term/describe-value.ts';
@@ -23,7 +23,7 @@ const CHANNELS = {
 export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) => void): () => void {
   const stops = (Object.keys(CHANNELS) as ReportKind[]).map((kind) =>
     subscribe<unknown>(CHANNELS[kind], (report) =>
-      forward(kind, encodeOwn(sendable(withShortTerms(report as object)))),
+      forward(kind, encodeTerm(sendable(withShortTerms(report as object)))),
     ),
   );
   return () => {

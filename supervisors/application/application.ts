@@ -27,7 +27,6 @@ import { sleep } from '../../runtime/env.ts';
 import { writeLog, writeOrLose, type Logger, type LogLevel } from '../../runtime/log.ts';
 import { withScheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
-import { onlyAsked, shutUntilBegun } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -111,8 +110,7 @@ export class Application {
     this.ended = new Promise((resolve) => {
       const run = async (self: Self): Promise<void> => {
         this.#self = self;
-        // without it no signal would end the program any more
-        innerOf(self).gate = onlyAsked(innerOf(self));
+        innerOf(self).isInternal = true;
         try {
           await trees.start(self);
         } catch (error) {
@@ -122,7 +120,7 @@ export class Application {
         started(null);
         resolve(await this.#runUntilStopped(self));
       };
-      shutUntilBegun(this.#scheduler.spawn(run, { trapExit: true }));
+      this.#scheduler.spawn(run, { trapExit: true });
     });
   }
 

@@ -3,7 +3,7 @@ import { BadArgumentError } from '../../runtime/errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, UNKNOWN_REQUEST } from '../atoms.ts';
 import { callServer } from '../server/call.ts';
@@ -11,14 +11,9 @@ import { callServer } from '../server/call.ts';
 /** What they answer, as a supervisor does, to a request that is none of theirs. */
 export const UNKNOWN: unknown = tuple2(ERROR, tuple2(UNKNOWN_REQUEST, undefined));
 
-/** Its thread is waited for, however busy; not what another node has named, which may be no registry. */
+/** There is no timeout, because the registry's thread may be busy for a long time. */
 export async function callRegistry(self: Self, registry: string | Atom | Pid, request: unknown): Promise<unknown> {
-  const answer = await callServer(
-    self,
-    registry,
-    request,
-    isPid(registry) && registry.giver !== null ? undefined : Infinity,
-  );
+  const answer = await callServer(self, registry, request, Infinity);
   if (!isTagged(answer, ERROR, 2) || !isTagged(answer[1], UNKNOWN_REQUEST, 2)) return answer;
   throw new BadArgumentError(
     `${textOf(registry)} is another kind of server: a supervisor, a Registry and a scope of Pg each need their own name`,

@@ -65,7 +65,7 @@ export function hurryHandOver(self: Self, server: Pid): void {
  */
 export function putBacklogLast(self: Self, server: Pid): void {
   const process = innerOf(self).scheduler.find(server);
-  if (process === undefined || process.gate !== null) return;
+  if (process === undefined) return;
   const isWork = (message: unknown): message is Tuple => isCast(message) || isTagged(message, GEN_CALL, 3);
   for (const message of process.takeAll(isWork, null)) process.deliver(message);
 }

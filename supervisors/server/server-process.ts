@@ -185,13 +185,10 @@ class ServerProcess implements ServerFace, SystemTarget {
     return isTagged(message, EXIT, 3) && isPid(message[1]) && samePid(message[1], this.parent);
   }
 
-  /**
-   * Who follows a request follows it into the server, but not into those of the store, which have a gate: what they do
-   * then is for everybody.
-   */
+  /** A trace follows a request into the server, except into the store's servers, which work for many callers at once. */
   #handleFollowed(message: unknown, by: Follower): Promise<void> | null {
-    const { context, gate } = innerOf(this.self);
-    if (context === undefined || gate !== null) return this.#handle(message);
+    const { context, isInternal } = innerOf(this.self);
+    if (context === undefined || isInternal) return this.#handle(message);
     return by.follow({ kind: 'handle', of: this.name, what: message, context }, () => this.#handle(message));
   }
 

@@ -5,7 +5,6 @@
 import { givenReason } from '../../runtime/term/exit-reason.ts';
 import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
-import { onlyAsked } from '../../runtime/process/gate.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { truncateReason } from '../../runtime/process/relations/own-reason.ts';
 import { isKeptName, type DirectRef } from '../start/names.ts';
@@ -246,8 +245,6 @@ export async function stopServer(
   const [helper, monitor] = self.spawnMonitor(async (own) => {
     // what the caller has sent goes first
     innerOf(own).duty = innerOf(self).sender;
-    // of a process that other nodes cannot end
-    if (innerOf(self).gate !== null) innerOf(own).gate = onlyAsked(innerOf(own));
     let target: DirectRef | undefined;
     try {
       target = await resolveServer(own, server);

@@ -131,7 +131,7 @@ test('what goes along with a message, and the message, share what one may take',
     TermReader,
   ];
   const all = first.memoryLeft;
-  readForeign(readControl(first), second, from.nodeAtom);
+  readForeign(readControl(first), second);
   assert.equal(all - second.memoryLeft > 1.9 * (all - first.memoryLeft), true);
 });
 

@@ -5,7 +5,7 @@ import { WireError } from '../../runtime/errors.ts';
 import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
 import { readControl } from '../../runtime/codec/control.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
-import { decodeOwn, decodeTerm, encodeOwn, encodeTerm } from '../../runtime/codec/terms.ts';
+import { decodeOwn, decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { atom, Atom } from '../../runtime/term/atom.ts';
 import { BitString, Float, ImproperList, Port } from '../../runtime/term/opaque.ts';
 import { Pid } from '../../runtime/term/pid.ts';
@@ -259,7 +259,7 @@ test('a tuple stays a tuple on another thread, whatever stands for its $js', () 
   const js = atom('$js');
   const clone: unknown = Object.assign(Object.create(Atom.prototype), js);
   for (const first of [js, clone, new ImproperList([], clone)])
-    assert.deepStrictEqual(decodeOwn(encodeOwn(tuple(first, atom('local'), 1))), tuple(js, atom('local'), 1));
+    assert.deepStrictEqual(decodeOwn(encodeTerm(tuple(first, atom('local'), 1))), tuple(js, atom('local'), 1));
 });
 
 test('a term whose fields were overwritten, as by a deep merge, is written as one term or not at all', () => {
@@ -278,7 +278,7 @@ test('a term whose fields were overwritten, as by a deep merge, is written as on
       for (const junk of [null, 1, 2.5, 5, 65_537, '77', [1, 2, 3], new Set([1]), { length: 2 }]) {
         let bytes: Uint8Array;
         try {
-          bytes = encodeOwn([Object.assign(make(), { [field]: junk }), 'next']);
+          bytes = encodeTerm([Object.assign(make(), { [field]: junk }), 'next']);
         } catch {
           continue;
         }

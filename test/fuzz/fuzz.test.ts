@@ -12,6 +12,7 @@ import { fuzz, type FuzzReport } from './fuzz.ts';
 import { startLiveStore } from './live-store.ts';
 import { createTargets, type Target } from './targets.ts';
 import { times } from '../kit/thorough.ts';
+import { StoreServer } from '../../kv/server/store-server.ts';
 
 const RUNS = 30_000;
 
@@ -53,8 +54,12 @@ test('changed messages of the store, and calls, end no server of a live node, an
   }
 });
 
-test('control: a store that takes from other nodes what its own node may say is ended by it', async () => {
-  const store = await startLiveStore(true);
+test('control: a store that does not check the shape of calls is ended by them', async (t) => {
+  const store = await startLiveStore();
+  type Unchecked = { onCall(...args: unknown[]): unknown };
+  t.mock.method(StoreServer.prototype, 'handleCall', function (this: Unchecked, ...args: unknown[]) {
+    return this.onCall(...args);
+  });
   const onTurn = (): Promise<void> => store.check();
   try {
     await assert.rejects(fuzz({ runs: 20_000, seed: 3, targets: [store.target], corpus: makeCorpus(3), onTurn }));

@@ -46,8 +46,7 @@ export interface LiveStore {
   stop(): Promise<void>;
 }
 
-/** `isOpen`: a control, in which the servers take from other nodes whatever comes. */
-export async function startLiveStore(isOpen = false): Promise<LiveStore> {
+export async function startLiveStore(): Promise<LiveStore> {
   const recordStorage = createMemoryStorage();
   const network = new MemoryNetwork({ env: realEnv });
   const quorate = await startQuorate({
@@ -72,10 +71,8 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
   assert.ok(await there.connect(node.name));
   const servers = [...node.scheduler.processes()].flatMap((process) => {
     const name = process.info().registeredName;
-    const given = readOrNull(encodeTerm(process.pid).subarray(1)) as Pid;
-    return name === undefined || process.gate === null ? [] : [{ name, process, given }];
+    return name === undefined || !process.isInternal ? [] : [{ name, process }];
   });
-  if (isOpen) for (const { process } of servers) process.gate = null;
   const terms = samplesFor(quorate);
   const samples = terms.map((term) => encodeTerm(term).subarray(1));
   const added = fieldsToAdd(terms);
@@ -84,7 +81,7 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
     target: {
       name: 'the store of a live node',
       weight: 3,
-      // the first byte says to whom, and whether the peer has a process of the node send it
+      // the first byte says to whom
       make(random) {
         const message = random.chance(0.3)
           ? mutate(random, random.pick(samples), samples)
@@ -93,12 +90,10 @@ export async function startLiveStore(isOpen = false): Promise<LiveStore> {
       },
       run(input) {
         const first = input[0] ?? 0;
-        const { name, process, given } = servers[first % servers.length] as (typeof servers)[0];
+        const { name } = servers[first % servers.length] as (typeof servers)[0];
         const message = readOrNull(input.subarray(1));
         if (message === undefined) return false;
-        if (first < 128)
-          dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message }, peer.nodeAtom);
-        else node.scheduler.send(process.pid, given, message);
+        dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message }, peer.nodeAtom);
         return true;
       },
     },
@@ -195,7 +190,6 @@ export function allSpoilt(term: unknown, added: readonly Field[] = [], left: num
 function readOrNull(bytes: Uint8Array): unknown {
   try {
     const reader = new TermReader(bytes, 0, bytes.length, { atoms: new AtomBudget(ATOMS_MAX) });
-    reader.giver = peer.nodeAtom;
     return reader.term() ?? null;
   } catch (error) {
     if (error instanceof WireError) return undefined;
@@ -287,7 +281,6 @@ function samplesFor({ node }: Quorate): unknown[] {
     learnedTerm(1, [{ kind: 'cell', key: key.value, cell }]),
     ...calls.map((request) => tuple(a('$gen_call'), tuple(peer, 1), request)),
     tuple(a('$gen_cast'), { kind: 'withdraw', token: 'x' }),
-    tuple(a('system'), tuple(peer, 1), tuple(a('terminate'), a('gone'))),
     tuple(a('EXIT'), peer, a('gone')),
   ];
 }

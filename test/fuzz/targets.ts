@@ -102,7 +102,7 @@ function startFuzzedNode(): FuzzedNode {
   const inbox = new Inbox({ node: nameAtom(PEER), fragments: true, bytesMax: BYTES_MAX, atoms }, (pending, payload) => {
     const options = { atoms, pid: scheduler.canonical.bind(scheduler) };
     const reader = new TermReader(payload ?? NOTHING, 0, undefined, options);
-    dispatchForeign(scheduler, readForeign(pending, reader, nameAtom(PEER)), nameAtom(PEER));
+    dispatchForeign(scheduler, readForeign(pending, reader), nameAtom(PEER));
   });
   return { scheduler, inbox };
 }

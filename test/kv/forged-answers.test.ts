@@ -1,4 +1,4 @@
-/** An answer counts when it has the ticket that a member was given, and comes from that member's node. */
+/** An answer counts when it has the ticket that a member was given. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { AcceptorEngine } from '../../kv/bucket/acceptor/acceptor-engine.ts';
@@ -19,9 +19,8 @@ import type { LocalNode } from '../../runtime/index.ts';
 import { eventually, PATIENT, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 
 const FORGERIES = [
-  { by: 'a stranger', ticket: 'right', counts: false },
-  { by: 'the member', ticket: 'wrong', counts: false },
-  { by: 'the member', ticket: 'right', counts: true },
+  { ticket: 'wrong', counts: false },
+  { ticket: 'right', counts: true },
 ] as const;
 
 /** Sends that in the place of the member. */
@@ -29,33 +28,29 @@ type Answer = (question: Beat | RequestBatch, term: (ticket: number, place: numb
 
 /** Gives the first of three members. What the acceptors of the others answer is up to `replace`. */
 async function startAmongForgers(
-  t: TestContext,
   cluster: InsideCluster,
-  { by, ticket, counts, bucket }: (typeof FORGERIES)[number] & { bucket: string },
+  { ticket, counts, bucket }: (typeof FORGERIES)[number] & { bucket: string },
   replace: (acceptor: AcceptorEngine, answer: Answer) => void,
 ): Promise<LocalNode> {
   const [one, ...others] = (await cluster.startSettledWith(counts ? PATIENT : {}, 1, 2, 3)) as [Quorate, ...Quorate[]];
-  const stranger = await cluster.stranger('stranger@127.0.0.1');
-  t.after(() => stranger.stop());
-  assert.ok(await stranger.connect(one.node.name));
   for (const { node } of others) {
     await node.run(() => Paxtor.query());
     const acceptor = localBucket(node.scheduler, bucket)?.acceptor;
     assert.ok(acceptor instanceof AcceptorEngine);
     replace(acceptor, (question, term) => {
       const shown = ticket === 'right' ? question.ticket : 1;
-      (by === 'a stranger' ? stranger : node).send(question.from, term(shown, acceptor.core.place));
+      node.send(question.from, term(shown, acceptor.core.place));
     });
   }
   return one.node;
 }
 
 for (const forgery of FORGERIES) {
-  const which = `from ${forgery.by} with the ${forgery.ticket} ticket ${forgery.counts ? 'counts' : 'does not count'}`;
+  const which = `with the ${forgery.ticket} ticket ${forgery.counts ? 'counts' : 'does not count'}`;
 
-  test(`a vote ${which}`, (t) =>
+  test(`a vote ${which}`, () =>
     withInside(async (cluster) => {
-      const node = await startAmongForgers(t, cluster, { ...forgery, bucket: 'PaxosKV' }, (acceptor, answer) => {
+      const node = await startAmongForgers(cluster, { ...forgery, bucket: 'PaxosKV' }, (acceptor, answer) => {
         acceptor.onRequests = (batch) => {
           for (const { ballot } of localBucket(node.scheduler, 'PaxosKV')?.proposer?.core.running.values() ?? []) {
             const { epoch, round: clock } = ballot;
@@ -68,9 +63,9 @@ for (const forgery of FORGERIES) {
       assert.equal((await put.catch(() => ({ ok: false }))).ok, forgery.counts);
     }));
 
-  test(`an answer to a beat ${which}`, (t) =>
+  test(`an answer to a beat ${which}`, () =>
     withInside(async (cluster) => {
-      const node = await startAmongForgers(t, cluster, { ...forgery, bucket: LOCK_BUCKET }, (acceptor, answer) => {
+      const node = await startAmongForgers(cluster, { ...forgery, bucket: LOCK_BUCKET }, (acceptor, answer) => {
         acceptor.onBeat = (beat) =>
           answer(beat, (ticket, place) => beatenTerm({ ...beat, ticket, place, count: 0, lives: [] }));
       });

@@ -4,13 +4,14 @@ import { test } from 'node:test';
 import { PaxosKV, startQuorate, type BucketStatus, type Quorate } from '../../kv/index.ts';
 import { localBucket } from '../../kv/bucket/local.ts';
 import { partitionOf } from '../../kv/cluster/partitions.ts';
-import { isOutcomesTerm, createHopWriter, pushRun, readOutcomes, runTerm } from '../../kv/bucket/requests.ts';
+import { isOutcomesTerm, pushRun, readOutcomes, runTerm } from '../../kv/bucket/requests.ts';
 import type { Ballot, RegisterRequest } from '../../kv/paxos/messages.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { withDisks } from './kit/disks.ts';
 import { eventually, settled, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 import { assertAnswer } from '../kit/answers.ts';
@@ -105,7 +106,7 @@ test('a caller on another thread that asks the wrong partition is told so, and d
     const [a] = await startedThree(cluster);
     const key = canonicalKey(keyIn(1, 'k'));
     const answers = await a.node.run(async (self) => {
-      const writer = createHopWriter();
+      const writer = new TermWriter();
       for (const isCancellable of [false, true])
         pushRun(writer, writer.position, { kind: 'get', key, timeoutMs: Infinity }, isCancellable);
       self.send(nameAtom('Many.Proposer'), runTerm(self.pid, writer.take()));

@@ -92,15 +92,6 @@ test('a key that another node has bound to a node goes also when no member has s
     assert.deepEqual(await n1.run(() => PaxosKV.keys()), []);
   }));
 
-test('a pid that slept counts as given by another node', () =>
-  simulate({ nodes: 1, clusterSize: 1, locks: false }, async (cluster) => {
-    const n1 = cluster.node('n1');
-    const pid = await n1.run((self) => self.spawn((own) => own.receive()));
-    await putAll(cluster, () => ({ pid }));
-    const found = await n1.run(() => PaxosKV.pid(0));
-    assert.ok(found.ok && found.value.equals(pid) && found.value.giver !== null);
-  }));
-
 test('any number of keys that end together are kept with their lifetimes', () => {
   const keys = new BoundKeys();
   const count = 200_000;

@@ -10,10 +10,10 @@ import { runRequest } from '../../kv/operations/run-request.ts';
 import type { ScheduleRecord } from '../../kv/schedule/record.ts';
 import { recordKeyOf } from '../../kv/schedule/register.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
-import { keptKeyOf, lockKeyOf, NAMES_SERVER, NODE_STOPS, WHERE } from '../../kv/singletons/messages.ts';
+import { keptKeyOf, NAMES_SERVER, NODE_STOPS, WHERE } from '../../kv/singletons/messages.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { atom, Exit, isDown, tuple, type Self } from '../../runtime/index.ts';
-import { givenBy, Pid } from '../../runtime/term/pid.ts';
+import { Pid } from '../../runtime/term/pid.ts';
 import {
   Agent,
   GenServer,
@@ -108,21 +108,6 @@ test('an election and a singleton begin without what they cannot read; a campaig
       await Register.set(tuple(atom('$handed_over'), 'one'), { casts: 7 }, OWN);
       const one = Paxtor.name('one', (self) => Agent.startLink(() => 1, { self }));
       assert.ok(await Paxtor.whereis(one));
-    });
-  }));
-
-test("a singleton that turns out to be the store's supervisor, as a peer named it, takes none of its children along", () =>
-  withInside(async (cluster) => {
-    const quorate = await cluster.start(1, ALONE);
-    await quorate.ready();
-    await quorate.node.run(async (self) => {
-      const server = self.whereis(CLUSTER) as Pid;
-      const store = givenBy(atom('peer@127.0.0.1'), quorate.node.scheduler.find(server)?.server?.parent as Pid);
-      await Paxtor.whereis(Paxtor.name('echo', () => store));
-      const { holders } = (await Paxtor.query())[0] ?? assert.fail('it has no lock');
-      const runner = self.monitor(holders[0]?.pid as Pid);
-      await Paxtor.withLock(lockKeyOf('echo'), { steal: true }, () => self.receive(isDown(runner))).catch(() => null);
-      assert.equal(self.whereis(CLUSTER), server);
     });
   }));
 

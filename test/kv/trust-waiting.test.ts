@@ -4,9 +4,9 @@ import { test } from 'node:test';
 import { Cluster, PaxosKV, type Quorate } from '../../kv/index.ts';
 import { OBSERVER } from '../../kv/observe/reporter.ts';
 import { CLUSTER } from '../../kv/server/cast.ts';
-import { atom, type Self } from '../../runtime/index.ts';
+import type { Self } from '../../runtime/index.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
-import { GenServer, getStatus } from '../../supervisors/index.ts';
+import { GenServer } from '../../supervisors/index.ts';
 import { withInside } from './kit/cluster-inside.ts';
 
 const withPeer = (fn: (self: Self, quorate: Quorate) => Promise<void>): Promise<void> =>
@@ -54,17 +54,4 @@ test('a lifetime beyond all dates is refused', () =>
   withPeer(async (_self, { node }) => {
     const put = await node.run(() => PaxosKV.put('key', 1, { until: 1e16 }));
     assert.equal(put.ok || put.error, 'invalid_value');
-  }));
-
-test('a cast that wants an answer is not taken for a message of the store', () =>
-  withPeer(async (self, { node }) => {
-    for (const [name, word] of Object.entries({ 'PaxosKV.Proposer': 'reply', 'Paxtor.Locks': 'beaten' })) {
-      const server = tuple(atom(name), node.scheduler.nodeName);
-      self.send(server, tuple(atom('$gen_cast'), atom(word), tuple(self.pid, 'tag')));
-      // these come behind it
-      await GenServer.call(server, 'anything', { self });
-      await node.run(() => getStatus(name).catch(() => null));
-      await GenServer.call(server, 'anything', { self });
-    }
-    assert.deepEqual(self.processInfo().messages, []);
   }));

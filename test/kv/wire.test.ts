@@ -17,7 +17,6 @@ import { PROTOCOL_VERSION } from '../../kv/cluster/messages/system-messages.ts';
 import { tokenOf, ZERO } from '../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, Config, Entry, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
 import { configOf } from './paxos/small-cluster.ts';
-import { SOMEBODY } from '../../runtime/codec/byte-reader.ts';
 import type { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { hasCode } from '../../runtime/errors.ts';
@@ -27,7 +26,6 @@ import { isTuple, tuple } from '../../runtime/term/tuple.ts';
 
 const P = 2 ** 52 + 12_345;
 const pid = new Pid(nameAtom('n1@127.0.0.1'), 7, 0, 9);
-pid.giver = SOMEBODY; // as what arrives has it
 const b: Ballot = { epoch: 3, round: 41, proposer: P };
 const older: Ballot = { epoch: 2, round: 7, proposer: 5 };
 const lifetime = {

@@ -1,8 +1,8 @@
 /** A peer may end ordinary processes, also those that the application does not know of. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { atom, Exit, LocalNode, type Pid } from '../../runtime/index.ts';
-import { Application, getState, replaceState, Supervisor, Task } from '../../supervisors/index.ts';
+import { Exit, LocalNode, type Pid } from '../../runtime/index.ts';
+import { getState, replaceState, Task } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { Seen } from './seen-server.ts';
 
@@ -27,22 +27,6 @@ test('who waits for a stream when its node stops is not thrown at', PATIENCE, as
   await new Promise(setImmediate);
   await node.stop();
   assert.equal(await Promise.race([next, new Promise((resolve) => setImmediate(resolve, 'waits'))]), 'waits');
-});
-
-test('the process of an Application obeys no peer', PATIENCE, async (t) => {
-  const options = { cookie: 'far', threads: 0, epmd: { port: await freePort() } };
-  const own = await LocalNode.start({ ...options, name: 'own@127.0.0.1' });
-  const application = await Application.start({ name: 'tree', children: [] }, { signals: [] });
-  const peer = await LocalNode.start({ ...options, name: 'peer@127.0.0.1' });
-  t.after(() => Promise.all([own.stop(), peer.stop()]));
-  const tree = application.supervisor('tree');
-  const pid = (await own.run((self) => self.processInfo(tree)))?.links[0] as Pid;
-  await peer.run(async (self) => {
-    self.send(pid, atom('$stop'));
-    self.exit(pid, Exit.kill);
-    assert.deepEqual(await Supervisor.whichChildren(tree, { self }), []);
-  });
-  assert.equal((await application.stop()).exitCode, 0);
 });
 
 for (const threads of [0, 2])

@@ -66,7 +66,7 @@ test('what an application makes of such a message by Object.assign passes for no
 test('nor does it pass for an address', () =>
   node.run(async (self) => {
     for (const term of [OK, self.pid, self.alias()]) {
-      const heir: unknown = Object.assign({}, { ['__proto__']: term, giver: null });
+      const heir: unknown = Object.assign({}, { ['__proto__']: term });
       assert.ok(!isAtom(heir) && !isPid(heir) && !isRef(heir));
       assert.throws(() => self.send(heir as Pid, 1), { code: 'badarg' });
     }

@@ -131,7 +131,7 @@ test('neither a task nor a server begins in a process that has ended while its m
   t.mock.method(node.scheduler.spawner, 'loadFunction', () => nextTurn(Object.assign(() => begin(), { runIn: begin })));
   const started = await node.run((self) => [
     runPlacedTask(self, threadOf(0), null),
-    runPlaced(self, MODULE, 'PlacedTasks', null, null as never, undefined, false),
+    runPlaced(self, MODULE, 'PlacedTasks', null, null as never, undefined),
   ]);
   await Promise.allSettled(started);
   assert.equal(begin.mock.callCount(), 0);

@@ -1,14 +1,12 @@
 /** References and pids are easy to guess: an answer counts only when it comes from the node that was asked. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { runShielded } from '../../kv/server/gate.ts';
-import { atom, isDown, isTuple, LocalNode, tuple, type Pid, type Self } from '../../runtime/index.ts';
+import { atom, isTuple, LocalNode, type Pid } from '../../runtime/index.ts';
 import type { Signal } from '../../runtime/term/signal.ts';
 import { freePort } from '../kit/ports.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 20_000 };
-const wait = (self: Self): Promise<unknown> => self.receive(() => false);
 
 let node: LocalNode;
 let asked: LocalNode;
@@ -56,26 +54,3 @@ for (const forged of ['an error', 'its own process']) {
       assert.deepEqual([answer[2], (answer[3] as Pid).node], [atom('ok'), node.name]);
     }));
 }
-
-test('the end of a process that is monitored by its name is taken from its node, and from no other', () =>
-  node.run(async (self) => {
-    asked.spawn(wait, { name: 'watched' });
-    const ref = self.monitor(tuple(atom('watched'), atom(asked.name)));
-    for (const from of [forger, asked])
-      await say(from, () => ({ kind: 'down', from: atom('watched'), to: self.pid, ref, reason: from.name }));
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, asked.name);
-  }));
-
-test('a helper of the store hears another node only while it has asked that one', () =>
-  runShielded(node.scheduler, async (self) => {
-    const sayAll = async (when: string): Promise<void> => {
-      for (const from of [forger, asked])
-        await say(from, (own) => ({ kind: 'send', from: own, to: self.pid, message: `${from.name} ${when}` }));
-    };
-    await sayAll('before');
-    const ref = self.monitor(asked.spawn(wait));
-    await sayAll('meanwhile');
-    self.demonitor(ref);
-    await sayAll('afterwards');
-    assert.deepEqual(self.processInfo().messages, [`${asked.name} meanwhile`]);
-  }));

@@ -17,7 +17,6 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import type { Taken } from '../../server/gate.ts';
 import { isCount, optional, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { AcceptorEngine } from './acceptor-engine.ts';
@@ -25,19 +24,19 @@ import { Attachment } from '../attach.ts';
 import { castTo, CLUSTER, takeOrDrop } from '../../server/cast.ts';
 import { LOOK_MS } from '../../cluster/record/hang.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';
-import { isBeatTerm, isMovedTerm, readBeat, readMoved } from '../beats.ts';
+import { isMovedTerm, readBeat, readMoved } from '../beats.ts';
 import { gatherPart, Lister, writePart, type KeysPart } from '../listing.ts';
 import { isSelector, type Selector } from '../selector.ts';
 import { announceTable } from './take-boot.ts';
 import { GO_ON, Pacer } from './pacer.ts';
 import { catchUp } from './catch-up.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
-import { isSnapshotTerm, readSnapshot, readSnapshotAsk } from './snapshots.ts';
+import { readSnapshot, readSnapshotAsk } from './snapshots.ts';
 import { assertEntry } from '../storable.ts';
 import { takePart, type Partition, type Needs } from '../partition.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
-import { isRequestTerm, readRequestTerm } from '../wire.ts';
+import { readRequestTerm } from '../wire.ts';
 import { isSwamped, troubleOf } from '../table.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
@@ -77,14 +76,6 @@ const isCall: Shape = union({ keys: { selector: orNull(isSelector), from: isCoun
 export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Partition> {
   protected override readonly asks: Shape = isCall;
   protected override readonly tells: Shape = isViewCast;
-  protected override readonly taken: Taken = {
-    calls: isCall,
-    messages: (message, from) =>
-      isRequestTerm(message, from) ||
-      isBeatTerm(message, from) ||
-      isMovedTerm(message) ||
-      isSnapshotTerm(message, from),
-  };
   #engine!: AcceptorEngine;
   #bucket = '';
   #shared!: Partition;

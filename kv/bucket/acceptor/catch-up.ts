@@ -15,7 +15,6 @@ import { historyOf } from '../../paxos/change.ts';
 import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { tellTrouble } from '../../server/cast.ts';
-import { shielded } from '../../server/gate.ts';
 import { ENTRIES_A_TURN, readPart } from '../listing.ts';
 import type { Needs } from '../partition.ts';
 import type { KeyTable } from '../memory/key-table.ts';
@@ -37,7 +36,7 @@ export interface Missing {
 
 /** The process. It ends when enough others were looked through: what was chosen without this member is at one. */
 export function catchUp(of: Needs<'bucket' | 'partition'>, config: Config, missing: Missing): (self: Self) => unknown {
-  return shielded((self) => askEnough(self, of, config, missing));
+  return (self) => askEnough(self, of, config, missing);
 }
 
 async function askEnough(

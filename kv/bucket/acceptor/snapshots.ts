@@ -170,14 +170,6 @@ export function snapshotAskTerm({ from, config, page, ticket }: SnapshotAsk): un
   return tuple(PROTOCOL_VERSION, SNAPSHOT_ASK, from, { config, page, ticket });
 }
 
-/** Is this a question for a snapshot, or a page of one, and of the node that it says it is of? */
-export function isSnapshotTerm(term: unknown, from: string | null): boolean {
-  if (from === null || !isTuple(term)) return false;
-  if (term[1] === SNAPSHOT_ASK) return isPid(term[2]) && term[2].node === from;
-  const page = term[2] as { readonly from?: { readonly name?: unknown } } | null | undefined;
-  return term[1] === SNAPSHOT && page?.from?.name === from;
-}
-
 /** Null for another message. Throws `bad_frame`. */
 export function readSnapshotAsk(term: unknown): SnapshotAsk | null {
   if (!isTuple(term) || term.length !== 4 || term[1] !== SNAPSHOT_ASK) return null;

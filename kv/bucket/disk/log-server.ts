@@ -10,13 +10,14 @@ import { isDown } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { isTagged } from '../../../runtime/term/tuple.ts';
+import { runProcess } from '../../../runtime/process/run.ts';
 import { replyTo, type From } from '../../../supervisors/index.ts';
 import { CALL_TIMEOUT_MS, requestReply } from '../../../supervisors/server/call.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
-import { guard, runShielded } from '../../server/gate.ts';
 import { tellStep } from '../../server/start-steps.ts';
 import { NodeLog, type Folders } from './node-log.ts';
 import { isPiece, type Piece } from './pieces.ts';
+import { markInternal } from '../../server/processes.ts';
 
 const LOG = nameAtom('$log');
 const APPEND = nameAtom('$append');
@@ -34,7 +35,7 @@ async function serve(self: Self, log: NodeLog): Promise<void> {
     if (here.get(scheduler) === log) here.delete(scheduler);
     log.abandon();
   });
-  guard(self, 'the log of the store');
+  markInternal(self);
   const onStep = (place: string): void => tellStep(scheduler, `the values in ${place}`);
   const isEnd = isDown(self.monitor(CLUSTER));
   for (let message = await self.receive(); !isEnd(message); message = await self.receive()) {
@@ -90,7 +91,7 @@ export class LogClient {
 
   /** By a process of its own: an acceptor waits for its mail meanwhile. */
   async #ask(label: Atom, request: unknown, timeoutMs: number): Promise<unknown> {
-    return runShielded(this.#at, (self) => {
+    return runProcess(this.#at, (self) => {
       // the folder may be another program's by now
       if (self.whereis(CLUSTER) === undefined) throw new Error('the cluster service of this node does not run');
       // throws when another thread is quicker

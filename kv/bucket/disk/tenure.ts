@@ -13,7 +13,7 @@ import { writerName } from '../../cluster/messages/view.ts';
 import { HANGS, LOOK_MS, LOOKS_MAX } from '../../cluster/record/hang.ts';
 import { StateError } from '../../errors.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
-import { guard, spawnShut } from '../../server/gate.ts';
+import { markInternal } from '../../server/processes.ts';
 
 const closing: WeakMap<Scheduler, Promise<unknown>> = new WeakMap();
 
@@ -52,10 +52,10 @@ export class Tenure {
     let onEnd = (): void => undefined;
     const closed = new Promise<void>((resolve) => (onEnd = resolve)).then(() => this.#close());
     const stand = (own: Self): Promise<void> => {
-      guard(own, 'the writer of a bucket');
+      markInternal(own);
       return closed;
     };
-    spawnShut(at, stand, { name });
+    at.spawn(stand, { name });
     this.end = () => {
       unlisten();
       onEnd();

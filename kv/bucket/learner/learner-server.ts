@@ -16,7 +16,6 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import type { Taken } from '../../server/gate.ts';
 import { isCount, isPid, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { isTakenTerm, learnedTerm } from './feed-terms.ts';
@@ -59,10 +58,6 @@ const isCall: Shape = union({
 export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Partition> {
   protected override readonly asks: Shape = isCall;
   protected override readonly tells: Shape = () => false;
-  protected override readonly taken: Taken = {
-    calls: isCall,
-    messages: (message, from) => isTakenTerm(message) && message[1].node === from,
-  };
   /** By the watcher's pid. */
   readonly #watching: Map<string, Watching> = new Map();
   #shared!: Partition;

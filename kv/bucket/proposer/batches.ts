@@ -48,10 +48,6 @@ export class Batches {
     });
   }
 
-  get asked(): readonly FarMember[] {
-    return this.#members;
-  }
-
   add(places: number, message: RegisterRequest): void {
     if (this.#members.length === 0) return;
     if (places !== this.#places) this.post();

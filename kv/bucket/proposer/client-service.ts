@@ -2,13 +2,13 @@
  * The proposer's side of `client.ts`: outcomes for one client go back as one message per turn, and what it cancels is
  * cancelled.
  */
-import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
+import { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import type { Env } from '../../../runtime/env.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import type { LocalProposer } from '../partition.ts';
-import { createHopWriter, createOperationOf, outcomesTerm, pushOutcome, readRuns, type Settle } from '../requests.ts';
+import { createOperationOf, outcomesTerm, pushOutcome, readRuns, type Settle } from '../requests.ts';
 
 /** What goes to one client. */
 interface Answers {
@@ -57,7 +57,7 @@ export class ClientService {
   #outboxOf(client: Pid): Answers {
     const known = this.#outboxes.get(client.key);
     if (known !== undefined) return known;
-    const outbox: Answers = { client, writer: createHopWriter() };
+    const outbox: Answers = { client, writer: new TermWriter() };
     this.#outboxes.set(client.key, outbox);
     return outbox;
   }

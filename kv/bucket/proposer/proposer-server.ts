@@ -19,7 +19,6 @@ import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { castTo, CLUSTER, takeOrDrop, tellTrouble } from '../../server/cast.ts';
-import type { Taken } from '../../server/gate.ts';
 import { isFlag, isText, listOf, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { Attachment } from '../attach.ts';
@@ -31,7 +30,7 @@ import { ProposerEngine } from './proposer-engine.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
 import { isSelector, type Selector } from '../selector.ts';
 import { takePart, type Partition, type LocalProposer, type Names } from '../partition.ts';
-import { isBorrowed, isReplyTerm, readReplyTerm } from '../wire.ts';
+import { readReplyTerm } from '../wire.ts';
 
 export interface Readiness {
   /** A quorum of the bucket's members is connected, and this node's member votes, if it has one or gets one. */
@@ -71,9 +70,6 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
     agreedOn: { keys: listOf(isText), isAgain: isFlag },
   });
   protected override readonly tells: Shape = isViewCast;
-  protected override readonly taken: Taken = {
-    messages: (message, from) => isReplyTerm(message) && !isBorrowed(message, from, this.#engine.batches?.asked ?? []),
-  };
   #engine!: ProposerEngine;
   #shared!: Partition;
   #clients!: ClientService;

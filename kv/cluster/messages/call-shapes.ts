@@ -21,13 +21,12 @@ import { isConfig, isId, isIncarnation, isSeats } from './system-shape.ts';
 const MEMBERS_MAX = 1000;
 const isLevel: Shape = (value) => value === 'info' || value === 'error';
 
-const byOperators = {
+const isRequest: Shape = union({
   resize: { clusterSize: isSeats },
   replaceMember: { leaving: isName, joining: isName },
   force: { cluster: isId, members: listOf(isName, MEMBERS_MAX) },
-};
-const isRequest: Shape = union({ ...byOperators, leave: { bucket: orNull(isText) } });
-const request = { timeoutMs: isWait, token: optional(isText) };
+  leave: { bucket: orNull(isText) },
+});
 
 export const isClusterCall: Shape = union({
   bucketUp: { bucket: isText, partitions: isCount, boot: orNull(isCount), isKept: isFlag, owner: isPid },
@@ -41,11 +40,8 @@ export const isClusterCall: Shape = union({
   watchBucket: { bucket: isText, pid: isPid },
   watchCluster: { pid: isPid },
   status: {},
-  request: { ...request, request: isRequest },
+  request: { timeoutMs: isWait, token: optional(isText), request: isRequest },
 });
-
-/** A node gives up its seats only by its own will. */
-export const isCallFromAfar: Shape = union({ status: {}, request: { ...request, request: union(byOperators) } });
 
 export const isClusterCast: Shape = union({
   bucketActive: {

@@ -58,7 +58,7 @@ export class Relations {
     const scheduler = this.#scheduler;
     const other = scheduler.find(pid);
     if (other === self) return;
-    if (other !== undefined && other.isOpenTo(pid)) {
+    if (other !== undefined) {
       self.addLink(scheduler.keyOf(pid), pid);
       other.addLink(self.count, self.pid);
       return;
@@ -289,11 +289,6 @@ export class Relations {
 
   unalias(self: ProcessState, ref: Ref): boolean {
     return this.#aliases.unalias(self, ref);
-  }
-
-  /** Who gets what is sent to an alias of this thread. */
-  ownerOf(ref: Ref): ProcessState | undefined {
-    return this.#calls.callerOf(ref) ?? this.#aliases.find(ref)?.process;
   }
 
   /** A message to an alias of this thread; dropped when it is none any more. */

@@ -95,7 +95,7 @@ export class SpawnRequests {
       fn: local ? SPAWN : nameAtom(exported),
       arity: args.length,
       options,
-      args: local ? [module, exported, args, name, process.gate !== null] : args,
+      args: local ? [module, exported, args, name, process.isInternal] : args,
     };
     this.#pending.set(this.#scheduler.countOf(ref), { ...wanted, place });
     try {

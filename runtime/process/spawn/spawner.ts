@@ -16,7 +16,6 @@ import { isTuple } from '../../term/tuple.ts';
 import { findRegistered, loadExport, loadFunction } from './load-function.ts';
 import type { ModuleLoader, ModuleTable, PlacedFunction } from './load-function.ts';
 import { isOtpOption } from './otp-options.ts';
-import { shutUntilBegun } from '../gate.ts';
 import type { Ways, Refs } from '../home.ts';
 import type { ProcessState, Resident } from '../process-state.ts';
 import { revived } from '../relations/own-reason.ts';
@@ -179,7 +178,6 @@ export class Spawner {
     const fn = await this.loadFunction(module, exported, 'spawn');
     const { process, ref, link, monitor } = wanted;
     const pid = this.#begin(fn, exported, copies, name, (made) => {
-      if (process.gate !== null) shutUntilBegun(made.pid);
       if (link) scheduler.relations.onLink(process.pid, made.pid);
       if (!process.alive) return;
       if (link) scheduler.relations.link(process, made.pid);
@@ -223,15 +221,15 @@ export class Spawner {
 
   /** Somebody on another thread of this node wants a process here. Always answered. */
   async onRequest(signal: SpawnRequestSignal): Promise<void> {
-    const [module, exported, args, name, isShut] = signal.args as [string, string, unknown[], Atom?, boolean?];
+    const [module, exported, args, name, isByLibrary] = signal.args as [string, string, unknown[], Atom?, boolean?];
     this.wasAsked = true;
     this.#waitingCount += 1;
     try {
       const fn = await this.loadFunction(module, exported, 'spawn');
       const pid = this.#beginRequested(signal, fn, exported, args, name);
       // what the store puts on another thread may be a singleton, which is called before anybody else gets here
-      if (isShut === true) revived.add(pid);
-      this.#answer(signal, isShut === true ? shutUntilBegun(pid) : pid);
+      if (isByLibrary === true) revived.add(pid);
+      this.#answer(signal, pid);
     } catch (error) {
       const plain = toPlainError(error);
       this.#scheduler.outside.explainRefusal(pidThread(signal.from), signal.ref, plain);

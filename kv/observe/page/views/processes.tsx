@@ -101,7 +101,7 @@ function OneProcess({ node, id }: { readonly node: string; readonly id: string }
     );
   const tools = (
     <>
-      {!one.isGuarded && (
+      {!one.isInternal && (
         <Do
           action={{ kind: 'stop', node, id }}
           label="Stop"

@@ -1,0 +1,44 @@
+/** Helpers for the processes that the store runs for itself. */
+import { hasCode } from '../../runtime/errors.ts';
+import { withScheduler } from '../../runtime/node/default.ts';
+import { onAbort } from '../../runtime/on-abort.ts';
+import { currentSelf } from '../../runtime/process/context.ts';
+import { innerOf } from '../../runtime/process/inner.ts';
+import { reserveNames } from '../../runtime/process/reserved-names.ts';
+import { runProcess } from '../../runtime/process/run.ts';
+import type { Self } from '../../runtime/process/self.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
+import { stopped } from '../errors.ts';
+
+// The store must be able to register its names even when the application has filled the name table.
+reserveNames(/^\$|^(Paxtor|Quorate)\.|\.(Acceptor|Proposer|Learner|StandIn|Writer)(\.\d+)?$/);
+
+/** Marks a long-lived process of the store. A slow peer never suspends it, since that would delay all other peers. */
+export function markInternal(self: Self): void {
+  innerOf(self).isInternal = true;
+  self.setAsyncDist(true);
+}
+
+/** Runs application code, which may end its process, in a separate process that ends with `self`. */
+export function runApart<T>(self: Self, fn: (own: Self) => T | Promise<T>): Promise<T> {
+  return runProcess(innerOf(self).scheduler, (own) => {
+    const unlisten = onAbort(self.signal, () => own.exit(own.pid, Exit.kill));
+    onAbort(own.signal, unlisten);
+    return fn(own);
+  });
+}
+
+/**
+ * Runs `fn` in the calling process, or in a helper process if there is none. If the node stops meanwhile, the error has
+ * the outcome `ifStopped`.
+ */
+export async function inCallerOrHelper<T>(
+  ifStopped: 'unknown' | 'not-applied',
+  fn: (self: Self) => Promise<T>,
+): Promise<T> {
+  const self = currentSelf();
+  if (self !== undefined) return fn(self);
+  return withScheduler((at) => runProcess(at, fn)).catch((error: unknown) => {
+    throw hasCode(error, 'exited') ? stopped('Paxtor', ifStopped) : error;
+  });
+}
