@@ -6,7 +6,7 @@ import { type Atom, atom, isTuple, Pid, ProcessError, Ref, type Self, struct, tu
 import { isStruct } from '../../../runtime/term/opaque.ts';
 import { pidThread } from '../../../runtime/term/pid.ts';
 import { spreadOver } from './layout.ts';
-import { describeRaised, perform } from './operations.ts';
+import { describeRaised, exactReason, perform } from './operations.ts';
 import { requestAgent, spawnAgent } from './spawning.ts';
 import { BORN, FACTORY, isBornOk, isOperation, REPLY, VARIABLE, type Arguments, type Then } from './protocol.ts';
 
@@ -45,7 +45,7 @@ export async function init(self: Self, name: string, trapExit: boolean, then: Th
 function finish(self: Self, then: Then): void {
   if (!isTuple(then)) return;
   const [how, reason] = then as readonly [Atom, unknown];
-  if (how.name === 'exit') self.exit(reason);
+  if (how.name === 'exit') self.exit(exactReason(reason));
   if (how.name === 'error') throw new ProcessError(reason);
   throw reason;
 }

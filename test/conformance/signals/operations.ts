@@ -36,12 +36,20 @@ export function describeRaised(thrown: unknown): readonly [Atom, unknown] {
   return [atom('error'), tuple(atom('javascript'), String(thrown))];
 }
 
+/**
+ * `Self.exit` reads the strings `'normal'`, `'shutdown'` and `'kill'` as atoms. A string in the kit is always a binary,
+ * so the agent passes it as bytes, which `Self.exit` leaves alone.
+ */
+export function exactReason(reason: unknown): unknown {
+  return typeof reason === 'string' ? new TextEncoder().encode(reason) : reason;
+}
+
 const operations: Readonly<Record<string, (self: Self, args: Arguments) => unknown>> = {
   link: (self, args) => done(self.link(args['target'] as Pid)),
   unlink,
   monitor,
   demonitor,
-  exit_signal: (self, args) => done(self.exit(args['target'] as Pid, args['reason'])),
+  exit_signal: (self, args) => done(self.exit(args['target'] as Pid, exactReason(args['reason']))),
   send,
   trap_exit: (self, args) => self.trapExit(args['flag'] as boolean),
   register: (self, args) =>

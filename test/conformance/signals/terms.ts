@@ -79,6 +79,7 @@ export class Names {
     if (term instanceof Float) return { f: term.value };
     if (typeof term === 'number') return Number.isInteger(term) ? term : { f: term };
     if (typeof term === 'string') return term;
+    if (term instanceof Uint8Array) return new TextDecoder().decode(term);
     if (isTuple(term)) return { t: this.#encodeTuple(term) };
     if (Array.isArray(term)) return term.map((item) => this.encode(item));
     return { m: this.#encodeMap(term) };

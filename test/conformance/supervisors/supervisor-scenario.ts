@@ -185,7 +185,7 @@ class World {
     );
     const auto = step['auto_shutdown'];
     try {
-      Supervisor.checkChildSpecs(specs, auto === undefined ? null : (auto as AutoShutdown));
+      Supervisor.checkChildSpecs(specs, auto === undefined ? null : (wordOf(auto, this.#log) as AutoShutdown));
       return atom('ok');
     } catch (error) {
       if (error instanceof ChildSpecError) return tuple(atom('error'), error.reason);

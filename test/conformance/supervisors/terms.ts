@@ -1,5 +1,6 @@
 /** Terms of the kit as JSON, there and back. */
 import { Atom, atom } from '../../../runtime/term/atom.ts';
+import { NodeLocal } from '../../../runtime/term/node-local.ts';
 import { Float, isStruct } from '../../../runtime/term/opaque.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isRef } from '../../../runtime/term/ref.ts';
@@ -49,7 +50,10 @@ export function jsonOf(term: unknown, names: PidNames): Json {
   if (term instanceof Float) return term.value;
   if (isPid(term)) return { pid: names.nameOf(term) };
   if (isRef(term)) return { ref: '$ref' };
+  // The wrapper is not part of the term: another node receives only the value.
+  if (term instanceof NodeLocal) return jsonOf(term.value, names);
   if (isStart(term)) return { a: '$start' };
+  if (isGivenSpec(term)) return { a: '$spec' };
   if (isTuple(term)) return { t: [...term].map((item) => jsonOf(item, names)) };
   if (isStack(term)) return { a: '$stack' };
   if (Array.isArray(term)) return term.map((item) => jsonOf(item, names));
@@ -70,7 +74,18 @@ function isStack(term: unknown): boolean {
   return term.every((frame) => isTuple(frame) && frame.length === 4 && String(frame[0]) === 'js');
 }
 
-/** A start function as a supervisor shows it. */
+/** The kit's start function: as a supervisor reports it, as a function, or as a module export (see tree.ts). */
 function isStart(term: unknown): boolean {
-  return isTuple(term) && term.length === 3 && term[1] === 'kitStart';
+  if (isTuple(term)) return term.length === 3 && term[1] === 'kitStart';
+  if (typeof term === 'function') return term.name === 'kitStart';
+  return typeof term === 'object' && term !== null && 'exported' in term && term.exported === 'kitStart';
+}
+
+/**
+ * A child spec as the driver passed it in. The oracle (ck_json.erl) applies the same rule: a spec that comes from the
+ * supervisor has every key filled in, and only such a spec is printed in full.
+ */
+function isGivenSpec(term: unknown): boolean {
+  if (typeof term !== 'object' || term === null || !('start' in term)) return false;
+  return isStart(term.start) && !('significant' in term && 'modules' in term);
 }
