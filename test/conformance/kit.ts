@@ -1,10 +1,11 @@
 /**
- * The conformance kits beside the checkout (`../shared/conformance`, or the folder in QUORATE_CONFORMANCE): scenarios,
- * recordings of OTP 25, and the program that compares. They are not part of this repository.
+ * Loads the conformance kits in `kits/`, runs their scenarios and compares the traces with the answers recorded from
+ * OTP 25. See README.md in this directory.
  */
+import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -41,24 +42,30 @@ export interface Comparison {
   readonly report: string;
 }
 
-/** The kit of signals, or why there is none. */
-export function findSignalsKit(): SignalsKit | string {
-  return findKit<Scenario>('signals');
+export const KITS_DIRECTORY: string = join(repositoryRoot, 'test', 'conformance', 'kits');
+
+export function loadSignalsKit(): SignalsKit {
+  return loadKit<Scenario>('signals');
 }
 
-/** The kit of supervisors and servers, or why there is none. */
-export function findSupervisorsKit(): SupervisorsKit | string {
-  return findKit<SupervisorsScenario>('supervisors');
+export function loadSupervisorsKit(): SupervisorsKit {
+  return loadKit<SupervisorsScenario>('supervisors');
 }
 
-function findKit<S extends NamedScenario>(name: KitName): Kit<S> | string {
-  const folder = join(process.env['QUORATE_CONFORMANCE'] ?? join(repositoryRoot, '..', 'shared', 'conformance'), name);
-  if (!existsSync(join(folder, 'compare.mjs'))) return `no conformance kit in ${folder}`;
-  const files = readdirSync(join(folder, 'scenarios'), { recursive: true, encoding: 'utf8' })
+/** @throws when the kit is missing or empty, or when its scenarios and recorded answers do not pair up */
+export function loadKit<S extends NamedScenario>(name: KitName, directory: string = KITS_DIRECTORY): Kit<S> {
+  const folder = join(directory, name);
+  const scenarios = listJsonFiles(join(folder, 'scenarios'));
+  assert.notEqual(scenarios.length, 0, `The conformance kit in ${folder} has no scenarios.`);
+  // A failed assertion without a message prints the names that differ.
+  assert.deepEqual(listJsonFiles(join(folder, 'golden')), scenarios);
+  return { name, folder, files: scenarios.map((file) => readJson<S>(join(folder, 'scenarios', file))) };
+}
+
+function listJsonFiles(directory: string): string[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.json'))
-    .sort()
-    .map((file) => readJson<S>(join(folder, 'scenarios', file)));
-  return { name, folder, files };
+    .sort();
 }
 
 function readJson<S extends NamedScenario>(path: string): ScenarioFile<S> {
@@ -71,6 +78,19 @@ export function readScenario(path: string): ScenarioFile {
 
 export function filesFor(kit: SignalsKit, placement: Placement): readonly ScenarioFile[] {
   return kit.files.filter(({ scenario }) => appliesTo(placement, scenario));
+}
+
+/** The group of a scenario is the directory that contains it, such as `one_for_all`. */
+export function groupOf({ scenario }: ScenarioFile<NamedScenario>): string {
+  return scenario.name.split('/')[0] ?? '';
+}
+
+/** Runs the scenarios in the given placement and asserts that every trace matches its recorded answer. */
+export async function assertConforms(kit: Kit, placement: string, files: Kit['files']): Promise<void> {
+  assert.notEqual(files.length, 0);
+  const { passed, failed, report } = compareTraces(kit, files, await runInProgram(kit.name, placement, files));
+  assert.deepEqual(failed, [], report);
+  assert.equal(passed, files.length, report);
 }
 
 /** Runs scenarios in a program of its own; resolves to its traces, one per line. */

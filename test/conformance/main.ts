@@ -1,16 +1,15 @@
 /**
  * The conformance runner.
  *
- *   npm run conformance                                            all that this machine can, as tables npm run -s
- *   conformance -- signals [--placement P] FILES...     traces as JSON lines, for the compare.mjs of the kit npm run -s
- *   conformance -- supervisors [--placement P] FILES... the same, for the kit of supervisors and servers npm run -s
- *   conformance -- responder OPTIONS                    the node of the interoperability contract (responder/) node
- *   dist/test/conformance/main.js peer --name N --cookie C    a node in the foreground, until its standard input closes
+ *   npm run conformance                                              run both kits and print a table of results
+ *   npm run -s conformance -- signals [--placement P] FILES...       print traces as JSON lines, for compare.mjs
+ *   npm run -s conformance -- supervisors [--placement P] FILES...   the same for the supervisor and gen_server kit
+ *   npm run -s conformance -- responder OPTIONS                      start the node that test/interop drives
+ *   node dist/test/conformance/main.js peer --name N --cookie C      run a node until its standard input closes
  */
-import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
-import { findSignalsKit, readScenario, type ScenarioFile } from './kit.ts';
+import { KITS_DIRECTORY, readScenario, type ScenarioFile } from './kit.ts';
 import { serveResponder } from './responder/responder.ts';
 import { startMember } from './signals/member.ts';
 import { runOracle } from './signals/oracle.ts';
@@ -48,7 +47,7 @@ async function runSignals(args: string[]): Promise<void> {
 }
 
 async function runAll(placement: Placement, files: readonly ScenarioFile[]): Promise<void> {
-  const oracle = oracleFor(files[0] as ScenarioFile);
+  const oracle = path.join(KITS_DIRECTORY, 'signals', 'oracle');
   if (placement === 'otp-driver') {
     const paths = files.map((file) => path.resolve(file.path));
     process.stdout.write(await runOracle(oracle, paths));
@@ -66,13 +65,6 @@ async function runAll(placement: Placement, files: readonly ScenarioFile[]): Pro
     }
   }
   await runner.stop();
-}
-
-/** Where the kit's Erlang sources are: with the scenarios, or with the kit beside the checkout. */
-function oracleFor(file: ScenarioFile): string {
-  const near = path.resolve(path.dirname(file.path), '../../oracle');
-  const kit = findSignalsKit();
-  return existsSync(near) || typeof kit === 'string' ? near : path.join(kit.folder, 'oracle');
 }
 
 async function servePeer(args: string[]): Promise<void> {

@@ -1,6 +1,6 @@
 /** Everything that this machine can run of the kits, as tables of groups and placements. */
 import { hasErl } from '../kit/erl.ts';
-import { compareTraces, filesFor, findSignalsKit, findSupervisorsKit, runInProgram, type Kit } from './kit.ts';
+import { compareTraces, filesFor, groupOf, loadSignalsKit, loadSupervisorsKit, runInProgram, type Kit } from './kit.ts';
 import { PLACEMENTS } from './signals/placements.ts';
 import { PLACEMENTS as SUPERVISOR_PLACEMENTS } from './supervisors/place.ts';
 import { appliesTo } from './supervisors/runner.ts';
@@ -20,28 +20,23 @@ interface Plan {
   filesFor(placement: string): Kit['files'];
 }
 
-/** Prints the tables. True when there was something to run, and all of it passed. */
+/** Prints the tables. Resolves to true when every scenario passed. */
 export async function runEverything(): Promise<boolean> {
   const plans = [planSignals(), planSupervisors()];
   let allPassed = true;
-  for (const plan of plans) {
-    if (typeof plan === 'string') console.error(`${plan}: nothing to run`);
-    allPassed = typeof plan !== 'string' && (await runPlan(plan)) && allPassed;
-  }
+  for (const plan of plans) allPassed = (await runPlan(plan)) && allPassed;
   return allPassed;
 }
 
-function planSignals(): Plan | string {
-  const kit = findSignalsKit();
-  if (typeof kit === 'string') return kit;
+function planSignals(): Plan {
+  const kit = loadSignalsKit();
   const placements = PLACEMENTS.filter((placement) => hasErl() || !placement.startsWith('otp'));
   if (placements.length < PLACEMENTS.length) console.error('no `erl` on the path: otp and otp-driver are left out');
   return { kit, placements, filesFor: (placement) => filesFor(kit, placement as (typeof PLACEMENTS)[number]) };
 }
 
-function planSupervisors(): Plan | string {
-  const kit = findSupervisorsKit();
-  if (typeof kit === 'string') return kit;
+function planSupervisors(): Plan {
+  const kit = loadSupervisorsKit();
   return {
     kit,
     placements: SUPERVISOR_PLACEMENTS,
@@ -62,17 +57,17 @@ async function runPlan(plan: Plan): Promise<boolean> {
 
 async function runPlacement({ kit, filesFor: choose }: Plan, placement: string, table: Table): Promise<boolean> {
   const files = choose(placement);
-  const { failed, report } = compareTraces(kit, files, await runInProgram(kit.name, placement, files));
+  const { passed, failed, report } = compareTraces(kit, files, await runInProgram(kit.name, placement, files));
   if (failed.length > 0) console.log(`-- ${kit.name}, ${placement}\n${report}`);
-  for (const { scenario } of files) {
-    const group = scenario.name.split('/')[0] ?? '';
+  for (const file of files) {
+    const group = groupOf(file);
     const row = table.get(group) ?? new Map<string, Cell>();
     const cell = row.get(placement) ?? { passed: 0, total: 0 };
     cell.total += 1;
-    if (!failed.includes(scenario.name)) cell.passed += 1;
+    if (!failed.includes(file.scenario.name)) cell.passed += 1;
     table.set(group, row.set(placement, cell));
   }
-  return failed.length === 0;
+  return passed === files.length;
 }
 
 function print({ kit, placements }: Plan, table: Table): void {

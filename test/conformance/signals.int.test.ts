@@ -1,0 +1,17 @@
+/** Compares the signals between threads and between nodes with the answers recorded from OTP 25. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { assertConforms, filesFor, groupOf, loadSignalsKit } from './kit.ts';
+
+const kit = loadSignalsKit();
+
+test('signals match OTP 25 with every process on its own thread', () =>
+  assertConforms(kit, 'threads', filesFor(kit, 'threads')));
+
+test('signals match OTP 25 between nodes that are killed, disconnected and partitioned', () => {
+  // Many of these scenarios restart an OS process. Every fourth one still covers each group; the soak test runs all.
+  const all = filesFor(kit, 'nodes');
+  const sample = all.filter((_, index) => index % 4 === 0);
+  assert.deepEqual(new Set(sample.map(groupOf)), new Set(all.map(groupOf)));
+  return assertConforms(kit, 'nodes', sample);
+});
