@@ -9,10 +9,11 @@ import { compareReports, formatComparison, readReport } from './compare.ts';
 import { runCase, type CaseResult } from './harness.ts';
 import { describeUsage, isChosen, parseOptions, UsageError, type BenchOptions } from './options.ts';
 import { formatReport, isDisturbed, type Report } from './report.ts';
+import { formatSummary, selectHeadlines } from './summary.ts';
 
 const caseNames = benchCases.map(({ name }) => name);
 
-async function measure({ names, smoke }: BenchOptions): Promise<Report> {
+async function measure({ names, summary, smoke }: BenchOptions): Promise<Report> {
   const startedAt = performance.now();
   const loadBefore = loadavg()[0] as number;
   const cpus = availableParallelism();
@@ -20,13 +21,14 @@ async function measure({ names, smoke }: BenchOptions): Promise<Report> {
     process.stderr.write(`the machine is busy: load average ${loadBefore.toFixed(1)} on ${cpus} cores\n`);
   }
   const cases: CaseResult[] = [];
-  for (const benchCase of benchCases) {
-    if (!isChosen(benchCase.name, names)) continue;
+  const chosen = summary ? selectHeadlines(benchCases) : benchCases.filter(({ name }) => isChosen(name, names));
+  for (const [index, benchCase] of chosen.entries()) {
     const result = await runCase(benchCase, {
       smoke,
       onProgress: ({ name }, variant, pass, passes) => {
         const elapsed = ((performance.now() - startedAt) / 1000).toFixed(0).padStart(3);
-        process.stderr.write(`${elapsed} s  ${name}: ${variant.name} (${pass} of ${passes})\n`);
+        const position = `[${index + 1}/${chosen.length}]`;
+        process.stderr.write(`${elapsed} s  ${position} ${name}: ${variant.name} (pass ${pass} of ${passes})\n`);
       },
     });
     cases.push(result);
@@ -51,7 +53,7 @@ async function run(options: BenchOptions): Promise<number> {
   if (options.json)
     process.stdout.write(`${JSON.stringify(changes === null ? report : { ...report, changes }, null, 2)}\n`);
   else {
-    process.stdout.write(formatReport(report));
+    process.stdout.write(options.summary ? formatSummary(report) : formatReport(report));
     if (changes !== null) process.stdout.write(`\n${formatComparison(changes)}`);
   }
   return report.cases.some(({ variants }) => variants.some(({ error }) => error !== null)) ? 1 : 0;

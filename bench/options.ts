@@ -4,16 +4,19 @@ import { parseArgs } from 'node:util';
 const WITH_PEERS = ['kv/durable', 'kv/killed'];
 
 const OPTIONS = {
-  peers: { type: 'boolean', about: `the store beside etcd and Gryadka: ${WITH_PEERS.join(', ')}` },
+  all: { type: 'boolean', about: 'run every case (about half an hour)' },
+  peers: { type: 'boolean', about: `compare the store with etcd and Gryadka: runs ${WITH_PEERS.join(' and ')}` },
   json: { type: 'boolean', about: 'print one JSON document instead of a table' },
-  smoke: { type: 'boolean', about: 'tiny parameters: see that every case runs; the figures mean nothing' },
-  compare: { type: 'string', about: 'FILE that --json printed before: show each ratio then and now' },
+  smoke: { type: 'boolean', about: 'use tiny workloads to check that the cases run; the figures are meaningless' },
+  compare: { type: 'string', about: 'compare the ratios with an earlier --json report (needs a CASE or --all)' },
   list: { type: 'boolean', about: 'print the names of the cases' },
-  help: { type: 'boolean', about: 'print this' },
+  help: { type: 'boolean', about: 'print this help' },
 } as const;
 
 export interface BenchOptions {
   readonly names: readonly string[];
+  /** True when no case was chosen, so that only the headline variants run. */
+  readonly summary: boolean;
   readonly json: boolean;
   readonly smoke: boolean;
   readonly list: boolean;
@@ -33,8 +36,14 @@ export function parseOptions(args: readonly string[], caseNames: readonly string
       `there is no case ${name}; the cases are ${caseNames.join(', ')}, or the part before the slash`,
     );
   }
+  const names = values.all === true ? caseNames : [...positionals, ...(values.peers === true ? WITH_PEERS : [])];
+  const summary = names.length === 0;
+  if (summary && values.compare !== undefined) {
+    throw new UsageError('--compare needs a case or --all, because the default run measures no ratios');
+  }
   return {
-    names: values.peers === true ? [...positionals, ...WITH_PEERS] : positionals,
+    names,
+    summary,
     json: values.json ?? false,
     smoke: values.smoke ?? false,
     list: values.list ?? false,
@@ -55,15 +64,23 @@ function parse(args: readonly string[]): ReturnType<typeof parseTable> {
 
 // The return type is made of the table; only this file uses it.
 function parseTable(args: readonly string[]): {
-  values: { peers?: boolean; json?: boolean; smoke?: boolean; compare?: string; list?: boolean; help?: boolean };
+  values: {
+    all?: boolean;
+    peers?: boolean;
+    json?: boolean;
+    smoke?: boolean;
+    compare?: string;
+    list?: boolean;
+    help?: boolean;
+  };
   positionals: string[];
 } {
   return parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true, strict: true });
 }
 
-/** Whether a case is among those asked for: by its name, or by the part before a slash. No names: all. */
+/** Whether a case is among those asked for: by its name, or by the part before a slash. */
 export function isChosen(caseName: string, names: readonly string[]): boolean {
-  return names.length === 0 || names.some((name) => caseName === name || caseName.startsWith(`${name}/`));
+  return names.some((name) => caseName === name || caseName.startsWith(`${name}/`));
 }
 
 export function describeUsage(caseNames: readonly string[]): string {
@@ -74,11 +91,15 @@ export function describeUsage(caseNames: readonly string[]): string {
   return [
     'npm run bench -- [CASE ...] [OPTION ...]',
     '',
-    'Measures quorate next to anchors, in fresh processes on this machine. Results go to stdout, progress to stderr.',
+    'Without arguments, measures Paxos round throughput on three local nodes and a few other common operations.',
+    'That run takes about a minute and needs only Node.js.',
+    '',
+    'With case names or --all, runs every variant of those cases, including the comparisons with Erlang, Redis and',
+    'etcd if they are installed. Results go to stdout and progress goes to stderr.',
     '',
     ...options,
     '',
-    'Cases (a name, or the part before the slash; default: all):',
+    'Cases (give a full name, or a prefix such as kv):',
     ...caseNames.map((name) => `  ${name}`),
     '',
   ].join('\n');

@@ -22,17 +22,19 @@ export function isDisturbed({ loadBefore, cpus }: Pick<Report, 'loadBefore' | 'c
 export function formatReport(report: Report): string {
   const lines: string[] = [];
   for (const result of report.cases) lines.push(...formatCase(result), '');
-  lines.push(
-    `Node ${report.node}, ${report.cpus} cores, ${(report.elapsedMs / 1000).toFixed(0)} s. Medians; quartiles in brackets.`,
-  );
+  lines.push(...formatFooter(report, 'Medians; quartiles in brackets.'));
+  return `${lines.join('\n')}\n`;
+}
+
+/** Describes the machine and the run, and warns when the figures are not reliable. */
+export function formatFooter(report: Report, legend: string): string[] {
+  const lines = [`Node ${report.node}, ${report.cpus} cores, ${(report.elapsedMs / 1000).toFixed(0)} s. ${legend}`];
   if (isDisturbed(report)) {
-    const load = `load average ${report.loadBefore.toFixed(1)} on ${report.cpus} cores before it began`;
-    lines.push(
-      `Other programs were at work (${load}): do not trust the figures, least of all those of several processes.`,
-    );
+    const load = `load average ${report.loadBefore.toFixed(1)} on ${report.cpus} cores`;
+    lines.push(`The machine was busy before the run (${load}): do not trust the figures.`);
   }
   if (report.smoke) lines.push('Run with --smoke: the figures mean nothing.');
-  return `${lines.join('\n')}\n`;
+  return lines;
 }
 
 function formatCase(result: CaseResult): string[] {

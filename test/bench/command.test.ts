@@ -84,7 +84,8 @@ test('--help shows every option and case and runs none', async () => {
   const { stdout, stderr, code } = await runBench('--help');
   assert.equal(code, 0);
   assert.equal(stderr, '');
-  for (const option of ['--json', '--smoke', '--compare FILE', '--list', '--help']) assert.ok(stdout.includes(option));
+  for (const option of ['--all', '--json', '--smoke', '--compare FILE', '--list', '--help'])
+    assert.ok(stdout.includes(option));
   for (const { name } of benchCases) assert.ok(stdout.includes(name));
 });
 

@@ -79,6 +79,6 @@ test('cases are chosen by name or by what stands before the slash', () => {
 
 test('a report made on a busy machine says that it is not to be trusted', () => {
   const report: Report = { format: 1, node: 'v20', cpus: 2, loadBefore: 3.5, smoke: false, elapsedMs: 1, cases: [] };
-  assert.match(formatReport(report), /load average 3.5 on 2 cores before it began\): do not trust/);
+  assert.match(formatReport(report), /load average 3.5 on 2 cores\): do not trust/);
   assert.doesNotMatch(formatReport({ ...report, loadBefore: 0.4 }), /do not trust/);
 });

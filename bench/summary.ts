@@ -1,0 +1,108 @@
+/**
+ * The default run of `npm run bench`: a few headline variants that need only Node.js, printed as one table.
+ *
+ * A variant that starts a cluster takes about six seconds per pass. Keep the total under a minute on two cores.
+ */
+import type { BenchCase } from './case.ts';
+import type { CaseResult, VariantResult } from './harness.ts';
+import { formatFooter, significant, type Report } from './report.ts';
+
+interface Headline {
+  readonly caseName: string;
+  readonly operation: string;
+  /** Maps the name of each variant that runs to the setup that the table shows for it. */
+  readonly setups: Readonly<Record<string, string>>;
+  /** The numbers of concurrent requests to show. Omitted when a case has one caller and measures only a rate. */
+  readonly levels?: readonly number[];
+  readonly passes: number;
+}
+
+const IN_MEMORY = '3 nodes, memory, threads: 0';
+
+const HEADLINES: readonly Headline[] = [
+  {
+    caseName: 'kv/put',
+    operation: 'Paxos round (put)',
+    setups: { 'quorate, one thread': IN_MEMORY, quorate: '3 nodes, memory, threads: 1' },
+    levels: [256, 1],
+    passes: 2,
+  },
+  {
+    caseName: 'kv/durable',
+    operation: 'Durable put',
+    setups: { 'quorate, one thread': '3 nodes, disk, threads: 0' },
+    levels: [256, 1],
+    passes: 1,
+  },
+  {
+    caseName: 'kv/read',
+    operation: 'Linearizable get',
+    setups: { 'quorate, one thread': IN_MEMORY },
+    levels: [256, 1],
+    passes: 1,
+  },
+  {
+    caseName: 'locks/cycles',
+    operation: 'Lock and unlock',
+    setups: { quorate: IN_MEMORY },
+    levels: [16, 1],
+    passes: 1,
+  },
+  { caseName: 'otp/call/1', operation: 'GenServer.call', setups: { quorate: '1 node, threads: 0' }, passes: 2 },
+];
+
+const HEADER = ['operation', 'setup', 'in flight', 'ops/s', 'p50 ms', 'p99 ms'];
+/** The first columns are text and are aligned left. The others are numbers. */
+const TEXT_COLUMNS = 2;
+
+const NOTES = [
+  'Each node is an OS process on this machine, and the first node also generates the load.',
+  'Every put writes a new key. Disk storage syncs to the temporary directory before it replies.',
+  'With threads: 1 the caller runs on a different thread than the sockets and the store.',
+  'The clusters run with implicitSelf: false. For all cases and comparisons, use --all.',
+];
+
+/** Returns the headline cases, each reduced to the variants that the table shows. */
+export function selectHeadlines(cases: readonly BenchCase[]): BenchCase[] {
+  return HEADLINES.map(({ caseName, setups, passes }) => {
+    const found = cases.find(({ name }) => name === caseName);
+    if (found === undefined) throw new Error(`The summary names the unknown case ${caseName}.`);
+    return { ...found, variants: found.variants.filter(({ name }) => name in setups), goals: [], passes };
+  });
+}
+
+export function formatSummary(report: Report): string {
+  const rows = report.cases.flatMap(rowsOfCase);
+  const failures = report.cases.flatMap(({ name, variants }) =>
+    variants
+      .filter(({ error }) => error !== null)
+      .map((variant) => `${name} (${variant.name}) FAILED: ${variant.error}`),
+  );
+  const lines = [...alignColumns([HEADER, ...rows]), '', ...failures, ...NOTES, ...formatFooter(report, 'Medians.')];
+  return `${lines.join('\n')}\n`;
+}
+
+function rowsOfCase({ name, variants }: CaseResult): string[][] {
+  const { operation, setups, levels } = HEADLINES.find(({ caseName }) => caseName === name) as Headline;
+  return variants.flatMap((variant) => {
+    const label = [operation, setups[variant.name] as string];
+    if (levels === undefined) return [[...label, '1', ...formatFigures(variant, '')]];
+    return levels.map((level) => [...label, String(level), ...formatFigures(variant, `@${level}`)]);
+  });
+}
+
+function formatFigures({ figures }: VariantResult, suffix: string): string[] {
+  const rate = figures[`rate${suffix}`]?.median;
+  const latencies = ['p50', 'p99'].map((name) => figures[`${name}${suffix}`]?.median);
+  return [
+    rate?.toLocaleString('en-US', { maximumSignificantDigits: 3 }) ?? '-',
+    ...latencies.map((micros) => (micros === undefined ? '-' : significant(micros / 1000))),
+  ];
+}
+
+function alignColumns(rows: readonly (readonly string[])[]): string[] {
+  const widths = HEADER.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
+  const pad = (cell: string, column: number): string =>
+    column < TEXT_COLUMNS ? cell.padEnd(widths[column] as number) : cell.padStart(widths[column] as number);
+  return rows.map((row) => row.map(pad).join('  '));
+}

@@ -1,0 +1,28 @@
+/** Checks which cases a command line selects. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { isChosen, parseOptions, UsageError } from '../../bench/options.ts';
+
+const CASES = ['codec', 'kv/put', 'kv/durable', 'kv/killed'];
+
+function select(...args: string[]): string[] | 'summary' {
+  const { names, summary } = parseOptions(args, CASES);
+  return summary ? 'summary' : CASES.filter((name) => isChosen(name, names));
+}
+
+test('the summary runs when no case is named', () => {
+  assert.equal(select(), 'summary');
+  assert.equal(select('--json', '--smoke'), 'summary');
+});
+
+test('names, prefixes, --peers and --all select whole cases', () => {
+  assert.deepEqual(select('codec'), ['codec']);
+  assert.deepEqual(select('kv'), ['kv/put', 'kv/durable', 'kv/killed']);
+  assert.deepEqual(select('--peers'), ['kv/durable', 'kv/killed']);
+  assert.deepEqual(select('--all'), CASES);
+});
+
+test('--compare is refused for the summary, which has no ratios', () => {
+  assert.throws(() => select('--compare', 'before.json'), UsageError);
+  assert.deepEqual(select('--all', '--compare', 'before.json'), CASES);
+});
