@@ -1,10 +1,12 @@
 /**
- * The errors of the runtime. Match on `code`, never on the message or the class: two copies of a
- * library in one program break `instanceof`, and an error that crossed a thread or a node has lost
- * its class. Every message says what was attempted, what was found, and what would be right.
+ * The runtime's error classes, and the functions that create an error from a table of messages.
+ *
+ * Callers should match on `code` and `details`, never on the message or the class. Two copies of the library break
+ * `instanceof`, and an error loses its class when it is sent to another thread or node.
  */
+import { RUNTIME_ERRORS } from './error-messages.ts';
 
-/** Facts that go with an error: small, printable, safe to send. */
+/** Structured facts about an error. They are small, printable and sendable, and never contain a secret. */
 export type ErrorDetails = Readonly<Record<string, unknown>>;
 
 export interface QuorateErrorOptions {
@@ -40,10 +42,9 @@ export class BadArgumentError extends QuorateError {
  */
 export class NotSendableError extends QuorateError {
   readonly path: string;
-  constructor(what: string, path: string) {
-    super('not_sendable', `cannot send ${what} at ${path}: only terms (plain data, pids, refs, tuples) travel`, {
-      details: { path },
-    });
+  constructor(found: string, path: string) {
+    const { code, message, details } = renderError(RUNTIME_ERRORS, 'not_sendable', { found, path });
+    super(code, message, { details });
     this.name = 'NotSendableError';
     this.path = path;
   }
@@ -52,12 +53,65 @@ export class NotSendableError extends QuorateError {
 /** Bytes that are not what the wire format says. `code` is `bad_frame`; `offset` is where in the input. */
 export class WireError extends QuorateError {
   readonly offset: number;
-  constructor(message: string, offset: number, options: QuorateErrorOptions = {}) {
-    super('bad_frame', `${message} (at byte ${offset})`, { ...options, details: { ...options.details, offset } });
+  constructor(problem: string, offset: number, options: QuorateErrorOptions = {}) {
+    const { code, message, details } = renderError(RUNTIME_ERRORS, 'malformed_input', {
+      ...options.details,
+      problem,
+      offset,
+    });
+    super(code, message, { ...options, details });
     this.name = 'WireError';
     this.offset = offset;
   }
 }
+
+/** Maps each condition to its code and its message, in which `<name>` stands for a field. */
+export type ErrorTable = Readonly<Record<string, readonly [code: string, message: string]>>;
+
+type Placeholders<Message> = Message extends `${string}<${infer Name}>${infer Rest}`
+  ? Name | Placeholders<Rest>
+  : never;
+
+type Field = string | number | readonly string[];
+
+/** The fields that the message of condition `K` needs. Additional fields appear only in `details`. */
+export type ErrorFields<T extends ErrorTable, K extends keyof T> = Readonly<Record<Placeholders<T[K][1]>, Field>> &
+  ErrorDetails;
+
+export type ConditionWithCode<T extends ErrorTable, Code> = {
+  [K in keyof T]: T[K][0] extends Code ? K : never;
+}[keyof T];
+
+export type ErrorFactory<T extends ErrorTable> = <K extends keyof T>(
+  condition: K,
+  fields: ErrorFields<T, K>,
+  cause?: unknown,
+) => QuorateError;
+
+/** `details` contains the fields and `condition`, which distinguishes errors that share a code. */
+export function renderError<T extends ErrorTable, K extends keyof T>(
+  table: T,
+  condition: K,
+  fields: ErrorFields<T, K>,
+): PlainError<T[K][0]> {
+  const [code, template] = table[condition] as T[K];
+  const details: ErrorDetails = { condition, ...fields };
+  const message = template.replace(/<(\w+)>/g, (_, name: string) => {
+    const field = details[name];
+    return Array.isArray(field) ? field.join(', ') || '(none)' : stringOf(field);
+  });
+  return { code, message, details };
+}
+
+export function errorFactory<T extends ErrorTable>(table: T): ErrorFactory<T> {
+  return (condition, fields, cause) => {
+    const { code, message, details } = renderError(table, condition, fields);
+    const options = { details, cause };
+    return code === 'badarg' ? new BadArgumentError(message, options) : new QuorateError(code, message, options);
+  };
+}
+
+export const runtimeError: ErrorFactory<typeof RUNTIME_ERRORS> = errorFactory(RUNTIME_ERRORS);
 
 /**
  * True for an error of ours with that code, whichever copy of the library made it.
@@ -73,8 +127,8 @@ export function hasCode(error: unknown, code: string): boolean {
 }
 
 /** An error of ours as plain data, since errors lose their code and fields between threads. */
-export interface PlainError {
-  readonly code: string;
+export interface PlainError<Code extends string = string> {
+  readonly code: Code;
   readonly message: string;
   readonly details: ErrorDetails;
 }

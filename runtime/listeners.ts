@@ -1,7 +1,6 @@
 /** Telling those who listen to events of a node or a cluster. */
 import type { EventEmitter } from 'eventemitter3';
-import { BadArgumentError } from './errors.ts';
-import { describeValue } from './term/describe-value.ts';
+import { invalidArgument } from './invalid-argument.ts';
 
 /**
  * Calls all listeners of an event. What one of them throws is left to its program, as a rejection that nobody handles:
@@ -24,7 +23,5 @@ export function tellListeners<E extends object, K extends EventEmitter.EventName
 /** @throws `badarg` for an event that is not among `known`: its listener would never be called */
 export function knownEvent<E extends string>(event: E, known: Readonly<Record<E, true>>): E {
   if (Object.hasOwn(known, event)) return event;
-  throw new BadArgumentError(
-    `on: there is no event ${describeValue(event)}; there are ${Object.keys(known).join(', ')}`,
-  );
+  throw invalidArgument('on', 'event', `one of ${Object.keys(known).join(', ')}`, event);
 }

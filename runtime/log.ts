@@ -1,5 +1,6 @@
 /** Where lines for people go, the same for everything in this package that says something: the option `logger`. */
-import { BadArgumentError, stringOf } from './errors.ts';
+import { stringOf } from './errors.ts';
+import { invalidType } from './invalid-argument.ts';
 import { plainLines } from './plain-text.ts';
 
 /** Of one line; most who log cut theirs shorter. */
@@ -61,9 +62,7 @@ const ignore = (): void => undefined;
 /** @throws `badarg` unless it is a logger, false, or not given */
 export function assertLogger(logger: unknown, what: string): void {
   if (logger === undefined || logger === false || typeof logger === 'function' || isMethods(logger)) return;
-  throw new BadArgumentError(
-    `${what}: logger is a function (level, text), or has the functions info, warn and error, or is false: nothing is logged`,
-  );
+  throw invalidType(what, 'logger', 'a function, an object with info, warn and error methods, or false', logger);
 }
 
 /** Some loggers are functions with these methods. */

@@ -1,14 +1,18 @@
 /**
- * Errors of this folder. Calls and starts fail by *exiting* on the BEAM, so `CallError` and `StartError` carry the exit
- * reason: a process that lets one pass ends with that reason, as if it had called `exit(reason)`. Match on `code`:
- *
- * - CallError: `noproc` nobody there, `timeout` no reply in time, `noconnection` the server's node was lost,
- *   `calling_self`, `exit` the server ended before it replied.
- * - StartError: `already_started`, `ignore` (init said so), `timeout`, `start_failed` (anything else).
- * - ChildSpecError: `bad_child_spec` or `bad_supervisor_flags`; SupervisorError: the atom that OTP answers with, for
- *   example `not_found`.
+ * The error classes of servers and supervisors. In OTP a failed call or start exits the caller, so `CallError` and
+ * `StartError` carry an exit reason: a process that does not catch one exits with that reason.
+ * The codes are explained in docs/errors.md.
  */
-import { QuorateError } from '../runtime/errors.ts';
+import {
+  errorFactory,
+  QuorateError,
+  renderError,
+  type ErrorDetails,
+  type ErrorFactory,
+  type ErrorFields,
+  type PlainError,
+} from '../runtime/errors.ts';
+import { OTP_ERRORS } from './error-messages.ts';
 import { ProcessExit } from '../runtime/process/exit.ts';
 import { nameAtom, type Atom } from '../runtime/term/atom.ts';
 import { textOf } from '../runtime/term/describe-value.ts';
@@ -19,18 +23,31 @@ import { explainBehaviour } from './explain.ts';
 
 addExplanation(explainBehaviour);
 
+type Table = typeof OTP_ERRORS;
+
+export const otpError: ErrorFactory<Table> = errorFactory(OTP_ERRORS);
+
+export function renderOtpError<K extends keyof Table>(
+  condition: K,
+  fields: ErrorFields<Table, K>,
+): PlainError<Table[K][0]> {
+  return renderError(OTP_ERRORS, condition, fields);
+}
+
 export type CallErrorCode = 'noproc' | 'timeout' | 'noconnection' | 'calling_self' | 'exit';
 
 /** A call got no reply. After `timeout`, `noconnection` and `exit` the server may or may not have acted on it. */
 export class CallError extends ProcessExit {
   override readonly code: CallErrorCode;
+  readonly details: ErrorDetails;
   readonly #why: unknown;
 
   /** `reason` is the exit reason for the caller: `{Why, {gen_server, call, [Server, Request]}}`. */
-  constructor(code: CallErrorCode, why: unknown, reason: unknown, message: string, cause?: Error) {
+  constructor({ code, message, details }: PlainError<CallErrorCode>, why: unknown, reason: unknown, cause?: Error) {
     super(reason, message, cause);
     this.name = 'CallError';
     this.code = code;
+    this.details = details;
     this.#why = why;
   }
 
@@ -51,35 +68,27 @@ const TIMEOUT: Atom = nameAtom('timeout');
 /** A server or supervisor did not start. `reason` is OTP's `{error, Reason}`, or the atom `ignore`. */
 export class StartError extends ProcessExit {
   override readonly code: StartErrorCode;
+  readonly details: ErrorDetails;
   /** Who holds the name, for `already_started`. */
   declare readonly pid?: Pid;
 
   constructor(what: string, reason: unknown, ignored = false) {
-    const code = ignored ? 'ignore' : startErrorCode(reason);
     const { text, error } = explainReason(reason);
-    super(reason, `start of ${what} ${describeFailure(code, reason, text)}`, error);
+    const { code, message, details } = ignored
+      ? renderOtpError('start_ignored', { server: what })
+      : describeStartFailure(what, reason, text);
+    super(reason, message, error);
     this.name = 'StartError';
     this.code = code;
+    this.details = details;
     if (isTagged(reason, ALREADY_STARTED, 2) && isPid(reason[1])) this.pid = reason[1];
   }
 }
 
-function describeFailure(code: StartErrorCode, reason: unknown, text: string): string {
-  switch (code) {
-    case 'ignore':
-      return 'gave no process: its init returned ignore';
-    case 'timeout':
-      return 'failed: its init took too long';
-    case 'already_started':
-      return `failed: ${textOf((reason as readonly unknown[])[1])} has that name`;
-    case 'start_failed':
-      return `failed: ${text}`;
-  }
-}
-
-function startErrorCode(reason: unknown): StartErrorCode {
-  if (isTagged(reason, ALREADY_STARTED, 2)) return 'already_started';
-  return reason === TIMEOUT ? 'timeout' : 'start_failed';
+function describeStartFailure(server: string, reason: unknown, why: string): PlainError<StartErrorCode> {
+  if (isTagged(reason, ALREADY_STARTED, 2))
+    return renderOtpError('start_name_taken', { server, pid: textOf(reason[1]) });
+  return renderOtpError(reason === TIMEOUT ? 'start_timeout' : 'start_failed', { server, why });
 }
 
 /** A child spec or a supervisor's flags are wrong. `reason` is the term that OTP gives, `field` the offending field. */
@@ -87,13 +96,15 @@ export class ChildSpecError extends QuorateError {
   readonly field: string;
   readonly reason: unknown;
 
-  constructor(code: 'bad_child_spec' | 'bad_supervisor_flags', field: string, message: string, reason: unknown) {
-    super(code, message, { details: { field } });
+  constructor({ code, message, details }: PlainError<'bad_child_spec' | 'bad_supervisor_flags'>, reason: unknown) {
+    super(code, message, { details });
     this.name = 'ChildSpecError';
-    this.field = field;
+    this.field = String(details['field']);
     this.reason = reason;
   }
 }
+
+export type Refusal = 'request_refused' | 'not_a_supervisor' | 'needs_child_arguments' | 'needs_child_spec';
 
 /**
  * A supervisor refused. `code` is OTP's word (`not_found`, `running`, `restarting`, `already_present` ...), else
@@ -104,9 +115,13 @@ export class SupervisorError extends QuorateError {
   /** Who runs already, for `already_started`. */
   declare readonly pid?: Pid;
 
-  constructor(code: string, what: string, reason: unknown, pid?: Pid) {
+  constructor(code: string, condition: Refusal, operation: string, reason: unknown, pid?: Pid) {
     const { text, error } = explainReason(reason);
-    super(code, `${what} failed: ${pid === undefined ? text : `${pid.toString()} runs already`}`, { cause: error });
+    const { message, details } =
+      pid === undefined
+        ? renderOtpError(condition, { operation, why: text })
+        : renderOtpError(code === 'already_registered' ? code : 'already_running', { operation, pid: pid.toString() });
+    super(code, message, { details, cause: error });
     this.name = 'SupervisorError';
     this.#reason = reason;
     if (pid !== undefined) this.pid = pid;

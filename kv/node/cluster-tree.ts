@@ -5,6 +5,7 @@
  */
 import { realEnv, type Env } from '../../runtime/env.ts';
 import { QuorateError } from '../../runtime/errors.ts';
+import { nodeError } from './error-messages.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { DOWN, isDown, isExit } from '../../runtime/process/message.ts';
@@ -84,13 +85,13 @@ export async function startClusterRoot(
         : await self.spawn(module, 'runClusterRoot', [starter, tree], { thread: systemThread });
     self.monitor(root);
     const given = await watchStart(self, say);
-    if (typeof given !== 'string') return given;
+    if (!(given instanceof QuorateError)) return given;
     await giveUp(self, root);
-    throw new QuorateError('timeout', given);
+    throw given;
   });
   if (isTagged(answer, CLUSTER_STARTED, 2)) return answer[1] as Pid;
   if (isTagged(answer, CLUSTER_FAILED, 3)) throw new QuorateError(String(answer[1]), String(answer[2]));
-  throw new QuorateError('start_failed', `the cluster's part of ${name} ended while it started`);
+  throw nodeError('cluster_service_exited', { node: name });
 }
 
 /** The root is given time to release its folder. */

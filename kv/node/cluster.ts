@@ -1,8 +1,9 @@
 /** The cluster service of a node: its size, what it waits for, and when it has a quorum. */
 import type { EventEmitter } from 'eventemitter3';
-import { describeValue } from '../../runtime/term/describe-value.ts';
 import { realEnv } from '../../runtime/env.ts';
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { QuorateError } from '../../runtime/errors.ts';
+import { nodeError, nodeStoreError } from './error-messages.ts';
+import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
 import { writeOrLose } from '../../runtime/log.ts';
 import { withScheduler } from '../../runtime/node/default.ts';
@@ -30,7 +31,7 @@ import { randomId } from '../cluster/random-id.ts';
 import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
-import { aborted, StoreError } from '../errors.ts';
+import { aborted } from '../errors.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { asListener } from '../server/as-listener.ts';
@@ -131,7 +132,7 @@ async function request(wanted: Request, options: RequestOptions = {}): Promise<v
   const { timeoutMs = REQUEST_MS, signal } = options;
   if (signal?.aborted === true) throw aborted('not-applied');
   if (!Number.isFinite(timeoutMs) || timeoutMs < 0) {
-    throw new BadArgumentError(`timeoutMs must be a number of milliseconds from 0, not ${describeValue(timeoutMs)}`);
+    throw invalidArgument('Cluster', 'timeoutMs', 'a number >= 0', timeoutMs);
   }
   const token = randomId(realEnv);
   const call = { kind: 'request', request: wanted, timeoutMs, token } as const;
@@ -156,30 +157,25 @@ async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
   } catch (error) {
     if (!(error instanceof CallError) || error.code === 'timeout') throw error;
     if (error.code !== 'noproc') {
-      const what = error.why === Exit.shutdown ? 'this node was stopped' : 'the cluster service of this node ended';
-      throw new StoreError('stopped', 'unknown', `${what} meanwhile; steps that were taken stay`, { cause: error });
+      const condition = error.why === Exit.shutdown ? 'stopped_during_request' : 'service_exited_during_request';
+      throw nodeStoreError(condition, 'unknown', {}, error);
     }
-    throw new QuorateError(
-      'no_cluster',
-      'no cluster service runs on this node: start it with startQuorate, or Cluster.childSpec in a supervisor; if that was done, it is being restarted',
-    );
+    throw nodeError('no_cluster', {});
   }
 }
 
 /** @throws `badarg` */
-function checkNames(what: string, names: unknown): void {
+function checkNames(operation: string, argument: string, names: unknown): void {
   if (Array.isArray(names) && names.length > SEATS_MAX)
-    throw new BadArgumentError(`${what} are ${names.length}, and a cluster has ${SEATS_MAX} at most`);
+    throw nodeError('too_many_members', { operation, argument, count: names.length, limit: SEATS_MAX });
   if (Array.isArray(names) && names.every(isDialable)) return;
-  throw new BadArgumentError(`${what} must be node names like 'n1@127.0.0.1', not ${describeValue(names, 200)}`);
+  throw invalidArgument(operation, argument, "node names such as 'n1@127.0.0.1'", names);
 }
 
 /** @throws `badarg` */
 function checkResize(clusterSize: number): void {
   if (Number.isInteger(clusterSize) && clusterSize >= 1 && clusterSize <= SEATS_MAX) return;
-  throw new BadArgumentError(
-    `resizeCluster: the size must be a whole number from 1 to ${SEATS_MAX}, not ${describeValue(clusterSize)}`,
-  );
+  throw invalidArgument('resizeCluster', 'size', `a whole number from 1 to ${SEATS_MAX}`, clusterSize);
 }
 
 export const Cluster: {
@@ -256,16 +252,13 @@ export const Cluster: {
     await request({ kind: 'resize', clusterSize }, options);
   },
   async replaceMember(leaving, joining, options) {
-    checkNames('replaceMember: leaving and joining', [leaving, joining]);
+    checkNames('replaceMember', 'leaving and joining', [leaving, joining]);
     await request({ kind: 'replaceMember', leaving, joining }, options);
   },
   async forceReset(reset) {
     const { cluster, members } = Object(reset) as typeof reset;
-    if (!isId(cluster))
-      throw new BadArgumentError(
-        `forceReset: cluster must be the id that status() shows, not ${describeValue(cluster)}`,
-      );
-    checkNames('forceReset: members', members);
+    if (!isId(cluster)) throw invalidArgument('forceReset', 'cluster', 'the id that status() shows', cluster);
+    checkNames('forceReset', 'members', members);
     await request({ kind: 'force', cluster, members });
   },
   status,
@@ -292,7 +285,7 @@ export const Cluster: {
         // a process does not see the options of its node: the longer of the defaults
         const silenceMs = silenceMsOf({ threads: 0 });
         const { start } = clusterChild({ options: checked, silenceMs, storage, env: realEnv, log, ...kept });
-        if (typeof start !== 'function') throw new QuorateError('badarg', 'the cluster child starts by a function');
+        if (typeof start !== 'function') throw invalidType('Cluster.childSpec', 'start', 'a function', start);
         return start(self, ...extra);
       },
     };

@@ -5,7 +5,8 @@
 import { lookup, resolveSrv } from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
 import type { Env } from '../../runtime/env.ts';
-import { BadArgumentError, stringOf } from '../../runtime/errors.ts';
+import { stringOf } from '../../runtime/errors.ts';
+import { invalidArgument } from '../../runtime/invalid-argument.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isDialable } from '../cluster/options.ts';
@@ -45,8 +46,11 @@ export function finderOf(nodeName: string, given: Discovery, resolvers: Resolver
   if (typeof given === 'function') return async () => given();
   const [, kind, name = ''] = /^(dns|srv):([^,]+)$/.exec(String(given)) ?? [];
   if (kind === undefined)
-    throw new BadArgumentError(
-      `join must be an array of node names, or one of 'dns:HOST', 'srv:NAME' and a function, not ${String(given)}`,
+    throw invalidArgument(
+      'startQuorate',
+      'join',
+      "an array of node names, 'dns:HOST', 'srv:NAME' or a function",
+      given,
     );
   const [base = '', own = ''] = nodeName.split('@');
   // with both kinds each node would be there twice

@@ -23,6 +23,8 @@ import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { setGlobalRegistry, type NameRegistry } from '../../supervisors/index.ts';
 import { stateOfHolder, type HolderState } from '../../supervisors/start/holder.ts';
 import { StoreError } from '../errors.ts';
+import { NODE_ERRORS } from './error-messages.ts';
+import { renderError } from '../../runtime/errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Failed, Refused } from '../operations/results.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
@@ -153,7 +155,9 @@ function remember(self: Self, keeping: Keeping): void {
   else all.push(keeping);
 }
 
-function refused(what: string, name: unknown, why: Omit<Failed, 'ok'> | Refused): StoreError {
-  const text = `cannot ${what} the name { global: ${describeValue(name)} }: ${why.message}`;
-  return new StoreError(why.error, 'outcome' in why ? why.outcome : 'not-applied', text);
+function refused(operation: string, name: unknown, why: Omit<Failed, 'ok'> | Refused): StoreError {
+  const fields = { operation, name: describeValue(name), why: why.message };
+  // The code and the outcome are those of the store operation that failed.
+  const { message, details } = renderError(NODE_ERRORS, 'global_name_failed', fields);
+  return new StoreError(why.error, 'outcome' in why ? why.outcome : 'not-applied', message, { details });
 }

@@ -1,5 +1,6 @@
 /** The options of `startQuorate`, checked before anything starts. */
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { nodeError } from './error-messages.ts';
+import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
 import type { Logger } from '../../runtime/log.ts';
 import { writeOrLose } from '../../runtime/log.ts';
 import { assertHost, NODE_OPTIONS, type NodeOptions } from '../../runtime/node/options.ts';
@@ -16,7 +17,6 @@ import { isNodeName, type ClusterOptions } from '../cluster/options.ts';
 import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import type { Discovery } from './discovery.ts';
 import type { HealthListen } from './health-server.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
 
 /** `storage: redis([...])`: its members are those servers, and this node is a client of them. */
 export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'partitions' | 'storage'>;
@@ -87,36 +87,31 @@ const NAMES: Readonly<Record<keyof QuorateOptions, true>> = {
 export function assertQuorateOptions(options: QuorateOptions): asserts options is NamedOptions {
   assertKnown(options, NAMES, 'startQuorate');
   const { name } = options;
-  if (name === undefined)
-    throw new BadArgumentError('startQuorate: give a name like n1@127.0.0.1, or set QUORATE_NAME');
-  if (!isNodeName(name))
-    throw new BadArgumentError(`startQuorate: name must be the name of a node like n1@127.0.0.1, not ${String(name)}`);
+  if (name === undefined) throw nodeError('missing_name', {});
+  if (!isNodeName(name)) throw invalidArgument('startQuorate', 'name', 'a node name such as n1@127.0.0.1', name);
   const { buckets, health, storage = 'memory' } = options;
-  if ((storage as unknown) instanceof RedisStorage)
-    throw new BadArgumentError(
-      'startQuorate: redis([...]) is the storage of a bucket, as in { buckets: [{ bucket: "sessions", storage: redis([...]) }] }; ' +
-        'locks and schedules are kept by nodes',
-    );
+  if ((storage as unknown) instanceof RedisStorage) throw nodeError('redis_as_node_storage', {});
   if (!['memory', 'disk'].includes(storage))
-    throw new BadArgumentError(`startQuorate: storage must be 'memory' or 'disk', not ${String(storage)}`);
-  if (buckets !== undefined && !(Array.isArray(buckets) && buckets.every((one) => one != null)))
-    throw new BadArgumentError(
-      `startQuorate: buckets must be an array, as in ['sessions'], not ${describeValue(buckets)}`,
+    throw (typeof storage === 'string' ? invalidArgument : invalidType)(
+      'startQuorate',
+      'storage',
+      "'memory' or 'disk'",
+      storage,
     );
+  if (buckets !== undefined && !(Array.isArray(buckets) && buckets.every((one) => one != null)))
+    throw invalidArgument('startQuorate', 'buckets', "an array such as ['sessions']", buckets);
   assertFlags(options, ['globalNames', 'stopOnSignals'], 'startQuorate');
   if (health !== undefined) assertHealth(health);
 }
 
 function assertHealth(health: HealthListen): void {
   if (typeof health !== 'object' || (health as unknown) === null)
-    throw new BadArgumentError(
-      `startQuorate: health says where to listen, as in { port: 9000 }, not ${describeValue(health)}`,
-    );
+    throw invalidArgument('startQuorate', 'health', 'an address such as { port: 9000 }', health);
   assertKnown(health, { port: true, host: true }, 'startQuorate: health');
   const { port, host } = health;
   if (!Number.isInteger(port) || port < 0 || port > 65_535)
-    throw new BadArgumentError(`startQuorate: health.port must be a port, not ${describeValue(port)}`);
-  assertHost('startQuorate: health.host', host);
+    throw invalidArgument('startQuorate', 'health.port', 'a port from 0 to 65535', port);
+  assertHost('startQuorate', 'health.host', host);
 }
 
 export function lockTimes(locks: QuorateOptions['locks']): LockTimes | null {
@@ -124,7 +119,7 @@ export function lockTimes(locks: QuorateOptions['locks']): LockTimes | null {
   if (locks === undefined) return LOCK_TIMES;
   if (locks === 'quick') return QUICK_LOCK_TIMES;
   if (typeof locks !== 'object' || (locks as unknown) === null)
-    throw new BadArgumentError(`startQuorate: locks must be 'quick', false or times, not ${describeValue(locks)}`);
+    throw invalidArgument('startQuorate', 'locks', "'quick', false or an object of timeouts", locks);
   return checkLockTimes(locks);
 }
 
@@ -143,11 +138,8 @@ export function nodeBuckets(
   const named = given.map((one) => (typeof one === 'string' || isAtom(one) ? { bucket: one, storage } : one));
   const all = named.map((one) => checkBucketOptions({ ...one, storage: one.storage ?? storage }));
   const twice = all.find(({ bucket }, i) => all.findIndex((other) => other.bucket === bucket) !== i);
-  if (twice?.bucket === LOCK_BUCKET)
-    throw new BadArgumentError(
-      `startQuorate: ${LOCK_BUCKET}, the bucket of locks and schedules, is not for buckets: it follows storage, and a schedule takes keptIn`,
-    );
-  if (twice !== undefined) throw new BadArgumentError(`startQuorate: buckets has ${twice.bucket} twice`);
+  if (twice?.bucket === LOCK_BUCKET) throw nodeError('reserved_bucket', { bucket: LOCK_BUCKET });
+  if (twice !== undefined) throw nodeError('duplicate_bucket', { bucket: twice.bucket });
   if (!all.some(({ bucket }) => bucket === DEFAULT_BUCKET)) all.unshift({ bucket: DEFAULT_BUCKET, storage });
   const isOwn = (one: NodeBucket): one is BucketSpec => !(one.storage instanceof RedisStorage);
   return { own: all.filter(isOwn), foreign: all.filter((one) => !isOwn(one)) };

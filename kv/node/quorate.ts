@@ -12,7 +12,8 @@
 import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
 import { realEnv, type Env } from '../../runtime/env.ts';
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { runtimeError } from '../../runtime/errors.ts';
+import { nodeError } from './error-messages.ts';
 import { asSystemLimit } from '../../runtime/node/free-handles.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { knownEvent, tellListeners } from '../../runtime/listeners.ts';
@@ -152,7 +153,11 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   } = options;
   const { storage, recordStorage, ...nodeOptions } = more;
   if (recordStorage !== undefined && options.threads !== 0)
-    throw new BadArgumentError('startQuorate: recordStorage can be given only with threads: 0');
+    throw runtimeError('option_requires', {
+      operation: 'startQuorate',
+      argument: 'recordStorage',
+      requires: 'threads: 0',
+    });
   const looksUp = isDiscovery(join);
   const folder = recordStorage === undefined ? stateDir : undefined;
   const given = { clusterSize, founders, bootstrap, join: looksUp ? undefined : join, stateDir: folder };
@@ -304,7 +309,7 @@ class RunningQuorate implements Quorate {
         this.#events.off('status', onStatus);
         if (status !== null) return resolve(status);
         const waits = this.health().waits.join('; ') || 'the cluster service has not answered';
-        reject(new QuorateError('timeout', `no quorum in time: ${waits}`));
+        reject(nodeError('quorum_timeout', { why: waits }));
       };
       this.#events.on('status', onStatus);
     });

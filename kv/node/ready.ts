@@ -1,12 +1,12 @@
 /** Waiting until a node does all that it is there for: what a rolling restart waits for before the next node. */
 import { hasCode } from '../../runtime/errors.ts';
+import { nodeStoreError } from './error-messages.ts';
 import { findScheduler } from '../../runtime/node/default.ts';
 import { runAs } from '../../runtime/process/context.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Cluster } from './cluster.ts';
 import { isSettled, mergingNodes } from './health.ts';
-import { StoreError } from '../errors.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
 import { pause, presentScheduler, RETRY_MS } from '../operations/run-request.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
@@ -25,7 +25,7 @@ export async function whenReady(self: Self, buckets: readonly string[], options:
   // without `implicitSelf` the first node of the program would be asked
   if (findScheduler() !== innerOf(self).scheduler) return runAs(self, () => whenReady(self, buckets, options));
   const read = readWaitOptions(DEFAULT_BUCKET, options);
-  if (!read.ok) throw new StoreError('invalid_value', 'not-applied', `ready: ${read.path}: ${read.message}`);
+  if (!read.ok) throw nodeStoreError('invalid_ready_option', 'not-applied', { path: read.path, why: read.message });
   const { env } = presentScheduler();
   const { signal } = options;
   const deadline = env.now() + read.value.timeoutMs;
@@ -47,7 +47,7 @@ export async function whenReady(self: Self, buckets: readonly string[], options:
       return { role: status.members.includes(status.node) ? 'member' : 'client' };
     if (env.now() >= deadline) {
       const why = status.waits.join('; ') || `${merging.join(', ')} merges`;
-      throw new StoreError('timeout', 'not-applied', `${status.node} was not ready in time: ${why}`);
+      throw nodeStoreError('ready_timeout', 'not-applied', { node: status.node, why });
     }
     await pause(env, RETRY_MS, signal);
   }

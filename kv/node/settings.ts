@@ -4,7 +4,8 @@
  * containers: `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
  */
 import { readFileSync, statSync } from 'node:fs';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { runtimeError } from '../../runtime/errors.ts';
+import { nodeError } from './error-messages.ts';
 import { showFileError } from '../../runtime/show-path.ts';
 import type { Discovery } from './discovery.ts';
 import { definedOf } from '../../runtime/process/assert-options.ts';
@@ -87,7 +88,7 @@ export function explainCookie(cookie: unknown): readonly string[] {
 export function tlsOf(environment: NodeJS.ProcessEnv): Pick<Settings, 'tls'> {
   const [cert, key, ca] = TLS.map((name) => readVariable(`QUORATE_TLS_${name}`, environment)) as (string | null)[];
   if (cert && key && ca) return { tls: { cert, key, ca } };
-  if (cert || key || ca) throw new BadArgumentError('QUORATE_TLS_CERT, _KEY and _CA belong together: set all three');
+  if (cert || key || ca) throw nodeError('incomplete_tls_variables', {});
   return {};
 }
 
@@ -95,25 +96,24 @@ export function tlsOf(environment: NodeJS.ProcessEnv): Pick<Settings, 'tls'> {
 export function readVariable(name: string, environment: NodeJS.ProcessEnv): string | null {
   const text = environment[name] ?? '';
   const file = environment[`${name}_FILE`] ?? '';
-  if (text !== '' && file !== '')
-    throw new BadArgumentError(`${name} and ${name}_FILE are both set: which one counts?`);
+  if (text !== '' && file !== '') throw nodeError('variable_and_file', { variable: name });
   if (file === '') return text === '' ? null : text;
   try {
     // who can write it decides who gets in
     if (name === 'QUORATE_COOKIE' && process.platform !== 'win32' && (statSync(file).mode & 0o022) !== 0)
-      throw new Error(`others than its owner can write ${file}: chmod go-w it`);
+      throw new Error(`${file} is writable by other users. Run chmod go-w on it.`);
     const content = readFileSync(file, 'utf8').trim();
     // a secret that was not mounted must not leave the node without TLS, or with another cookie
     if (!/[^\0]/.test(content)) throw new Error(`${file} is empty`);
     return content;
   } catch (error) {
-    throw new BadArgumentError(`${name}_FILE: ${showFileError(error, file)}`);
+    throw nodeError('variable_file_unusable', { variable: name, why: showFileError(error, file) });
   }
 }
 
 function wholeOf(text: string, variable: string): number {
   if (/^\d{1,9}$/.test(text)) return Number(text);
-  throw new BadArgumentError(`${variable} must be a whole number, not ${text}`);
+  throw runtimeError('invalid_variable', { variable, expected: 'a whole number', received: text });
 }
 
 function listOf(text: string): readonly string[] {
@@ -126,6 +126,6 @@ function addressOf(text: string, variable: string): NonNullable<QuorateOptions['
     /^(?:\[([\da-f:.]+)\]|([^:[\]]*|[\da-f:.]*:[\da-f.]*:[\da-f:.]*))(?::(\d{1,5}))?$/i.exec(text) ?? [];
   const host = bracketed ?? plain;
   if (host === undefined || /^[1-9]\d*$/.test(host) || Number(port ?? 0) > 65_535)
-    throw new BadArgumentError(`${variable} must be HOST, HOST:PORT or :PORT, not ${text}`);
+    throw runtimeError('invalid_variable', { variable, expected: 'HOST, HOST:PORT or :PORT', received: text });
   return { ...(host === '' ? {} : { host }), ...(port === undefined ? {} : { port: Number(port) }) };
 }

@@ -5,6 +5,8 @@
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { LOOK_MS } from '../cluster/record/hang.ts';
+import type { QuorateError } from '../../runtime/errors.ts';
+import { nodeError } from './error-messages.ts';
 
 const STEP_MS = 60_000;
 const SAY_MS = 10_000;
@@ -20,8 +22,8 @@ function isNews(message: unknown): message is Answer | string {
   return isAnswer(message) || typeof message === 'string';
 }
 
-/** In the process that is called `START_WATCH`. Resolves with the answer, or with the words for giving up. */
-export async function watchStart(self: Self, say?: (text: string) => void): Promise<Answer | string> {
+/** In the process that is called `START_WATCH`. Resolves with the answer, or with the error for a timeout. */
+export async function watchStart(self: Self, say?: (text: string) => void): Promise<Answer | QuorateError> {
   const { env } = innerOf(self).scheduler;
   const beganMs = env.now();
   let sayAtMs = beganMs + SAY_MS;
@@ -36,5 +38,5 @@ export async function watchStart(self: Self, say?: (text: string) => void): Prom
     say?.(`the store has been starting for ${Math.round((env.now() - beganMs) / 1000)} s, and waits for ${what}`);
     sayAtMs = env.now() + SAY_MS;
   }
-  return `the store of ${self.node} has not started: it waited ${STEP_MS} ms for ${what}; see whether its disk hangs`;
+  return nodeError('store_start_timeout', { node: self.node, timeoutMs: STEP_MS, waitingFor: what });
 }

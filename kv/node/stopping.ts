@@ -1,6 +1,7 @@
 /** Whether a node is being stopped, for those who wait for something of it. */
 import { refuseNextTurn } from '../../runtime/env.ts';
-import { QuorateError } from '../../runtime/errors.ts';
+import type { QuorateError } from '../../runtime/errors.ts';
+import { nodeError } from './error-messages.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 
@@ -28,7 +29,7 @@ export class Stopping {
   /** What is asked for, or `stopped` when the node is stopped before it is there. */
   async unless<T>(what: string, ask: () => Promise<T>): Promise<T> {
     const { signal } = this.#controller;
-    const stopped = (): QuorateError => new QuorateError('stopped', `${what}: ${this.#node.name} was stopped`);
+    const stopped = (): QuorateError => nodeError('node_stopped', { operation: what, node: this.#node.name });
     if (signal.aborted) return refuseNextTurn(this.#node.scheduler.env, stopped());
     let unlisten = (): void => undefined;
     const isStopped = new Promise<never>((_, reject) => (unlisten = onAbort(signal, () => reject(stopped()))));

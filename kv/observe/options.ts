@@ -41,7 +41,7 @@ export function assertObserveOptions(options: ObserveOptions): void {
   assertFlags(options, ['actions'], 'observe');
   const { port = 0, host, hosts = [], token, signal } = options;
   if (!Number.isInteger(port) || port < 0 || port > 65_535) refuse(`port must be a port, not ${describeValue(port)}`);
-  assertHost('observe: host', host);
+  assertHost('observe', 'host', host);
   if (!Array.isArray(hosts) || hosts.some((name) => typeof name !== 'string'))
     refuse("hosts must be an array of names, as in ['ops.example.com']");
   if (token !== undefined && token !== false && !(typeof token === 'string' && TOKEN.test(token)))

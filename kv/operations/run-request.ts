@@ -5,7 +5,7 @@
  * with `no_bucket`.
  */
 import { refuseNextTurn, type Env } from '../../runtime/env.ts';
-import { explainNoNode, presentEnv, runningScheduler } from '../../runtime/node/default.ts';
+import { noNode as noRuntimeNode, presentEnv, runningScheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { follower, type Follower } from '../../runtime/process/follower.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
@@ -153,7 +153,8 @@ export function refuseNoNode(): Promise<never> {
 }
 
 function noNode(): StoreError {
-  return new StoreError('no_node', 'not-applied', explainNoNode('start one with startQuorate first, and await that'));
+  const { message, details } = noRuntimeNode();
+  return new StoreError('no_node', 'not-applied', message, { details });
 }
 
 /** The scheduler of the caller. @throws `no_node` */

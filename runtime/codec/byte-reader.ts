@@ -162,6 +162,6 @@ export abstract class ByteReader {
 
   /** @internal */
   fail(what: string): never {
-    throw new WireError(`cannot decode: ${what}`, this.position);
+    throw new WireError(what, this.position);
   }
 }

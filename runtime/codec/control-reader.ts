@@ -308,6 +308,6 @@ class ControlFields {
   }
 
   #fail(what: string): never {
-    throw new WireError(`cannot take control message ${textOf(this.#fields[0])}: ${what}`, this.#start);
+    throw new WireError(`control message ${textOf(this.#fields[0])}: ${what}`, this.#start);
   }
 }

@@ -3,7 +3,7 @@
  * ones OTP refuses a node (`not_allowed`), and so do we. MANDATORY_25_DIGEST stands for the eleven of them that OTP 25
  * asks for.
  */
-import { BadArgumentError } from '../errors.ts';
+import { invalidArgument } from '../invalid-argument.ts';
 
 export interface DistributionFlag {
   readonly name: string;
@@ -55,7 +55,7 @@ export const FLAGS: readonly DistributionFlag[] = [
 /** The bit of a flag, by its name in the protocol. */
 export function flagBit(name: string): bigint {
   const found = FLAGS.find((known) => known.name === name);
-  if (found === undefined) throw new BadArgumentError(`there is no distribution flag ${name}`);
+  if (found === undefined) throw invalidArgument('flagBit', 'name', 'a distribution flag', name);
   return found.bit;
 }
 

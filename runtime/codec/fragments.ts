@@ -138,5 +138,5 @@ export class FragmentAssembler {
 }
 
 function fail(what: string, offset: number): never {
-  throw new WireError(`cannot take a fragment: ${what}`, offset);
+  throw new WireError(`fragment: ${what}`, offset);
 }

@@ -24,7 +24,7 @@ export class TermReader extends ByteReader {
     } catch (error) {
       if (error instanceof WireError) throw error;
       // whatever is too much for the engine, as for its stack or its strings, costs the connection and not the thread
-      throw new WireError(`cannot decode: a term is more than can be read (${String(error)})`, this.position, {
+      throw new WireError(`a term is too large or too deep to read (${String(error)})`, this.position, {
         cause: error,
       });
     }

@@ -80,7 +80,7 @@ export function hasTooManyPatterns(text: string): boolean {
  */
 export function decodeTerm(bytes: Uint8Array, options?: DecodeOptions): unknown {
   if (bytes[0] !== Tag.VERSION) {
-    throw new WireError(`cannot decode: a term begins with ${Tag.VERSION}, this with ${bytes[0]}`, 0);
+    throw new WireError(`a term must begin with ${Tag.VERSION}, not ${bytes[0]}`, 0);
   }
   if (bytes[1] === Tag.COMPRESSED) return decodeWhole(inflate(bytes), 0, options);
   return decodeWhole(bytes, 1, options);
@@ -95,13 +95,12 @@ function decodeWhole(bytes: Uint8Array, start: number, options: DecodeOptions | 
 
 /** `131, 80, Size:32, zlib data` */
 function inflate(bytes: Uint8Array): Uint8Array {
-  if (bytes.length < 6) throw new WireError('cannot decode: a compressed term is cut off', bytes.length);
+  if (bytes.length < 6) throw new WireError('a compressed term is truncated', bytes.length);
   const size = new DataView(bytes.buffer, bytes.byteOffset).getUint32(2);
-  if (size > INFLATED_BYTES_MAX)
-    throw new WireError(`cannot decode: a compressed term of ${size} bytes is too large`, 2);
+  if (size > INFLATED_BYTES_MAX) throw new WireError(`a compressed term of ${size} bytes is too large`, 2);
   const inflated = tryInflate(bytes.subarray(6), size);
   if (inflated.length !== size) {
-    throw new WireError(`cannot decode: a compressed term has ${inflated.length} bytes, not ${size} as it says`, 2);
+    throw new WireError(`a compressed term has ${inflated.length} bytes instead of the declared ${size}`, 2);
   }
   return inflated;
 }
@@ -110,6 +109,6 @@ function tryInflate(data: Uint8Array, size: number): Uint8Array {
   try {
     return inflateSync(data, { maxOutputLength: Math.max(size, 1) });
   } catch (cause) {
-    throw new WireError('cannot decode: a compressed term cannot be inflated', 6, { cause });
+    throw new WireError('a compressed term cannot be inflated', 6, { cause });
   }
 }

@@ -11,7 +11,8 @@
  */
 import { AtomBudget, CONNECTION_ATOMS_MAX } from '../codec/atom-budget.ts';
 import { flagBit, missingMandatory, ourFlags } from '../codec/flags.ts';
-import { BadArgumentError, type QuorateError } from '../errors.ts';
+import type { QuorateError } from '../errors.ts';
+import { invalidType } from '../invalid-argument.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
 import { tcpTransport } from '../transport/tcp.ts';
@@ -46,7 +47,7 @@ const STOP_PATIENCE_MS = 2_500;
  */
 export async function startDistribution(options: DistributionOptions): Promise<Distribution> {
   assertNodeName(options.name.name);
-  if (options.cookie === '') throw new BadArgumentError('the cookie is empty: give the same one to all nodes');
+  if (options.cookie === '') throw invalidType('startDistribution', 'cookie', 'a non-empty string', options.cookie);
   const transport = options.transport ?? tcpTransport;
   const started: { shell: DistributionShell | null } = { shell: null };
   const accept = (connection: Connection): ConnectionEvents => {

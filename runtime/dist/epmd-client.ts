@@ -2,7 +2,7 @@
  * Asking an EPMD: register, look up, list. One connection per question; a registration keeps its connection.
  * Every question ends within `EPMD_TIMEOUT_MS`.
  */
-import { QuorateError } from '../errors.ts';
+import { runtimeError, type QuorateError } from '../errors.ts';
 import {
   encodeEpmdRequest,
   ourRegistration,
@@ -94,14 +94,7 @@ export function isHeldUp(reason: string): boolean {
 }
 
 export function unreachableError({ host, port }: Address, reason: string): QuorateError {
-  const remedy = isHeldUp(reason)
-    ? 'see to the program that has that port, which may be a node that stands still or has no file handles left'
-    : 'start one (epmd -daemon), let a node on that host serve it';
-  return new QuorateError(
-    'epmd_unreachable',
-    `no EPMD answers at ${host}:${port} (${reason}): ${remedy}, or give a resolve(name) function`,
-    { details: { host, port, reason } },
-  );
+  return runtimeError(isHeldUp(reason) ? 'epmd_unresponsive' : 'epmd_not_running', { host, port, reason });
 }
 
 /** Sends a request and gives the bytes that came until EPMD closed. @throws `epmd_unreachable` */

@@ -6,7 +6,7 @@
  * own. A lookup asks the EPMD of the node's own host, which is the part of its name behind `@`.
  */
 import { distChannel } from '../channels.ts';
-import { BadArgumentError, QuorateError } from '../errors.ts';
+import { QuorateError, runtimeError } from '../errors.ts';
 import { askNames, askPort, askRegister, unreachableError } from './epmd-client.ts';
 import type { EpmdAsk, EpmdRegistered } from './epmd-client.ts';
 import { EPMD_PORT } from './epmd-messages.ts';
@@ -42,7 +42,11 @@ export function epmdPortOf(environment: Readonly<Record<string, string | undefin
   const text = environment['ERL_EPMD_PORT'] ?? '';
   const port = text === '' ? EPMD_PORT : Number(text);
   if (Number.isInteger(port) && port > 0 && port < 65_536) return port;
-  throw new BadArgumentError(`ERL_EPMD_PORT must be a port from 1 to 65535, not ${text}`);
+  throw runtimeError('invalid_variable', {
+    variable: 'ERL_EPMD_PORT',
+    expected: 'a port from 1 to 65535',
+    received: text,
+  });
 }
 
 export function createEpmdDirectory(options: EpmdDirectoryOptions): EpmdDirectory {
@@ -187,15 +191,10 @@ const NO_ROOM =
   'refuses the name, which nobody has: end the program that holds hundreds of names there, ' +
   'or give all nodes another ERL_EPMD_PORT';
 
-const heldByNode = (short: string): string =>
-  `has a living node of the name ${short}; ` +
-  'choose another name, or stop that node (a process manager has to stop the old one first: restart, not reload)';
-
 function refusedError(keeper: EpmdKeeper, name: string, isFree: boolean): QuorateError {
   const { host, port } = keeper.address;
-  const what = `cannot start as ${name}: the EPMD at ${host}:${port}`;
   const details = { name, host, port };
   return isFree
-    ? new QuorateError('system_limit', `${what} ${NO_ROOM}`, { details })
-    : new QuorateError('name_taken', `${what} ${heldByNode(assertNodeName(name).short)}`, { details });
+    ? runtimeError('name_taken', { ...details, short: assertNodeName(name).short })
+    : runtimeError('epmd_full', details);
 }

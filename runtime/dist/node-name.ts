@@ -2,7 +2,7 @@
  * Node names: `name@host`, printable ASCII, exactly one `@`, both parts there, at most 255 bytes. OTP takes Latin-1,
  * but answers `nok` to what is not ASCII, so nothing else is a name here.
  */
-import { BadArgumentError } from '../errors.ts';
+import { runtimeError } from '../errors.ts';
 
 export interface NodeNameParts {
   /** What EPMD knows the node by. */
@@ -21,14 +21,10 @@ export function parseNodeName(name: string): NodeNameParts | null {
 /** @throws `badarg` when it is not a node name. */
 export function assertNodeName(name: string): NodeNameParts {
   const parts = parseNodeName(name);
-  if (parts?.host.startsWith('[') === true)
-    throw new BadArgumentError(
-      `'${name}' is not a node name: an IPv6 address stands without brackets, as in n1@fd00::1`,
-    );
-  if (/^[^:]*:\d*$/.test(parts?.host ?? ''))
-    throw new BadArgumentError(`'${name}' is not a node name: leave the port out, and give it as listen: { port }`);
+  if (parts?.host.startsWith('[') === true) throw runtimeError('node_name_with_brackets', { name });
+  if (/^[^:]*:\d*$/.test(parts?.host ?? '')) throw runtimeError('node_name_with_port', { name });
   if (parts !== null) return parts;
-  throw new BadArgumentError(`'${name}' is not a node name: it must be name@host in ASCII, such as n1@127.0.0.1`);
+  throw runtimeError('invalid_node_name', { name });
 }
 
 export function hostOf(name: string): string {

@@ -1,7 +1,7 @@
 /** The scheduler that the free functions use outside of any process: that of the node which this thread belongs to. */
 import { describeCopies } from '../copies.ts';
 import { realEnv, refuseNextTurn, type Env } from '../env.ts';
-import { QuorateError } from '../errors.ts';
+import { runtimeError, type QuorateError } from '../errors.ts';
 import { currentSelf } from '../process/context.ts';
 import { innerOf } from '../process/inner.ts';
 import type { Scheduler } from '../process/scheduler.ts';
@@ -59,16 +59,9 @@ export function withScheduler<T>(work: (at: Scheduler) => Promise<T>): Promise<T
   return found === null ? refuseNextTurn(presentEnv(), noNode()) : work(found);
 }
 
-function noNode(): QuorateError {
-  const advice = 'start one first, with startQuorate, or with LocalNode.start for processes alone';
-  return new QuorateError('no_node', explainNoNode(advice));
-}
-
-export function explainNoNode(howToStart: string): string {
-  if (besides.size > 0)
-    return "the node that this would use has stopped: to use another one of this thread, call it within that one's node.run()";
-  const ifStopped = hasOneStopped ? 'one was stopped, or failed to start; end what uses it before that, or ' : '';
-  return `no node runs in this thread: ${ifStopped}${howToStart}${describeCopies()}`;
+export function noNode(): QuorateError {
+  if (besides.size > 0) return runtimeError('default_node_stopped', {});
+  return runtimeError(hasOneStopped ? 'node_was_stopped' : 'no_node', { copies: describeCopies() });
 }
 
 /**
@@ -90,9 +83,7 @@ export function presentEnv(): Env {
 export function self(): Self {
   const found = currentSelf();
   if (found === undefined) {
-    const what =
-      'self(): this code does not run in a process (or in one with implicitSelf: false); call it in a function given to spawn, or use the self that it gets';
-    throw new QuorateError('no_process', what + describeCopies());
+    throw runtimeError('no_process', { copies: describeCopies() });
   }
   return found;
 }

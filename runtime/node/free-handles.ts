@@ -1,7 +1,7 @@
 /** Node remembers an `import()` that failed: one that finds no file handle fails for as long as the program runs. */
 import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
-import { hasCode, messageOf, QuorateError } from '../errors.ts';
+import { hasCode, messageOf, runtimeError } from '../errors.ts';
 import { isOutOfHandles } from '../transport/transport.ts';
 
 /** A module and those that it imports are read side by side. */
@@ -15,9 +15,7 @@ export function assertFreeHandles(what: string): void {
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
     if (isOutOfHandles(code.toLowerCase()))
-      throw new QuorateError('system_limit', `${what}: too many files are open (${code}), see ulimit -n`, {
-        cause: error,
-      });
+      throw runtimeError('too_many_open_files', { operation: what, why: code }, error);
   } finally {
     for (const handle of handles) closeSync(handle);
   }
@@ -29,9 +27,5 @@ export function asSystemLimit(error: unknown): unknown {
     hasCode(error, code),
   );
   if (!isOfPart || !/\bE[MN]FILE\b|too many open files/i.test(messageOf(error))) return error;
-  return new QuorateError(
-    'system_limit',
-    `too many files are open for a node to start, see ulimit -n: ${messageOf(error)}`,
-    { cause: error },
-  );
+  return runtimeError('too_many_open_files', { operation: 'LocalNode.start', why: messageOf(error) }, error);
 }

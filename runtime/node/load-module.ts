@@ -20,7 +20,7 @@ const tried = new Set<string>();
 /** Does not begin what would fail for good. */
 export async function loadUrl(url: string): ReturnType<ModuleLoader> {
   if (REMEMBERS_FAILURES && url.startsWith('file:') && !tried.has(url)) {
-    assertFreeHandles('it cannot be read now');
+    assertFreeHandles('Cannot read the module');
     tried.add(url);
   }
   return importModule(url);

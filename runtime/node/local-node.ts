@@ -3,11 +3,11 @@
  * may live side by side in one thread with `threads: 0`, as tests and simulations do.
  */
 import { EventEmitter } from 'eventemitter3';
-import { describeValue } from '../term/describe-value.ts';
 import { assertNodeName } from '../dist/node-name.ts';
 import { describeCopies } from '../copies.ts';
 import { realEnv, type Env } from '../env.ts';
-import { BadArgumentError, fromPlainError, hasCode } from '../errors.ts';
+import { fromPlainError, hasCode } from '../errors.ts';
+import { invalidArgument, invalidType } from '../invalid-argument.ts';
 import { writeOrLose } from '../log.ts';
 import { Networking } from './networking.ts';
 import { offloadFrom, type OffloadOptions } from './offload.ts';
@@ -253,7 +253,7 @@ export class LocalNode {
    */
   async setCookie(node: string | Atom, cookie: string | null): Promise<void> {
     if (cookie === '' || (cookie !== null && typeof cookie !== 'string')) {
-      throw new BadArgumentError('setCookie: the cookie must be a non-empty string, or null for that of the node');
+      throw invalidType('setCookie', 'cookie', "a non-empty string, or null for the node's own cookie", cookie);
     }
     return this.#network.setCookie(toName(node, 'setCookie'), cookie);
   }
@@ -275,7 +275,7 @@ export class LocalNode {
   /** Terminates a worker thread, whatever it does. Its processes exit `killed`; a new thread takes its place. */
   killThread(thread: number): void {
     if (!Number.isInteger(thread) || thread < 1 || this.#threads === null) {
-      throw new BadArgumentError(`killThread: takes the number of a worker thread, not ${describeValue(thread)}`);
+      throw invalidArgument('killThread', 'thread', 'the number of a worker thread', thread);
     }
     this.#threads.kill(thread);
   }

@@ -3,7 +3,7 @@
  * its arguments.
  */
 import { encodeTerm } from '../codec/terms.ts';
-import { BadArgumentError } from '../errors.ts';
+import { describeType, invalidArgument, invalidType } from '../invalid-argument.ts';
 import { onAbort } from '../on-abort.ts';
 import { assertKnown } from '../process/assert-options.ts';
 import type { Scheduler } from '../process/scheduler.ts';
@@ -23,12 +23,17 @@ export async function offloadFrom(
   options: OffloadOptions,
 ): Promise<unknown> {
   if (typeof module !== 'string' || typeof exported !== 'string' || !Array.isArray(args)) {
-    throw new BadArgumentError('offload: takes a module, the name of an exported function, and an array of arguments');
+    throw invalidArgument(
+      'offload',
+      'arguments',
+      'a module, an export name and an array',
+      [module, exported, args].map(describeType),
+    );
   }
   assertKnown(options, { signal: true }, 'offload');
   const { signal } = options;
   if (signal !== undefined && !(signal instanceof AbortSignal)) {
-    throw new BadArgumentError('offload: signal must be an AbortSignal');
+    throw invalidType('offload', 'signal', 'an AbortSignal', signal);
   }
   const work = { module, exported, args: encodeTerm(args) };
   const own = new AbortController();

@@ -4,7 +4,7 @@
  * terminated and replaced.
  */
 import { availableParallelism } from 'node:os';
-import { messageOf, QuorateError } from '../errors.ts';
+import { messageOf, runtimeError, type QuorateError } from '../errors.ts';
 import { Fifo } from '../fifo.ts';
 import { onAbort } from '../on-abort.ts';
 import { createNoThreadsError, type OffloadWork } from '../process/outside.ts';
@@ -55,9 +55,7 @@ export class Offloading {
     } catch (error) {
       if (signal.aborted) throw createAbortedError(work, signal);
       const why = messageOf(error);
-      throw new QuorateError('thread_ended', `offload of ${work.module} ${work.exported}: its thread ended: ${why}`, {
-        cause: error,
-      });
+      throw runtimeError('offload_thread_ended', { module: work.module, exported: work.exported, why }, error);
     } finally {
       this.#passTurn();
     }
@@ -100,9 +98,7 @@ export class Offloading {
 }
 
 function createAbortedError(work: OffloadWork, signal: AbortSignal): QuorateError {
-  return new QuorateError('aborted', `offload of ${work.module} ${work.exported}: it was aborted`, {
-    cause: signal.reason,
-  });
+  return runtimeError('offload_aborted', { module: work.module, exported: work.exported }, signal.reason);
 }
 
 /** What the thread that started the node does for all threads. */

@@ -8,7 +8,7 @@ import { createEpmdDirectory, epmdPortOf } from '../dist/epmd-directory.ts';
 import { parseNodeName } from '../dist/node-name.ts';
 import { EpmdDoor } from '../dist/epmd-door.ts';
 import { realEnv, type Env } from '../env.ts';
-import { BadArgumentError } from '../errors.ts';
+import { runtimeError } from '../errors.ts';
 import { exposeControl, wrapControl, type EpmdOptions, type NetworkOptions } from '../thread/control.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import type { Address, Transport } from '../transport/transport.ts';
@@ -41,7 +41,7 @@ export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, li
     wasOutOfReach: () => wasOutOfReach,
     async register(name, nodePort, hidden) {
       if (nodePort === port && [host, '0.0.0.0', '::'].includes(listenHost))
-        throw new BadArgumentError(`cannot listen on port ${port}, which is that of EPMD: choose another for the node`);
+        throw runtimeError('port_of_epmd', { port });
       const registration = await directory.register(name, nodePort, hidden);
       if (embedded && listenHost !== host) {
         door = new EpmdDoor({ env, transport, address: { host, port } }, () =>

@@ -1,5 +1,6 @@
 /** The options of a node, checked before anything starts. */
-import { BadArgumentError } from '../errors.ts';
+import { runtimeError } from '../errors.ts';
+import { invalidArgument, invalidType } from '../invalid-argument.ts';
 import type { ResolveNode } from '../dist/node-directory.ts';
 import type { Env } from '../env.ts';
 import type { Placement } from '../process/self.ts';
@@ -11,7 +12,6 @@ import type { EpmdOptions, WireLimits } from '../thread/control.ts';
 import { assertLogger, type Logger } from '../log.ts';
 import type { TlsOptions } from '../transport/certificates.ts';
 import type { Transport } from '../transport/transport.ts';
-import { describeValue } from '../term/describe-value.ts';
 
 export interface NodeOptions {
   /** `name@host`, ASCII. Without it the node is not distributed: it knows no others and opens no port. */
@@ -155,78 +155,83 @@ export function assertNodeOptions(options: NodeOptions, of = 'LocalNode.start'):
   assertPlaces(of, options);
   const { name, cookie, threads = 1, env, transport } = options;
   if (!Number.isInteger(threads) || threads < 0 || threads >= THREADS_MAX) {
-    throw new BadArgumentError(
-      `${of}: threads must be a whole number from 0 to ${THREADS_MAX - 1}, not ${describeValue(threads)}`,
-    );
+    throw invalidArgument(of, 'threads', `a whole number from 0 to ${THREADS_MAX - 1}`, threads);
   }
   if (name !== undefined && (typeof cookie !== 'string' || cookie === '')) {
-    throw new BadArgumentError(`${of}: a node with a name needs a cookie, a non-empty string that all nodes share`);
+    throw invalidType(of, 'cookie', 'a non-empty string that all nodes share', cookie);
   }
   if (threads > 0 && (env !== undefined || transport !== undefined)) {
-    throw new BadArgumentError(`${of}: env and transport can be given only with threads: 0`);
+    throw runtimeError('option_requires', {
+      operation: of,
+      argument: env === undefined ? 'transport' : 'env',
+      requires: 'threads: 0',
+    });
   }
   if (options.tls !== undefined && transport !== undefined) {
-    throw new BadArgumentError(`${of}: tls is a transport of its own; give tls or transport`);
+    throw runtimeError('conflicting_options', { operation: of, argument: 'tls', other: 'transport' });
   }
   assertKnown(options.limits, LIMITS, `${of}: limits`);
   for (const [limit, value] of Object.entries(options.limits ?? {})) {
     if (typeof value !== 'number' || !(value > 0)) {
-      throw new BadArgumentError(`${of}: limits.${limit} must be a positive number, not ${describeValue(value)}`);
+      throw invalidArgument(of, `limits.${limit}`, 'a positive number', value);
     }
   }
   assertThreadOptions(of, options);
   assertLogger(options.logger, of);
   if (options.epmd === false && !options.listen?.port) {
-    throw new BadArgumentError(`${of}: epmd: false needs listen.port, the same on all nodes`);
+    throw runtimeError('option_requires', {
+      operation: of,
+      argument: 'epmd: false',
+      requires: 'the same listen.port on all nodes',
+    });
   }
   if (options.resolve !== undefined && typeof options.resolve !== 'function') {
-    throw new BadArgumentError(`${of}: resolve must be a function, not ${describeValue(options.resolve)}`);
+    throw invalidArgument(of, 'resolve', 'a function', options.resolve);
   }
   if (options.epmd !== undefined && options.resolve !== undefined) {
-    throw new BadArgumentError(`${of}: epmd and resolve are two ways to find nodes; give one of them`);
+    throw runtimeError('conflicting_options', { operation: of, argument: 'epmd', other: 'resolve' });
   }
 }
 
 /** To Node an empty one is all addresses. */
-export function assertHost(what: string, host: unknown): void {
+export function assertHost(operation: string, argument: string, host: unknown): void {
   if (host === undefined || (typeof host === 'string' && host !== '')) return;
-  throw new BadArgumentError(`${what} must be an address or a name, or left out, not ${describeValue(host)}`);
+  throw invalidArgument(operation, argument, 'an IP address or a host name', host);
 }
 
 /** No value is shown: it may be a secret. */
 function assertTls(of: string, tls: TlsOptions): void {
-  assertKnown(tls, TLS, of);
-  assertFlags(tls, ['verifyHost'], of);
+  assertKnown(tls, TLS, `${of}: tls`);
+  assertFlags(tls, ['verifyHost'], `${of}: tls`);
   for (const part of ['cert', 'key', 'ca'] as const) {
     const given: unknown = tls[part];
-    if (given == null) throw new BadArgumentError(`${of}.${part} is missing: cert, key and ca belong together`);
-    if (Array.isArray(given)) throw new BadArgumentError(`${of}.${part} must be one PEM text or path, not a list`);
+    if (given == null)
+      throw runtimeError('option_requires', { operation: of, argument: 'tls', requires: `tls.${part}` });
+    if (Array.isArray(given)) throw invalidType(of, `tls.${part}`, 'one PEM string or path', given);
   }
-  if (typeof (tls.passphrase ?? '') !== 'string') throw new BadArgumentError(`${of}.passphrase must be a string`);
+  if (typeof (tls.passphrase ?? '') !== 'string') throw invalidType(of, 'tls.passphrase', 'a string', tls.passphrase);
 }
 
 function assertPlaces(of: string, { listen = {}, modules = {}, epmd, tls, ...times }: NodeOptions): void {
   assertKnown(listen, { host: true, port: true }, `${of}: listen`);
   if (epmd !== false) assertKnown(epmd, EPMD, `${of}: epmd`);
-  if (tls !== undefined) assertTls(`${of}: tls`, tls);
-  assertHost(`${of}: listen.host`, listen.host);
-  if (epmd !== false) assertHost(`${of}: epmd.host`, epmd?.host);
+  if (tls !== undefined) assertTls(of, tls);
+  assertHost(of, 'listen.host', listen.host);
+  if (epmd !== false) assertHost(of, 'epmd.host', epmd?.host);
   const { port } = listen;
   if (port !== undefined && (!Number.isInteger(port) || port < 0 || port > 65_535)) {
-    throw new BadArgumentError(`${of}: listen.port must be a port from 0 to 65535, not ${describeValue(port)}`);
+    throw invalidArgument(of, 'listen.port', 'a port from 0 to 65535', port);
   }
   for (const name of ['netTicktimeMs', 'silenceMs'] as const) {
     const ms: unknown = times[name];
-    if (ms !== undefined && !(typeof ms === 'number' && ms > 0))
-      throw new BadArgumentError(`${of}: ${name} must be a number > 0, not ${describeValue(ms)}`);
+    if (ms !== undefined && !(typeof ms === 'number' && ms > 0)) throw invalidArgument(of, name, 'a number > 0', ms);
   }
   assertOptions(modules, `${of}: modules`);
   for (const [name, exported] of Object.entries(modules)) {
     const isModule = typeof (exported as unknown) === 'object' && (exported as unknown) !== null;
-    if (!isModule) throw new BadArgumentError(`${of}: modules.${name} must be an object of functions`);
+    if (!isModule) throw invalidType(of, `modules.${name}`, 'an object of functions', exported);
     for (const [fn, value] of Object.entries(exported)) {
-      if (typeof (value as unknown) !== 'function')
-        throw new BadArgumentError(`${of}: modules.${name}.${fn} must be a function, not ${typeof value}`);
+      if (typeof (value as unknown) !== 'function') throw invalidType(of, `modules.${name}.${fn}`, 'a function', value);
     }
   }
 }
@@ -237,33 +242,27 @@ function assertThreadOptions(
 ): void {
   const isThread = Number.isInteger(placement) && (placement as number) >= 0 && (placement as number) <= threads;
   if (placement !== undefined && !isThread && !PLACEMENTS.includes(placement)) {
-    throw new BadArgumentError(
-      `${of}: placement must be ${PLACEMENTS.join(', ')} or a thread from 0 to ${threads}, not ${describeValue(placement)}`,
-    );
+    throw invalidArgument(of, 'placement', `${PLACEMENTS.join(', ')} or a thread from 0 to ${threads}`, placement);
   }
   if (offloadThreads !== undefined && (!Number.isInteger(offloadThreads) || offloadThreads < 1)) {
-    throw new BadArgumentError(
-      `${of}: offloadThreads must be a whole number from 1, not ${describeValue(offloadThreads)}`,
-    );
+    throw invalidArgument(of, 'offloadThreads', 'a whole number >= 1', offloadThreads);
   }
   if (longScheduleMs !== undefined && !(longScheduleMs >= 10)) {
-    throw new BadArgumentError(`${of}: longScheduleMs must be a number from 10, not ${describeValue(longScheduleMs)}`);
+    throw invalidArgument(of, 'longScheduleMs', 'a number >= 10', longScheduleMs);
   }
   const { threadMemoryLimitMb: limitMb } = more;
   if (limitMb !== undefined && (!Number.isInteger(limitMb) || limitMb < 16)) {
-    throw new BadArgumentError(
-      `${of}: threadMemoryLimitMb must be a whole number from 16, not ${describeValue(limitMb)}`,
-    );
+    throw invalidArgument(of, 'threadMemoryLimitMb', 'a whole number >= 16', limitMb);
   }
   if (more.preload !== undefined && !Array.isArray(more.preload))
-    throw new BadArgumentError(`${of}: preload must be an array of URLs, not ${describeValue(more.preload)}`);
+    throw invalidArgument(of, 'preload', 'an array of URLs', more.preload);
   for (const [option, url] of [
     ['resolveFrom', more.resolveFrom],
     ['threadEntry', more.threadEntry],
     ...(more.preload ?? []).map((one) => ['preload', one] as const),
   ] as const) {
     if (url !== undefined && !URL.canParse(String(url))) {
-      throw new BadArgumentError(`${of}: ${option} must be a URL such as import.meta.url, not ${String(url)}`);
+      throw invalidArgument(of, option, 'a URL such as import.meta.url', url);
     }
   }
 }

@@ -10,7 +10,7 @@
 import { once } from 'node:events';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { realEnv } from '../env.ts';
-import { QuorateError, stringOf, toPlainError, type PlainError } from '../errors.ts';
+import { runtimeError, stringOf, toPlainError, type PlainError } from '../errors.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { ModuleTable } from '../process/spawn/load-function.ts';
 import { nameAtom } from '../term/atom.ts';
@@ -113,7 +113,9 @@ async function preload(urls: readonly string[]): Promise<PlainError | null> {
       await registerTsx();
       await loadUrl(url);
     } catch (cause) {
-      return toPlainError(new QuorateError('module_failed', `cannot preload ${url}: ${stringOf(cause)}`, { cause }));
+      return toPlainError(
+        runtimeError('module_failed', { operation: 'preload', module: url, why: stringOf(cause) }, cause),
+      );
     }
   }
   return null;

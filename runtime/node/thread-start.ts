@@ -1,6 +1,6 @@
 /** A thread that is slow to start is warned of, and ended at last. */
 import { realEnv } from '../env.ts';
-import { QuorateError } from '../errors.ts';
+import { runtimeError } from '../errors.ts';
 import { warnOrLose } from '../log.ts';
 import type { Atom } from '../term/atom.ts';
 
@@ -36,8 +36,7 @@ export async function readyInTime(
     await launched;
   } catch (error) {
     if (!isLate) throw error;
-    const text = `thread ${thread} was not ready within ${START_MS} ms and was ended`;
-    throw new QuorateError('thread_ended', `${text}: see whether loading its modules ever ends: ${modules}`);
+    throw runtimeError('thread_start_timeout', { thread, timeoutMs: START_MS, modules });
   } finally {
     slow.cancel();
     timer.cancel();

@@ -8,7 +8,7 @@ import { distChannel } from '../channels.ts';
 import { createSharedTable, clearSharedTable, findRunning } from '../process/table.ts';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { isDoneWithin, realEnv, sleep } from '../env.ts';
-import { fromPlainError, messageOf, QuorateError } from '../errors.ts';
+import { fromPlainError, messageOf, runtimeError } from '../errors.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import type { Atom } from '../term/atom.ts';
 import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
@@ -196,13 +196,10 @@ export class Threads {
 
   /** A thread for one process; resolves to its number when all others can reach it. */
   async isolate(memoryLimitMb: number | undefined): Promise<number> {
-    if (this.#stopping) throw new QuorateError('thread_ended', 'spawn with isolated: true: this node is stopping');
+    if (this.#stopping) throw runtimeError('node_stopping', {});
     const thread = this.#freeNumbers.pop() ?? this.#tables.length;
     if (thread >= THREADS_MAX) {
-      throw new QuorateError(
-        'system_limit',
-        `spawn with isolated: true: this node has ${THREADS_MAX} threads, the most there can be`,
-      );
+      throw runtimeError('too_many_threads', { limit: THREADS_MAX });
     }
     this.#tables[thread] ??= createSharedTable();
     const pool = new ThreadPool({

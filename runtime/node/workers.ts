@@ -11,7 +11,7 @@ import {
   type TransferListItem,
   type WorkerOptions,
 } from 'node:worker_threads';
-import { BadArgumentError } from '../errors.ts';
+import { runtimeError } from '../errors.ts';
 import { importPiscina } from '../imports.ts';
 import type { OpenWorkers, Workers, WorkersOptions } from '../thread/pool.ts';
 import { bundled } from './bundled.ts';
@@ -25,24 +25,18 @@ const OF_NODE = { isOfQuorate: true } as const;
  */
 export function assertOwnThread(): void {
   if ((workerData as Partial<typeof OF_NODE> | null)?.isOfQuorate !== true) return;
-  throw new BadArgumentError(
-    'LocalNode.start: this module was loaded in a worker thread of a node that runs already; put what only the main ' +
-      "thread does into `if (isMainThread) { ... }`, with isMainThread from 'node:worker_threads'",
-  );
+  throw runtimeError('start_in_worker', {});
 }
 
 export async function loadWorkers(): Promise<OpenWorkers> {
-  assertFreeHandles('no thread can start');
+  assertFreeHandles('Cannot start a thread');
   if (bundled !== null) {
     const code = await bundled.loadThreadCode();
     return (options) => new BundledWorkers(code.default, options);
   }
   // The package's URLs are such where it has no files (test/tooling/bundle.ts).
   if (import.meta.url.startsWith('quorate:')) {
-    throw new BadArgumentError(
-      'LocalNode.start: quorate was bundled without what its worker threads run: let the bundler use the condition ' +
-        '`module` (esbuild --conditions=module), or leave quorate out of the bundle (--external:quorate)',
-    );
+    throw runtimeError('bundled_without_threads', {});
   }
   const { Piscina } = await importPiscina();
   return ({ entry, firstThreads, maxThreads, idleMs, memoryLimitMb }) => {

@@ -2,13 +2,14 @@
  * Options and destinations that programs give, checked before anything is done: what is wrong is `badarg` at the
  * caller, and nothing has happened.
  */
-import { BadArgumentError } from '../errors.ts';
+import { runtimeError } from '../errors.ts';
+import { invalidArgument, invalidType } from '../invalid-argument.ts';
 import { isAtom } from '../term/atom.ts';
 import { isPid } from '../term/pid.ts';
 import { isRef } from '../term/ref.ts';
 import { isTuple } from '../term/tuple.ts';
 import type { DemonitorOptions, ReceiveOrOptions, SendOptions, SpawnOptions, WithMonitor } from './self.ts';
-import { assertMonitorOptions, isNameless } from './targets.ts';
+import { assertMonitorOptions, isNameless, invalidTarget, DESTINATIONS } from './targets.ts';
 
 /** A record, so that the compiler misses an option that is not listed. */
 export type OptionNames = Readonly<Record<string, true>>;
@@ -21,8 +22,7 @@ export function hasFields(value: unknown): value is object {
 /** @throws `badarg` unless it is an object (undefined stands for none) */
 export function assertOptions(options: unknown, what: string): void {
   if (options === undefined || hasFields(options)) return;
-  const given = typeof options === 'object' && options !== null ? 'a list or a binary' : typeof options;
-  throw new BadArgumentError(`${what}: options must be an object, not ${options === null ? 'null' : given}`);
+  throw invalidType(what, 'options', 'an object', options);
 }
 
 /**
@@ -36,8 +36,11 @@ export function assertKnown(options: object | undefined, names: OptionNames, wha
     if (names[name] === true) continue;
     // The port and the host stand inside of `listen`.
     const isPlace = Object.hasOwn(names, 'listen') && (name === 'port' || name === 'host');
-    const right = isPlace ? `it is listen: { ${name} }` : `there are ${Object.keys(names).join(', ')}`;
-    throw new BadArgumentError(`${what}: there is no option ${name}; ${right}`);
+    throw runtimeError(isPlace ? 'misplaced_option' : 'unknown_option', {
+      operation: what,
+      argument: name,
+      known: Object.keys(names),
+    });
   }
 }
 
@@ -52,7 +55,7 @@ export function assertFlags(options: object | undefined, names: readonly string[
   for (const name of names) {
     const flag = (options as Readonly<Record<string, unknown>> | undefined)?.[name];
     if (flag !== undefined && typeof flag !== 'boolean') {
-      throw new BadArgumentError(`${what}: ${name} must be true or false, not ${typeof flag}`);
+      throw invalidType(what, name, 'true or false', flag);
     }
   }
 }
@@ -93,9 +96,7 @@ export function assertSendOptions(options: object): void {
 /** `options` is what `receive` got where its options stand: a match that is no function lands here too. */
 export function assertReceiveOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
-    throw new BadArgumentError(
-      `receive: takes a function that says which message is wanted, and options such as { timeoutMs: 100 }; not ${typeof options}`,
-    );
+    throw invalidType('receive', 'arguments', 'a predicate function and options such as { timeoutMs: 100 }', options);
   }
   // said here again, since this is on the way of every message
   for (const name in options)
@@ -106,8 +107,7 @@ export function assertReceiveOptions(options: unknown): void {
 /** @throws `badarg` */
 export function assertTimeout({ timeoutMs }: { readonly timeoutMs?: unknown }, what: string): void {
   if (timeoutMs === undefined || (typeof timeoutMs === 'number' && timeoutMs >= 0)) return;
-  const found = `${typeof timeoutMs} ${String(timeoutMs)}`;
-  throw new BadArgumentError(`${what}: timeoutMs must be a number of milliseconds >= 0, not ${found}`);
+  throw invalidArgument(what, 'timeoutMs', 'a number >= 0', timeoutMs);
 }
 
 /** For what is sent later: a destination that is none would be found out when nobody can be told any more. */
@@ -115,5 +115,5 @@ export function assertDestination(to: unknown, what: string): void {
   if (isPid(to) || isRef(to) || isAtom(to) || typeof to === 'string') return;
   const isName = isTuple(to) && to.length === 2 && (isAtom(to[0]) || isNameless(to[0]));
   if (isName && isAtom(to[1])) return;
-  throw new BadArgumentError(`${what}: takes a pid, an alias, a registered name, or tuple(atom(name), atom(node))`);
+  throw invalidTarget(what, 'destination', DESTINATIONS, to);
 }

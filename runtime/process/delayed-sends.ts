@@ -2,7 +2,7 @@
  * Messages that are sent later, by the reference that `sendAfter` returned. As in OTP, those for a pid end with its
  * process, if that is of this thread.
  */
-import { BadArgumentError } from '../errors.ts';
+import { invalidArgument, invalidType } from '../invalid-argument.ts';
 import { isAtom, type Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { isPid, type Pid } from '../term/pid.ts';
@@ -36,7 +36,7 @@ export class DelayedSends {
 
   sendAfter(from: Pid, delayMs: number, to: Destination, message: unknown): Ref {
     if (!(typeof delayMs === 'number' && delayMs >= 0)) {
-      throw new BadArgumentError(`sendAfter: delayMs must be a number >= 0, not ${typeof delayMs} ${String(delayMs)}`);
+      throw invalidArgument('sendAfter', 'delayMs', 'a number >= 0', delayMs);
     }
     assertDestination(to, 'sendAfter');
     const name = isAtom(to) || typeof to === 'string' ? toName(to, 'sendAfter') : null;
@@ -59,7 +59,7 @@ export class DelayedSends {
 
   /** Milliseconds that were left; false when it had run or never was, or when another thread has to be told. */
   cancel(ref: Ref): number | false {
-    if (!isRef(ref)) throw new BadArgumentError('cancelTimer: takes the reference that sendAfter returned');
+    if (!isRef(ref)) throw invalidType('cancelTimer', 'ref', 'a reference returned by sendAfter', ref);
     const scheduler = this.#scheduler;
     if (!scheduler.isOwnNode(ref.nodeAtom, ref.creation)) return false;
     if (refThread(ref) === scheduler.thread) return this.#take(scheduler.countOf(ref));

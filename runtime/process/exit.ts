@@ -3,7 +3,7 @@
  * exit reason, as on the BEAM: a return is `normal`, an exit its reason, an error `{Reason, Stack}`, any other thrown
  * value `{{nocatch, V}, Stack}`.
  */
-import { QuorateError } from '../errors.ts';
+import { runtimeError, type QuorateError } from '../errors.ts';
 import { nameAtom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
@@ -52,7 +52,7 @@ export class ProcessError extends Error {
 
 /** Thrown by every call on the `self` of a process that has ended. */
 export function createDeadError(what: string): QuorateError {
-  return new QuorateError('noproc', `${what}: the calling process has ended; nothing can be done in its name any more`);
+  return runtimeError('caller_exited', { operation: what });
 }
 
 /**

@@ -3,7 +3,7 @@
  * where a signal goes; an implementation carries it there in order, or reports the loss (`onThreadLost`, `onNodeLost`
  * of the scheduler).
  */
-import { QuorateError, type PlainError } from '../errors.ts';
+import { runtimeError, type PlainError, type QuorateError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
@@ -106,5 +106,5 @@ export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () 
 }
 
 export function createNoThreadsError(what: string): QuorateError {
-  return new QuorateError('notsup', `${what}: this node has no worker threads; start it with threads: 1 or more`);
+  return runtimeError('no_threads', { operation: what });
 }

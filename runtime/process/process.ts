@@ -3,7 +3,7 @@
  * through its scheduler. The fields are public to the folder only; programs see the `Self` interface.
  */
 import { givenReason } from '../term/exit-reason.ts';
-import { BadArgumentError } from '../errors.ts';
+import { invalidType } from '../invalid-argument.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
@@ -150,7 +150,7 @@ export class Process extends ProcessState implements InnerSelf {
 
   trapExit(flag: boolean): boolean {
     this.#assertAlive('trapExit');
-    if (typeof flag !== 'boolean') throw new BadArgumentError('trapExit: the flag must be true or false');
+    if (typeof flag !== 'boolean') throw invalidType('trapExit', 'flag', 'true or false', flag);
     const before = this.trapping;
     this.trapping = flag;
     return before;

@@ -4,7 +4,7 @@
  * A message that comes while the process waits is handed over directly, unless the thread's turn is used up: then it
  * waits in the mailbox for the next turn, so that processes that talk to each other cannot starve I/O.
  */
-import { BadArgumentError, QuorateError } from '../errors.ts';
+import { runtimeError, type QuorateError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
@@ -55,9 +55,7 @@ function matches(match: Predicate, message: unknown): boolean {
   const answer: unknown = match(message);
   if (typeof answer === 'boolean') return answer;
   if (typeof answer !== 'function' && !(answer instanceof Promise)) return Boolean(answer);
-  throw new BadArgumentError(
-    'receive: the predicate must give true or false: it cannot be async; and write isDown(), not isDown',
-  );
+  throw runtimeError('invalid_predicate', {});
 }
 
 export abstract class Receiver {
@@ -386,12 +384,9 @@ export abstract class Receiver {
 }
 
 function createTimeoutError(pid: Pid, timeoutMs: number): QuorateError {
-  return new QuorateError('timeout', `receive in ${pid.toString()}: no matching message within ${timeoutMs} ms`, {
-    details: { timeoutMs },
-  });
+  return runtimeError('receive_timeout', { pid: pid.toString(), timeoutMs });
 }
 
 function createBusyError(pid: Pid): QuorateError {
-  const remedy = 'await that one first, or give this a process of its own: run(() => ...) of quorate/runtime';
-  return new QuorateError('receive_pending', `receive in ${pid.toString()}: it waits in another already; ${remedy}`);
+  return runtimeError('receive_pending', { pid: pid.toString() });
 }

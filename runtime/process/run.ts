@@ -1,7 +1,8 @@
 /**
  * A process for one piece of work, as a promise: how code outside of any process does what only processes can.
  */
-import { BadArgumentError, QuorateError } from '../errors.ts';
+import { runtimeError, type QuorateError } from '../errors.ts';
+import { invalidType } from '../invalid-argument.ts';
 import { explainReason } from '../term/explain.ts';
 import { ProcessExit } from './exit.ts';
 import { keepContext } from './context.ts';
@@ -19,7 +20,7 @@ export function runProcess<T>(
   fn: (self: Self) => T | Promise<T>,
   options: SpawnOptions = {},
 ): Promise<T> {
-  if (typeof fn !== 'function') return Promise.reject(new BadArgumentError(`run: takes a function, not ${typeof fn}`));
+  if (typeof fn !== 'function') return Promise.reject(invalidType('run', 'fn', 'a function', fn));
   const run = keepContext(fn);
   return new Promise((resolve, reject) => {
     let settled = false;
@@ -43,7 +44,8 @@ export function runProcess<T>(
 
 function createExitedError(reason: unknown): QuorateError {
   const { text, error } = explainReason(reason);
-  // The term is there to be read, and not printed: people see the text and the cause.
-  const details = Object.defineProperty({}, 'reason', { value: reason });
-  return new QuorateError('exited', `the process ended before it had a result: ${text}`, { details, cause: error });
+  const exited = runtimeError('exited', { why: text }, error);
+  // The reason is not enumerable, so printing the error shows only the message and the cause.
+  Object.defineProperty(exited.details, 'reason', { value: reason });
+  return exited;
 }

@@ -4,7 +4,8 @@
  * that after a number of hand-overs the event loop gets a turn.
  */
 import type { Env } from '../env.ts';
-import { BadArgumentError, QuorateError } from '../errors.ts';
+import { runtimeError } from '../errors.ts';
+import { invalidType } from '../invalid-argument.ts';
 import { Fifo } from '../fifo.ts';
 import type { Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
@@ -149,14 +150,14 @@ export class Scheduler {
   isAlive(pid: Pid): boolean {
     assertPid(pid, 'isAlive');
     const place = this.locate(pid);
-    if (place === ELSEWHERE) throw new BadArgumentError(`isAlive: ${pid.toString()} is a process of another node`);
+    if (place === ELSEWHERE) throw runtimeError('not_local', { operation: 'isAlive', target: pid.toString() });
     return place === this.thread ? this.find(pid) !== undefined : place !== GONE && this.outside.isAlive(pid);
   }
 
   async processInfo(pid: Pid): Promise<ProcessInfo | undefined> {
     assertPid(pid, 'processInfo');
     const place = this.locate(pid);
-    if (place === ELSEWHERE) throw new BadArgumentError(`processInfo: ${pid.toString()} is a process of another node`);
+    if (place === ELSEWHERE) throw runtimeError('not_local', { operation: 'processInfo', target: pid.toString() });
     if (place === GONE) return undefined;
     return place === this.thread ? this.find(pid)?.info() : this.outside.processInfo(pid);
   }
@@ -173,7 +174,8 @@ export class Scheduler {
 
   unregister(name: Atom | string): void {
     const asked = toName(name, 'unregister');
-    if (!this.names.unregister(asked)) throw new BadArgumentError(`unregister ${asked.name}: nobody has that name`);
+    if (!this.names.unregister(asked))
+      throw runtimeError('not_registered', { operation: 'unregister', name: asked.name });
   }
 
   whereis(name: Atom | string): Pid | undefined {
@@ -251,7 +253,7 @@ export class Scheduler {
   // Life
 
   spawn(fn: ProcessFunction, options: SpawnOptions = NO_OPTIONS, parent: Resident | null = null): Pid {
-    if (typeof fn !== 'function') throw new BadArgumentError(`spawn: takes a function, not ${typeof fn}`);
+    if (typeof fn !== 'function') throw invalidType('spawn', 'fn', 'a function', fn);
     if (options !== NO_OPTIONS) assertSpawnOptions(options);
     const process = this.create(fn);
     if (options.trapExit === true) process.trapping = true;
@@ -271,8 +273,7 @@ export class Scheduler {
   /** A process that exists but has not begun: links and monitors can be set before its first instruction. */
   create(fn: ProcessFunction): Resident {
     const count = this.#table.reserve();
-    if (count === undefined)
-      throw new QuorateError('system_limit', 'spawn: this thread holds all the processes it can');
+    if (count === undefined) throw runtimeError('too_many_processes', {});
     const pid = makePid(this.nodeName, this.creation, this.thread, count);
     const process = this.#createProcess(this, pid, count, fn);
     pid.target = process;

@@ -1,6 +1,5 @@
 /** Sending to what is not a live process of this thread: pids of elsewhere, aliases, names. */
-import { describeCopies } from '../copies.ts';
-import { BadArgumentError } from '../errors.ts';
+import { runtimeError } from '../errors.ts';
 import { isAtom, type Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { isPid, type Pid } from '../term/pid.ts';
@@ -11,7 +10,7 @@ import { ELSEWHERE, GONE } from './place.ts';
 import type { Places, Ways } from './home.ts';
 import type { Relations } from './relations/relations.ts';
 import type { Destination } from './self.ts';
-import { assertPid, isNameless, toName } from './targets.ts';
+import { assertPid, isNameless, toName, invalidTarget, DESTINATIONS } from './targets.ts';
 
 interface Sender extends Places, Ways {
   readonly creation: number;
@@ -47,7 +46,7 @@ function withContext(signal: MessageSignal, context: unknown): Signal {
 export function sendToName(scheduler: Sender, from: Pid, to: unknown, message: unknown, context: unknown): void {
   if (isAtom(to) || typeof to === 'string') {
     const pid = scheduler.whereis(to);
-    if (pid === undefined) throw new BadArgumentError(`send: no process is registered as ${toName(to, 'send').name}`);
+    if (pid === undefined) throw runtimeError('not_registered', { operation: 'send', name: toName(to, 'send').name });
     scheduler.send(from, pid, message, context);
   } else if (isTuple(to) && to.length === 2 && isNameless(to[0]) && isAtom(to[1])) {
     // Erlang sends to `{undefined, Node}`, which nobody can be.
@@ -60,10 +59,7 @@ export function sendToName(scheduler: Sender, from: Pid, to: unknown, message: u
       const pid = scheduler.whereis(name);
       if (pid !== undefined) scheduler.send(from, pid, message, context);
     }
-  } else
-    throw new BadArgumentError(
-      `send: takes a pid, an alias, a registered name, or tuple(atom(name), atom(node))${describeCopies()}`,
-    );
+  } else throw invalidTarget('send', 'destination', DESTINATIONS, to);
 }
 
 export function sendExit(scheduler: Sender, from: Pid, to: Pid, reason: unknown): void {

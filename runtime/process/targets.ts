@@ -1,6 +1,7 @@
 /** What the functions of a process are given, checked: pids, names, monitor targets and options. */
 import { describeCopies } from '../copies.ts';
-import { BadArgumentError, QuorateError } from '../errors.ts';
+import { runtimeError, type QuorateError } from '../errors.ts';
+import { describeType, invalidArgument, invalidType } from '../invalid-argument.ts';
 import { isAtom, nameAtom, type Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import { isTuple, tuple2 } from '../term/tuple.ts';
@@ -35,13 +36,11 @@ export function resolveTarget(scheduler: Named, target: Exclude<MonitorTarget, P
   if (isTuple(target) && target.length === 2 && isAtom(target[1])) {
     const [name, node] = target as readonly [unknown, Atom];
     if (isNameless(name)) return { pid: null, node: null, object: tuple2(name, node) as unknown as RemoteName };
-    if (!isAtom(name)) throw new BadArgumentError('monitor: in {Name, Node} the name must be an atom');
+    if (!isAtom(name)) throw invalidType('monitor', 'the name in {Name, Node}', 'an atom', name);
     const own = node === scheduler.nodeName;
     return { pid: own ? (scheduler.whereis(name) ?? null) : null, node: own ? null : node, object: tuple2(name, node) };
   }
-  throw new BadArgumentError(
-    `monitor: takes a pid, a registered name, or tuple(atom(name), atom(node))${describeCopies()}`,
-  );
+  throw invalidTarget('monitor', 'target', 'a pid, a registered name or tuple(atom(name), atom(node))', target);
 }
 
 /** An atom that JavaScript has as a value of its own: nobody can be registered under it. */
@@ -59,8 +58,11 @@ export function isMonitorOptions(options: MonitorOptions): boolean {
 /** @throws `badarg` */
 export function assertMonitorOptions(options: MonitorOptions): void {
   if (!isMonitorOptions(options)) {
-    throw new BadArgumentError(
-      `monitor: options are an object with tag and alias, which is one of ${MONITOR_ALIAS_MODES.join(', ')}`,
+    throw invalidArgument(
+      'monitor',
+      'options',
+      `an object with tag and alias (${MONITOR_ALIAS_MODES.join(', ')})`,
+      options,
     );
   }
 }
@@ -69,30 +71,35 @@ export function assertMonitorOptions(options: MonitorOptions): void {
 export function toName(name: Atom | string, what: string): Atom {
   if (isAtom(name)) return name;
   if (typeof name === 'string') return nameAtom(name);
-  throw new BadArgumentError(`${what}: a name must be an atom or a string, not ${name === null ? 'nil' : typeof name}`);
+  throw invalidType(what, 'name', 'an atom or a string', name);
 }
 
 export function assertPid(pid: unknown, what: string): asserts pid is Pid {
   if (!isPid(pid)) {
-    throw new BadArgumentError(
-      `${what}: takes a pid, not ${typeof pid}${typeof pid === 'object' ? describeCopies() : ''}`,
-    );
+    throw invalidTarget(what, 'pid', 'a pid', pid);
   }
 }
 
 export function createNoProcError(what: string, pid: Pid): QuorateError {
-  return new QuorateError('noproc', `${what}: ${pid.toString()} is not alive`, { details: { pid: pid.toString() } });
+  return runtimeError('not_alive', { operation: what, pid: pid.toString() });
 }
 
 /** @throws `badarg` */
 export function giveName(scheduler: Registrar, asked: Atom, pid: Pid): void {
-  const refuse = (why: string): never => {
-    throw new BadArgumentError(`register ${asked.name}: ${why}`, { details: { name: asked.name } });
-  };
-  if (scheduler.locate(pid) === ELSEWHERE) refuse(`${pid.toString()} is a process of another node`);
-  if (!scheduler.isAlive(pid)) refuse(`${pid.toString()} is not alive`);
+  const { name } = asked;
+  if (scheduler.locate(pid) === ELSEWHERE)
+    throw runtimeError('not_local', { operation: 'register', target: pid.toString(), name });
+  if (!scheduler.isAlive(pid)) throw runtimeError('register_not_alive', { name, pid: pid.toString() });
   if (scheduler.names.register(asked, pid)) return;
   const other = scheduler.names.nameOf(pid);
-  if (other !== undefined) refuse(`${pid.toString()} is registered as ${other.name} already; a process has one name`);
-  refuse('the name is taken by another process; unregister it first');
+  if (other === undefined) throw runtimeError('register_name_taken', { name });
+  throw runtimeError('register_second_name', { name, pid: pid.toString(), other: other.name });
+}
+
+export const DESTINATIONS = 'a pid, an alias, a registered name or tuple(atom(name), atom(node))';
+
+/** An object that is not recognised as a pid or a reference may come from a second copy of the library. */
+export function invalidTarget(operation: string, argument: string, expected: string, value: unknown): QuorateError {
+  const copies = typeof value === 'object' ? describeCopies() : '';
+  return runtimeError('invalid_target', { operation, argument, expected, received: describeType(value), copies });
 }

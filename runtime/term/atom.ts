@@ -7,7 +7,7 @@
  */
 import { plainText } from '../plain-text.ts';
 import { showAs } from './show.ts';
-import { BadArgumentError } from '../errors.ts';
+import { runtimeError } from '../errors.ts';
 
 /** Longest name, in characters (code points), as on the BEAM. */
 export const ATOM_CHARACTERS_MAX = 255;
@@ -90,7 +90,7 @@ export function atom<const N extends string>(name: N): AtomOf<N> {
 /** An atom that cannot be one of the four JavaScript values, for example a node name. */
 export function nameAtom<const N extends string>(name: N): Atom<N> {
   const made = atom(name as string) as unknown;
-  if (!(made instanceof Atom)) throw new BadArgumentError(`'${name}' cannot be used as a name`);
+  if (!(made instanceof Atom)) throw runtimeError('reserved_atom', { name });
   return made as Atom<N>;
 }
 
@@ -133,15 +133,15 @@ export function describeAtomName(name: string): string {
 }
 
 function refusalOf(name: string): string | null {
-  if (typeof name !== 'string') return `an atom's name must be a string, not ${typeof name}`;
+  if (typeof name !== 'string') return `the name must be a string, not ${typeof name}`;
   if (name.length > ATOM_CHARACTERS_MAX && [...name].length > ATOM_CHARACTERS_MAX)
-    return `an atom has at most ${ATOM_CHARACTERS_MAX} characters, this has ${[...name].length}`;
-  return /\p{Surrogate}/u.test(name) ? 'an atom must be well-formed Unicode' : null;
+    return `the name has ${[...name].length} characters, and the limit is ${ATOM_CHARACTERS_MAX}`;
+  return /\p{Surrogate}/u.test(name) ? 'the name is not well-formed Unicode' : null;
 }
 
 function internAtom(name: string): Atom {
   const refusal = refusalOf(name);
-  if (refusal !== null) throw new BadArgumentError(refusal);
+  if (refusal !== null) throw runtimeError('invalid_atom', { problem: refusal });
   const made = new Atom(name);
   interned.set(name, new WeakRef(made));
   finished.register(made, name);

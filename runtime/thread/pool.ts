@@ -5,7 +5,7 @@
  */
 import type { TransferListItem } from 'node:worker_threads';
 import { realEnv } from '../env.ts';
-import { messageOf, QuorateError } from '../errors.ts';
+import { messageOf, runtimeError, type QuorateError } from '../errors.ts';
 import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
 import { tuple } from '../term/tuple.ts';
 import { ENDED_IN_ORDER, type ThreadTask } from './control.ts';
@@ -141,12 +141,10 @@ function asError(thrown: unknown): never {
 }
 
 function createEndedError(thread: number, cause?: unknown): QuorateError {
-  const why = cause === undefined ? '' : `: ${describeEnd(cause)}`;
-  // as when a deploy has pruned the release from which the program was started
-  const remedy = why.endsWith('uv_cwd')
-    ? '; Node starts no thread while the working directory is deleted: process.chdir() to another one'
-    : '';
-  return new QuorateError('thread_ended', `thread ${thread} has ended${why}${remedy}`, { cause });
+  if (cause === undefined) return runtimeError('thread_ended', { thread });
+  const why = describeEnd(cause);
+  // This happens when a deployment removes the directory that the application was started from.
+  return runtimeError(why.endsWith('uv_cwd') ? 'working_directory_deleted' : 'thread_failed', { thread, why }, cause);
 }
 
 /** Why a thread ended, in a word or a line: an error's code or message. */

@@ -6,7 +6,7 @@
  * Layout: header of int32 [lock, version, used]; a directory of 4 int32 per slot [name length, name hash, pid id, pid
  * serial]; then 1020 bytes of name per slot. Open addressing with linear probing, removal by shifting back.
  */
-import { QuorateError } from '../errors.ts';
+import { runtimeError, type QuorateError } from '../errors.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
 import { Pid, THREAD_BITS } from '../term/pid.ts';
 import type { NameTable } from '../process/names.ts';
@@ -252,8 +252,5 @@ function hashOf(bytes: Uint8Array): number {
 }
 
 function createFullError(name: Atom): QuorateError {
-  return new QuorateError(
-    'system_limit',
-    `register ${name.name}: this node has ${NAMES_MAX} registered names, the most it can hold; use a registry for many names`,
-  );
+  return runtimeError('too_many_names', { name: name.name, limit: NAMES_MAX });
 }

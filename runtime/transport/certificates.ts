@@ -4,7 +4,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { realEnv, repeat, type TimerHandle } from '../env.ts';
-import { messageOf, QuorateError } from '../errors.ts';
+import { messageOf, runtimeError } from '../errors.ts';
 import { showPath } from '../show-path.ts';
 import { explainDistrust, rehearse } from './rehearsal.ts';
 
@@ -58,14 +58,13 @@ async function readPem(option: Part, given: string | Uint8Array): Promise<string
   const value = given instanceof Uint8Array ? new TextDecoder().decode(given) : given;
   const shown = showPath(String(value));
   const refuse = ({ code }: NodeJS.ErrnoException): never => {
-    const message = `cannot read tls.${option}: ${shown} is neither PEM text nor the path of a readable file (${code})`;
-    throw new QuorateError('bad_certificate', message);
+    throw runtimeError('pem_unreadable', { option, source: shown, errno: String(code) });
   };
   const text = typeof value === 'string' && value.includes(PEM) ? value : await readFile(value, 'utf8').catch(refuse);
   // Node takes an empty text for none, and trusts the public authorities then
   const wanted = option === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE';
   if (text.includes(`${wanted}-----`)) return text;
-  throw new QuorateError('bad_certificate', `cannot use tls.${option}: there is no ${wanted} as PEM text in ${shown}`);
+  throw runtimeError('pem_missing', { option, source: shown, expected: wanted });
 }
 
 export function contextOf({ cert, key, ca, passphrase }: Pems): SecureContextOptions {
@@ -75,11 +74,11 @@ export function contextOf({ cert, key, ca, passphrase }: Pems): SecureContextOpt
 /** By itself Node takes a key of another type than the certificate's, and passes over authorities it cannot read. */
 function usable(pems: Pems): Pems {
   const { cert, key, passphrase } = pems;
-  let what = 'the certificate and key of tls';
+  let what = 'tls.cert and tls.key';
   try {
     createSecureContext(contextOf(pems));
     if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase })))
-      throw new Error('the key is not that of the certificate');
+      throw new Error('the key does not match the certificate');
     for (const part of ['cert', 'ca'] as const) {
       what = `tls.${part}`;
       const indented = pems[part].split('\n').findIndex((line) => /^[ \t]+-----BEGIN CERTIFICATE-/.test(line));
@@ -88,8 +87,12 @@ function usable(pems: Pems): Pems {
     }
     return pems;
   } catch (cause) {
-    const hint = PARTS.some((part) => pems[part].includes('-----\\n')) ? '; it has \\n where lines should end' : '';
-    throw new QuorateError('bad_certificate', `cannot use ${what}: ${messageOf(cause)}${hint}`, { cause });
+    const isEscaped = PARTS.some((part) => pems[part].includes('-----\\n'));
+    throw runtimeError(
+      isEscaped ? 'pem_escaped_newlines' : 'pem_unusable',
+      { option: what, why: messageOf(cause) },
+      cause,
+    );
   }
 }
 
@@ -133,10 +136,7 @@ async function assertRenews(former: Pems, next: Pems): Promise<void> {
   for (const role of ['server', 'client'] as const) {
     const code = after[role];
     if (code === null || (before[role] !== null && dates.length === 0)) continue;
-    throw new QuorateError(
-      'bad_certificate',
-      explainDistrust(code, `as a ${role} certificate, the new one`) + dates.join(''),
-    );
+    throw runtimeError('renewal_rejected', { role, why: explainDistrust(code, 'it') + dates.join('') });
   }
 }
 

@@ -4,7 +4,7 @@
 import { createConnection, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { realEnv } from '../env.ts';
-import { QuorateError } from '../errors.ts';
+import { runtimeError, type QuorateError } from '../errors.ts';
 import { addressOf, isLoopback } from './loopback.ts';
 import { userOfSocket } from './socket-user.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Listener, Transport } from './transport.ts';
@@ -124,31 +124,14 @@ function listenError(cause: Error, { host, port }: Address): QuorateError {
   const details = { host, port };
   switch (errorCode(cause)) {
     case 'EADDRINUSE':
-      return new QuorateError(
-        'port_in_use',
-        `cannot listen on ${host}:${port}: another program uses that port, or this one for something else; ` +
-          'stop that, or choose another port (0 takes any free one)',
-        { cause, details },
-      );
+      return runtimeError('port_in_use', details, cause);
     case 'EACCES':
-      return new QuorateError(
-        'port_forbidden',
-        `cannot listen on ${host}:${port}: this user may not; choose a port of 1024 or more`,
-        { cause, details },
-      );
+      return runtimeError('port_forbidden', details, cause);
     case 'EADDRNOTAVAIL':
     case 'ENOTFOUND':
-      return new QuorateError(
-        'bad_address',
-        `cannot listen on ${host}:${port}: this machine has no such address; ` +
-          'listen on one of its own, or on 0.0.0.0 for all of them (in listen, not in the name)',
-        { cause, details },
-      );
+      return runtimeError('bad_address', details, cause);
     default:
-      return new QuorateError('listen_failed', `cannot listen on ${host}:${port}: ${cause.message}`, {
-        cause,
-        details,
-      });
+      return runtimeError('listen_failed', { ...details, why: cause.message }, cause);
   }
 }
 

@@ -3,7 +3,8 @@
  * reverse.
  */
 import { sleep } from '../../runtime/env.ts';
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
+import { invalidArgument } from '../../runtime/invalid-argument.ts';
 import { isDown, isExit, type ExitMessage } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -58,9 +59,7 @@ export class ApplicationTrees {
   constructor(specs: readonly ApplicationSpec[]) {
     for (const { name, stopTimeoutMs: ms = STOP_TIMEOUT_MS } of specs)
       if (!(typeof ms === 'number' && ms >= 0))
-        throw new BadArgumentError(
-          `Application.start: stopTimeoutMs of ${name} must be a number >= 0, not ${typeof ms} ${ms}`,
-        );
+        throw invalidArgument('Application.start', `stopTimeoutMs of ${name}`, 'a number >= 0', ms);
     this.#specs = specs;
   }
 
@@ -89,8 +88,8 @@ export class ApplicationTrees {
   supervisor(name: string): Pid {
     const found = this.#trees.find(({ spec }) => spec.name === name);
     if (found !== undefined) return found.pid;
-    const names = this.#trees.map(({ spec }) => spec.name).join(', ');
-    throw new QuorateError('not_found', `no tree ${name} runs in this application; there are: ${names}`);
+    const names = this.#trees.map(({ spec }) => spec.name);
+    throw otpError('unknown_tree', { name, known: names });
   }
 
   isEndOfTree(message: unknown): boolean {
@@ -146,7 +145,7 @@ export class ApplicationTrees {
     if (down !== null) return void report.failures.push(explainReason(down.reason).text);
     self.demonitor(monitor, { flush: true });
     self.exit(helper, Exit.kill);
-    report.failures.push(new QuorateError('timeout', 'prepareStop or stopped took longer than the tree has to stop'));
+    report.failures.push(otpError('stop_hook_timeout', {}));
   }
 }
 

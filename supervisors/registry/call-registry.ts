@@ -1,5 +1,5 @@
 /** Asking a `Registry` or a scope of `Pg`, whose name is easily mixed up with that of the other, or of a supervisor. */
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
@@ -15,7 +15,5 @@ export const UNKNOWN: unknown = tuple2(ERROR, tuple2(UNKNOWN_REQUEST, undefined)
 export async function callRegistry(self: Self, registry: string | Atom | Pid, request: unknown): Promise<unknown> {
   const answer = await callServer(self, registry, request, Infinity);
   if (!isTagged(answer, ERROR, 2) || !isTagged(answer[1], UNKNOWN_REQUEST, 2)) return answer;
-  throw new BadArgumentError(
-    `${textOf(registry)} is another kind of server: a supervisor, a Registry and a scope of Pg each need their own name`,
-  );
+  throw otpError('wrong_server_kind', { name: textOf(registry) });
 }

@@ -17,7 +17,8 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
+import { invalidType } from '../../runtime/invalid-argument.ts';
 import { callRegistry } from './call-registry.ts';
 import { inProcess, requireCaller, type CallerOptions } from '../start/caller.ts';
 import type { ChildOptions, ChildSpec } from '../start/child-spec.ts';
@@ -78,11 +79,9 @@ export class Pg {
   static async join(group: unknown, pids: Pid | readonly Pid[], options?: PgOptions): Promise<void> {
     const answer = await ask(options, tuple3(nameAtom('join_local'), group, pids));
     if (answer === OK) return;
-    throw new BadArgumentError(
-      answer === NODE_MISMATCH
-        ? 'Pg.join: a process joins on its own node, and one of these is of another'
-        : 'Pg.join: takes a pid or a list of pids',
-    );
+    throw answer === NODE_MISMATCH
+      ? otpError('join_remote', {})
+      : invalidType('Pg.join', 'pids', 'a pid or an array of pids', pids);
   }
 
   /**
@@ -92,7 +91,7 @@ export class Pg {
    * @throws `badarg`
    */
   static async leave(group: unknown, pids: Pid | readonly Pid[], options?: PgOptions): Promise<boolean> {
-    if (![pids].flat().every(isPid)) throw new BadArgumentError('Pg.leave: takes a pid or a list of pids');
+    if (![pids].flat().every(isPid)) throw invalidType('Pg.leave', 'pids', 'a pid or an array of pids', pids);
     return (await ask(options, tuple3(nameAtom('leave_local'), group, pids))) === OK;
   }
 

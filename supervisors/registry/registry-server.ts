@@ -3,12 +3,13 @@
  * registered.
  */
 import { assertKnown } from '../../runtime/process/assert-options.ts';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import type { QuorateError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
+import { invalidArgument } from '../../runtime/invalid-argument.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { isExit } from '../../runtime/process/message.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { describeTerm } from '../../runtime/term/describe.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple, tuple2 } from '../../runtime/term/tuple.ts';
@@ -81,7 +82,7 @@ export class RegistryServer extends GenServer<
     assertKnown(options, { name: true, keys: true, listeners: true }, 'Registry');
     const { name, keys, listeners = [] } = options;
     if (keys !== 'unique' && keys !== 'duplicate') {
-      throw new BadArgumentError(`Registry: keys is ${describeTerm(keys)}; it must be 'unique' or 'duplicate'`);
+      throw invalidArgument('Registry', 'keys', "'unique' or 'duplicate'", keys);
     }
     const { self } = this;
     self.trapExit(true);
@@ -209,6 +210,6 @@ export class RegistryServer extends GenServer<
   }
 }
 
-export function notUnique(what = 'name processes'): BadArgumentError {
-  return new BadArgumentError(`only a registry with unique keys can ${what}`);
+export function notUnique(operation = 'Registry.via'): QuorateError {
+  return otpError('keys_not_unique', { operation });
 }

@@ -15,7 +15,8 @@
  * Source: Elixir 1.14, Registry.
  */
 import { definedOf } from '../../runtime/process/assert-options.ts';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import type { QuorateError } from '../../runtime/errors.ts';
+import { invalidType } from '../../runtime/invalid-argument.ts';
 import { scheduler } from '../../runtime/node/default.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -27,7 +28,7 @@ import { ERROR } from '../atoms.ts';
 import { callRegistry } from './call-registry.ts';
 import { CALLER_OPTIONS, type CallerOptions, inProcess, requireCaller } from '../start/caller.ts';
 import type { ChildOptions, ChildSpec } from '../start/child-spec.ts';
-import { SupervisorError } from '../errors.ts';
+import { otpError, SupervisorError } from '../errors.ts';
 import type { NameRegistry, ViaName } from '../start/names.ts';
 import {
   ALREADY_REGISTERED,
@@ -81,7 +82,7 @@ export const registryNames: NameRegistry = {
 };
 
 function registryOf(name: unknown): RegistryRef {
-  if (!Array.isArray(name)) throw new BadArgumentError('a name of Registry is what Registry.via gives');
+  if (!Array.isArray(name)) throw invalidType('Registry', 'name', 'a name returned by Registry.via', name);
   return (name as unknown as ViaKey)[0];
 }
 
@@ -150,7 +151,13 @@ export class Registry {
     if (isAtom(answer[1])) throw tooDeep('register');
     const why = answer[1] as readonly unknown[];
     const holder = isPid(why[1]) ? why[1] : undefined;
-    throw new SupervisorError(ALREADY_REGISTERED.name, 'Registry.register', tuple2(why[0], holder), holder);
+    throw new SupervisorError(
+      ALREADY_REGISTERED.name,
+      'request_refused',
+      'Registry.register',
+      tuple2(why[0], holder),
+      holder,
+    );
   }
 
   /**
@@ -265,7 +272,7 @@ async function update<Value>(
   key: unknown,
   change: (value: Value) => Value,
 ): Promise<Value | undefined> {
-  if (isTagged(await callRegistry(self, registry, ['whereis', key]), ERROR, 2)) throw notUnique('update a value');
+  if (isTagged(await callRegistry(self, registry, ['whereis', key]), ERROR, 2)) throw notUnique('Registry.updateValue');
   const [entry] = await Registry.lookup(registry, key, { self });
   if (entry?.pid.equals(self.pid) !== true) return undefined;
   const value = change(entry.value as Value);
@@ -273,8 +280,8 @@ async function update<Value>(
   return value;
 }
 
-function tooDeep(what: string): BadArgumentError {
-  return new BadArgumentError(`Registry.${what}: the key or the value is nested too deeply to be given back`);
+function tooDeep(what: string): QuorateError {
+  return otpError('entry_too_deep', { operation: `Registry.${what}` });
 }
 
 function nodeWhereis(registry: RegistryRef): Pid | undefined {
@@ -295,7 +302,7 @@ function read<T>(
       return givingWay(self, () => found);
     }
     if (typeof registry !== 'string' && !isAtom(registry)) {
-      throw new BadArgumentError('a registry is known by its name on this node');
+      throw invalidType('Registry', 'registry', 'the name of a registry on this node', registry);
     }
     return (await callRegistry(self, registry, sent)) as T;
   };

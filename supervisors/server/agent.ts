@@ -15,13 +15,13 @@
  * Source: Elixir 1.14, Agent.
  */
 import { definedOf } from '../../runtime/process/assert-options.ts';
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
+import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
 import { isThenable } from '../../runtime/process/context.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
 import { NodeLocal } from '../../runtime/term/node-local.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
@@ -67,7 +67,7 @@ class AgentServer extends GenServer<unknown, Call<unknown, unknown>, unknown, un
 
   override handleCall(request: unknown, _from: From, state: unknown): MaybePromise<CallResult<unknown, unknown>> {
     if (!isTagged(request, GET, 2) && !isTagged(request, UPDATE, 2) && !isTagged(request, GET_AND_UPDATE, 2)) {
-      throw new BadArgumentError('an agent takes get, update and get_and_update');
+      throw invalidType('Agent', 'request', 'get, update or get_and_update', request);
     }
     if (stayedBehind(request[1])) return Next.reply(ELSEWHERE, state);
     const result = applyTo(this.self, request[1], state);
@@ -90,9 +90,7 @@ function stayedBehind(sent: unknown): boolean {
 }
 
 function refuseFunction(): never {
-  throw new BadArgumentError(
-    'a function cannot be sent to an agent on another thread or node: give { module, exported, args }',
-  );
+  throw otpError('function_not_sendable', { receiver: 'an agent', expected: '{ module, exported, args }' });
 }
 
 function isModuleStart(given: unknown): given is ModuleStart {
@@ -101,14 +99,14 @@ function isModuleStart(given: unknown): given is ModuleStart {
 }
 
 function refuseShape(given: unknown): never {
-  throw new BadArgumentError(`an agent takes a function or { module, exported, args }, not ${describeValue(given)}`);
+  throw invalidArgument('Agent', 'fn', 'a function or { module, exported, args }', given);
 }
 
 function replyOf(what: unknown, value: unknown, state: unknown): CallResult<unknown, unknown> {
   if (what === GET) return Next.reply(value, state);
   if (what === UPDATE) return Next.reply(OK, value);
   if (Array.isArray(value) && value.length === 2) return Next.reply(value[0], value[1]);
-  throw new BadArgumentError('Agent.getAndUpdate: the function must return [result, state]');
+  throw invalidType('Agent.getAndUpdate', "the function's return value", '[result, state]', value);
 }
 
 /** Another node's word is not enough to load a module: from there only what the application registered can be named. */
@@ -120,7 +118,7 @@ function applyTo(self: Self, sent: unknown, state: unknown): unknown {
   if (isOwn) return loadFunction(self, { module, exported }, 'agent').then((fn) => fn(state, ...args));
   const registered = innerOf(self).scheduler.spawner.registered(module, exported);
   if (registered !== undefined && !isLibraryModule(module)) return registered(...([state, ...args] as never[]));
-  throw new QuorateError('notsup', `agent: another node named ${exported} of ${module}, which is not registered here`);
+  throw otpError('agent_not_registered', { module, exported });
 }
 
 /**
@@ -256,10 +254,7 @@ function startAgent<State>(
   link: boolean,
 ): Promise<AgentPid<State>> {
   return inProcess(options, 'Agent.start', START_OPTIONS, async (self, outside) => {
-    if ((options?.thread ?? 'caller') !== 'caller')
-      throw new BadArgumentError(
-        'Agent.start: takes no thread, as its function cannot travel: start it from a process there',
-      );
+    if ((options?.thread ?? 'caller') !== 'caller') throw otpError('agent_thread', {});
     return pidOf('Agent', await startClass(self, AgentServer, create, options, link && !outside));
   }) as Promise<AgentPid<State>>;
 }

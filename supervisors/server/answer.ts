@@ -1,5 +1,6 @@
 /** Waiting for an answer that was asked for earlier, as that of a request or a task. */
-import { QuorateError } from '../../runtime/errors.ts';
+import type { QuorateError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { createDown, DOWN } from '../../runtime/process/message.ts';
 import type { MailMark } from '../../runtime/process/receiver.ts';
@@ -56,9 +57,7 @@ export function isToldOfLoss(self: Self, timeoutMs: number): boolean {
 }
 
 export function createTakenError(): QuorateError {
-  const why =
-    'the answer is gone: it was awaited or given up before, or went to the receive of the process (handleInfo)';
-  return new QuorateError('receive_pending', `${why}; await each answer once, and all at once, as by Promise.all`);
+  return otpError('answer_taken', {});
 }
 
 /** Null when the time is up. Rejects with `receive_pending` when somebody has taken it already. */

@@ -2,7 +2,7 @@
  * What the classes of servers and of state machines have in common: how they are started and stopped, cast to and
  * answered. Typed from the class on, by the `~types` that it names.
  */
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { castServer, replyTo } from './call.ts';
 import { CALL_OPTIONS, type CallerOptions, inProcess, requireCaller, withCaller } from '../start/caller.ts';
@@ -46,7 +46,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
   /** Its own process. */
   protected get self(): Self {
     if (this.#self !== null) return this.#self;
-    throw new BadArgumentError(`${this.constructor.name} has a self from its init on, not in its constructor`);
+    throw otpError('self_in_constructor', { server: this.constructor.name });
   }
 
   /** @internal says which process an instance runs in */
@@ -66,8 +66,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
     this: T,
     ...[args, options = {}, ...more]: StartArguments<ArgsOf<InstanceType<T>>, ChildOptions>
   ): SpecOfServer<InstanceType<T>> {
-    if (more.length > 0)
-      throw new BadArgumentError(`${this.name}.childSpec: takes args and one object, as { id, name }`);
+    if (more.length > 0) throw otpError('extra_arguments', { server: this.name });
     return classChild(this, args, options) as SpecOfServer<InstanceType<T>>;
   }
 

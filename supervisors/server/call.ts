@@ -7,7 +7,8 @@
  * {gen_server, call, Args}}`.
  */
 import type { Env } from '../../runtime/env.ts';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import type { PlainError, QuorateError } from '../../runtime/errors.ts';
+import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
 import { follower } from '../../runtime/process/follower.ts';
 import { givingWay, innerOf } from '../../runtime/process/inner.ts';
 import { aliasOf, isAnswerTo } from '../../runtime/process/message.ts';
@@ -16,7 +17,7 @@ import type { MailMark } from '../../runtime/process/receiver.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
-import { describeValue, textOf } from '../../runtime/term/describe-value.ts';
+import { textOf } from '../../runtime/term/describe-value.ts';
 import { explainReason, nameOf } from '../../runtime/term/explain.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { ImproperList } from '../../runtime/term/opaque.ts';
@@ -24,7 +25,7 @@ import { isPid, pidThread, samePid, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTuple, tuple2, tuple3, type Tuple } from '../../runtime/term/tuple.ts';
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
-import { CallError, type CallErrorCode } from '../errors.ts';
+import { CallError, renderOtpError, type CallErrorCode } from '../errors.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
 import { noteAsked } from './answer.ts';
 import {
@@ -258,9 +259,13 @@ export function locate(self: Self, server: DirectRef): DirectRef | undefined {
   return server[1] === self.nodeAtom ? self.whereis(server[0]) : server;
 }
 
-function createNoServerError(given: unknown): BadArgumentError {
-  const found = given instanceof Promise ? 'a promise: await its start' : describeValue(given);
-  return new BadArgumentError(`a server is a pid, a name, { via, name } or { global }, not ${found}`);
+function createNoServerError(given: unknown): QuorateError {
+  return (given instanceof Promise ? invalidType : invalidArgument)(
+    'GenServer',
+    'server',
+    'a pid, a name, { via, name } or { global }',
+    given,
+  );
 }
 
 /** As `locate`, for names that a registry keeps too. */
@@ -308,25 +313,27 @@ export function createCallError(
  * asked what.
  */
 export function createExitError(failed: FailedRequest, reason: unknown, what: string, timeoutMs: number): CallError {
-  const { code, why } = failed;
-  const { text, error } = explainReason(why);
-  return new CallError(code, why, reason, `${what} ${describeFailed(failed, text, timeoutMs)}`, error);
+  const { text, error } = explainReason(failed.why);
+  return new CallError(describeFailed(failed, what, text, timeoutMs), failed.why, reason, error);
 }
 
-function describeFailed({ code, why, isUnsent }: FailedRequest, text: string, timeoutMs: number): string {
+function describeFailed(
+  { code, why, isUnsent }: FailedRequest,
+  operation: string,
+  text: string,
+  timeoutMs: number,
+): PlainError<CallErrorCode> {
   switch (code) {
     case 'noproc':
-      return 'failed: there is no such process';
+      return renderOtpError('call_noproc', { operation });
     case 'timeout':
-      return isUnsent === true
-        ? `was not sent: who has the name was not known within ${timeoutMs} ms (is it being started, or is there no quorum?)`
-        : `got no reply within ${timeoutMs} ms`;
+      return renderOtpError(isUnsent === true ? 'call_unsent' : 'call_timeout', { operation, timeoutMs });
     case 'noconnection':
-      return `got no reply: the connection to ${isTuple(why) ? textOf(why[1]) : 'its node'} was lost, or never made`;
+      return renderOtpError('call_noconnection', { operation, node: isTuple(why) ? textOf(why[1]) : 'its node' });
     case 'calling_self':
-      return 'failed: a process cannot wait for itself; its timers and sockets are part of it, but not what is in run(() => ...)';
+      return renderOtpError('calling_self', { operation });
     case 'exit':
-      return `failed: ${text}`;
+      return renderOtpError('call_exit', { operation, why: text });
   }
 }
 

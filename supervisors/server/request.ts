@@ -2,7 +2,7 @@
  * Calls whose reply is fetched later: `sendRequest` now, `receiveResponse` when it suits, several outstanding at once;
  * and calls of one name on many nodes. Each request has its own monitor and alias, as a call has.
  */
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
 import { Line } from '../../runtime/fifo.ts';
 import { keepFollowed } from '../../runtime/process/follower.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -137,7 +137,7 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
   }
 
   add(id: RequestId<Reply>, label: Label): void {
-    if (this.#requests.has(id)) throw new BadArgumentError('this request is in the collection already');
+    if (this.#requests.has(id)) throw otpError('duplicate_request', {});
     this.#requests.set(id, label);
     if (id.ref === null) this.#unsent.add(id);
     else this.#byRef.set(id.ref.key, id);

@@ -3,7 +3,7 @@
  * own messages.
  */
 import { givenReason } from '../../runtime/term/exit-reason.ts';
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import type { QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { truncateReason } from '../../runtime/process/relations/own-reason.ts';
@@ -32,7 +32,7 @@ import {
   type FailedRequest,
 } from './call.ts';
 import { CALL_OPTIONS, type CallerOptions, inProcess } from '../start/caller.ts';
-import type { CallError, CallErrorCode } from '../errors.ts';
+import { otpError, type CallError, type CallErrorCode } from '../errors.ts';
 import type { ServerRef } from './gen-server-types.ts';
 import { CHANGED, NOT_SENDABLE, REPLACE_STATE } from './system-requests.ts';
 
@@ -120,16 +120,11 @@ export function replaceState<State = unknown>(
       const after = change(copyTerm(before) as State);
       const request = tuple2(REPLACE_STATE, new NodeLocal(copyTerm([before, after])));
       const answer = await askSystem(self, server, request, options);
-      if (isTagged(answer, ERROR, 2) && answer[1] === NOTSUP)
-        throw new QuorateError(
-          'notsup',
-          'replaceState: only the node of a server can replace its state: call it there',
-        );
+      if (isTagged(answer, ERROR, 2) && answer[1] === NOTSUP) throw otpError('replace_state_remote', {});
       if (isTagged(answer, OK, 2)) return answer[1] as State;
       if (!isTagged(answer, ERROR, 2) || answer[1] !== CHANGED)
         throw createUnknownError('replaceState', server, answer);
-      if (env.now() > untilMs)
-        throw new QuorateError('timeout', 'replaceState: the state was another one each time, and is not replaced');
+      if (env.now() > untilMs) throw otpError('replace_state_conflict', {});
     }
   });
 }
@@ -194,8 +189,11 @@ export function trace(server: ServerRef, flag: boolean, options: SystemOptions =
 }
 
 function createUnknownError(what: string, server: ServerRef, answer: unknown): QuorateError {
-  const text = `${what} of ${describeTerm(serverTerm(server))}: it does not know this request; it answered ${describeTerm(answer)}`;
-  return new QuorateError('unknown_system_msg', text);
+  return otpError('unknown_system_msg', {
+    operation: what,
+    server: describeTerm(serverTerm(server)),
+    answer: describeTerm(answer),
+  });
 }
 
 /** OTP answers with the bare state. */
@@ -222,7 +220,11 @@ async function askSystem(self: Self, server: ServerRef, request: unknown, option
     createCallError(failed, server, { module: SYS, fn, args: [serverTerm(server), ...given] }, timeoutMs),
   );
   if (!isTagged(answer, ERROR, 2) || !isTagged(answer[1], NOT_SENDABLE, 2)) return answer;
-  throw new QuorateError('not_sendable', `${fn.name} of ${describeTerm(serverTerm(server))}: ${textOf(answer[1][1])}`);
+  throw otpError('state_not_sendable', {
+    operation: fn.name,
+    server: describeTerm(serverTerm(server)),
+    why: textOf(answer[1][1]),
+  });
 }
 
 /**
@@ -235,8 +237,7 @@ export async function stopServer(
   given: unknown = Exit.normal,
   timeoutMs: number = Infinity,
 ): Promise<void> {
-  if (isOptions(given))
-    throw new BadArgumentError('stop: its second argument is the reason: write stop(server, undefined, options)');
+  if (isOptions(given)) throw otpError('stop_options_as_reason', {});
   const reason = givenReason(given);
   if (!isKeptName(server)) locate(self, server); // what is no server is refused here, not in the helper
   const mark = innerOf(self).expectReply();

@@ -3,7 +3,7 @@
  * process of this thread's node does it; that one has no life to link to, so `startLink` from outside starts without a
  * link.
  */
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
 import { scheduler, withScheduler } from '../../runtime/node/default.ts';
 import { assertKnown, assertTimeout, type OptionNames } from '../../runtime/process/assert-options.ts';
 import { currentSelf } from '../../runtime/process/context.ts';
@@ -57,7 +57,7 @@ export function requireCaller(
   if (options !== undefined) assertGiven(options, names, what);
   const self = options?.self ?? currentSelf();
   if (self !== undefined) return self;
-  throw new BadArgumentError(`${what} must be called in a process: spawn one, or give its self`);
+  throw otpError('needs_process', { operation: what });
 }
 
 /**

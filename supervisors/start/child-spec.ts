@@ -13,7 +13,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { isTuple, tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { isSendable } from '../../runtime/term/copy.ts';
 import { INFINITY } from '../atoms.ts';
-import { ChildSpecError } from '../errors.ts';
+import { ChildSpecError, renderOtpError } from '../errors.ts';
 import type { ModuleStart } from './load.ts';
 import type { ServerName } from './names.ts';
 import type { RunnableClass } from './start-class.ts';
@@ -137,13 +137,15 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
   const unknown = given instanceof Map || isStruct(given) ? null : explainUnknown(fields, SPEC);
   if (unknown !== null)
     throw new ChildSpecError(
-      'bad_child_spec',
-      unknown.name,
-      `child spec ${describeTerm(id)}: ${unknown.text}`,
+      renderOtpError('unknown_child_spec_field', {
+        subject: `Child spec ${describeTerm(id)}`,
+        field: unknown.name,
+        known: unknown.known,
+      }),
       unknown.reason,
     );
   if (!('id' in fields))
-    throw specError('id', undefined, 'given: it names the child', nameAtom('missing_id'), undefined);
+    throw specError('id', undefined, 'a term that identifies the child', nameAtom('missing_id'), undefined);
   // what is no term at all, as a class, is equal only to itself; within a term it could not be told from another
   if (typeof id === 'object' && id !== null && kindOf(id) !== 'refused' && !isSendable(id))
     throw specError('id', id, 'a term that can be sent', tagged('invalid_child_spec', describeTerm(id)), undefined);
@@ -177,7 +179,7 @@ const SPEC: Readonly<Record<keyof ChildSpec, true>> = {
 
 interface Unknown {
   readonly name: string;
-  readonly text: string;
+  readonly known: readonly string[];
   /** The message is lost where only the reason of a failed start is seen. */
   readonly reason: unknown;
 }
@@ -186,8 +188,9 @@ interface Unknown {
 export function explainUnknown(fields: object, names: OptionNames): Unknown | null {
   const name = Object.keys(fields).find((one) => names[one] !== true);
   if (name === undefined) return null;
-  const text = `there is no field ${name}; there are ${Object.keys(names).join(', ')}`;
-  return { name, text, reason: tagged('unknown_field', text) };
+  const known = Object.keys(names);
+  const text = `there is no field ${name}; there are ${known.join(', ')}`;
+  return { name, known, reason: tagged('unknown_field', text) };
 }
 
 /** What cannot be sent, such as a function, is equal only to itself. */
@@ -340,9 +343,11 @@ function tagged(reason: string, value: unknown): unknown {
 }
 
 function specError(field: string, found: unknown, right: string, reason: unknown, id: unknown): ChildSpecError {
-  const child = id === undefined ? 'child spec' : `child spec ${describeTerm(id)}`;
-  const message = `${child}: ${field} is ${describeFound(found)}; it must be ${right}`;
-  return new ChildSpecError('bad_child_spec', field, message, reason);
+  const subject = id === undefined ? 'Child spec' : `Child spec ${describeTerm(id)}`;
+  return new ChildSpecError(
+    renderOtpError('invalid_child_spec', { subject, field, expected: right, received: describeFound(found) }),
+    reason,
+  );
 }
 
 function describeFound(value: unknown): string {

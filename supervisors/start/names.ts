@@ -5,7 +5,8 @@
  *
  * A registry frees a name when its holder ends; a server frees its own only when its init refuses to run.
  */
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
+import { invalidArgument } from '../../runtime/invalid-argument.ts';
 import { isThenable } from '../../runtime/process/context.ts';
 import { createDeadError } from '../../runtime/process/exit.ts';
 import { sendFollowed } from '../../runtime/process/follower.ts';
@@ -15,7 +16,6 @@ import type { RemoteName, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { loadExport } from './load.ts';
@@ -90,11 +90,7 @@ export function setGlobalRegistry(registry: NameRegistry | undefined): NameRegis
 }
 
 function refuseGlobal(name: unknown): never {
-  throw new QuorateError(
-    'no_global_registry',
-    `the name { global: ${describeTerm(name)} } needs a registry that the whole cluster agrees on, and this thread has none: ` +
-      'start the store (quorate/kv), or give one with setGlobalRegistry',
-  );
+  throw otpError('no_global_registry', { name: describeTerm(name) });
 }
 
 /** Whether a reference or name is kept by a registry. */
@@ -105,9 +101,11 @@ export function isKeptName(ref: DirectRef | ViaName | GlobalName): ref is ViaNam
 function registryOf(ref: ViaName | GlobalName): NameRegistry {
   if (!('via' in ref)) return globalRegistry;
   if (isRegistry(ref.via)) return ref.via;
-  throw new BadArgumentError(
-    `via is a registry of names, with whereis, register and unregister, not ${describeValue(ref.via)}: ` +
-      'for a name in a Registry write Registry.via(registry, key)',
+  throw invalidArgument(
+    'Server name',
+    'via',
+    'an object with whereis, register and unregister (for a Registry, write Registry.via(registry, key))',
+    ref.via,
   );
 }
 
@@ -233,9 +231,7 @@ export function packName(name: ServerName | undefined): unknown {
   if (name === undefined || !isKeptName(name) || !('via' in name)) return name;
   const { module, name: own, exported = own } = registryOf(name);
   if (module !== undefined && exported !== undefined) return { via: { module, exported }, name: name.name };
-  throw new BadArgumentError(
-    'a server cannot be started on another thread by a name of this registry: it needs module (import.meta.url) and exported',
-  );
+  throw otpError('registry_without_module', {});
 }
 
 /** Where the names of all registries of this folder are exported; the one place that another node can mean. */
@@ -254,5 +250,5 @@ export async function unpackRemoteName(self: Self, packed: unknown): Promise<Ser
   if (typeof packed !== 'object' || packed === null || !('via' in packed)) return packed as ServerName | undefined;
   if ((packed.via as { exported?: unknown } | null)?.exported === REGISTRY.exported)
     return unpackName(self, { ...packed, via: REGISTRY });
-  throw new QuorateError('notsup', 'a start by another node can have a name of this node, of Registry, or { global }');
+  throw otpError('remote_name', {});
 }

@@ -2,12 +2,13 @@
  * Starting an instance of a class as a process: on this thread from the class itself, on another from the module that
  * exports it. The new process runs `runIn` of the class.
  */
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
+import { runtimeError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
+import { invalidArgument } from '../../runtime/invalid-argument.ts';
 import { assertAlive, innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { ModuleTable, PlacedFunction } from '../../runtime/process/spawn/load-function.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { stateOfHolder } from './holder.ts';
@@ -51,8 +52,7 @@ export async function startClass(
     Object.hasOwn(behaviour, 'runIn') &&
     Object.prototype.isPrototypeOf.call(behaviour, args)
   ) {
-    const right = `${args.name}.start(args), .startLink(args) or .childSpec(args)`;
-    throw new BadArgumentError(`${behaviour.name} does not start other classes: write ${right}`);
+    throw otpError('class_as_argument', { base: behaviour.name, server: args.name });
   }
   const { name, thread } = options;
   const node = elsewhere(self, options);
@@ -105,10 +105,8 @@ export function startable(...classes: readonly RunnableClass[]): ModuleTable {
   for (const one of classes) {
     assertRunnable(one, 'startable');
     functions[exportedOf(one)] = async (self: Self, args: unknown, starter: unknown, name: unknown) => {
-      if (!isStarter(starter))
-        throw new BadArgumentError(`the start of ${one.name} has no {Pid, Ref, Parent} to answer`);
-      if (one.loadsModulesFrom?.(args) === true)
-        throw new QuorateError('notsup', `another node cannot choose the children of ${one.name}`);
+      if (!isStarter(starter)) throw otpError('missing_starter', { server: one.name });
+      if (one.loadsModulesFrom?.(args) === true) throw otpError('remote_children', { server: one.name });
       return one.runIn(self, args, starter, await unpackRemoteName(self, name));
     };
   }
@@ -120,7 +118,7 @@ function elsewhere(self: Self, { node, thread }: StartOptions): Atom | null {
   const name = typeof node === 'string' ? nameAtom(node) : node;
   if (name === undefined || name === self.nodeAtom) return null;
   if (thread === undefined) return name;
-  throw new BadArgumentError(`a start on ${name.name} cannot choose the thread there; give node or thread`);
+  throw runtimeError('conflicting_options', { operation: 'start', argument: 'node', other: 'thread' });
 }
 
 /** A process and the monitor that its starter holds. */
@@ -156,7 +154,7 @@ export async function runPlaced(
   name: unknown,
 ): Promise<void> {
   const found: unknown = await loadFunction(self, { module, exported }, 'start');
-  if (!isRunnable(found)) throw new BadArgumentError(`${exported} of ${module} is not a server or supervisor class`);
+  if (!isRunnable(found)) throw otpError('export_not_server', { module, exported });
   const unpacked = await unpackName(self, name);
   assertAlive(self);
   return found.runIn(self, args, starter, unpacked);
@@ -168,8 +166,7 @@ export function isRunnable(value: unknown): value is RunnableClass {
 
 /** @throws `badarg`: now, and not when another node asks for a start */
 export function assertRunnable(value: unknown, what: string): void {
-  if (!isRunnable(value))
-    throw new BadArgumentError(`${what}: ${describeValue(value)} is not a server or supervisor class`);
+  if (!isRunnable(value)) throw invalidArgument(what, 'class', 'a server or supervisor class', value);
 }
 
 /** The name that other threads and nodes know a class by. An inherited one would have them run its base class. */
@@ -181,8 +178,5 @@ export function exportedOf(startable: RunnableClass): string {
 export function moduleOf(startable: RunnableClass): ModuleStart {
   const { module, name } = startable;
   if (module !== undefined && Object.hasOwn(startable, 'module')) return { module, exported: exportedOf(startable) };
-  throw new BadArgumentError(
-    `${name} cannot be started on another thread: it needs 'static module = import.meta.url' of its own, ` +
-      `and to be exported from that file; of a class that is not yours make a subclass`,
-  );
+  throw otpError('class_without_module', { server: name });
 }

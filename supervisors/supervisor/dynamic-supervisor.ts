@@ -21,7 +21,7 @@ import { IGNORE, SUPERVISOR_DATA } from '../atoms.ts';
 import { BoundedChildren } from './bounded-children.ts';
 import { inProcess, type CallerOptions } from '../start/caller.ts';
 import { classChild, type ChildOptions, type ChildSpec } from '../start/child-spec.ts';
-import { ChildSpecError } from '../errors.ts';
+import { ChildSpecError, renderOtpError } from '../errors.ts';
 import type { MaybePromise, ServerRef } from '../server/gen-server-types.ts';
 import type { ServerName } from '../start/names.ts';
 import { runServer } from '../server/server-process.ts';
@@ -220,7 +220,9 @@ const makeBoundedKeeper: KeeperMaker = ({ flags: given }, createContext) => {
 };
 
 function fieldError(field: string, found: unknown, right: string): ChildSpecError {
-  const message = `dynamic supervisor: ${field} is ${describeTerm(found)}; it must be ${right}`;
   const snake = field.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-  return new ChildSpecError('bad_supervisor_flags', field, message, tuple2(nameAtom(`invalid_${snake}`), found));
+  return new ChildSpecError(
+    renderOtpError('invalid_supervisor_flag', { field, expected: right, received: describeTerm(found) }),
+    tuple2(nameAtom(`invalid_${snake}`), found),
+  );
 }

@@ -2,7 +2,7 @@
  * How what a supervisor is to start gets to it: as a `NodeLocal`, which only this node's processes can send. A function
  * or class goes to a supervisor of the same thread as it is; to one on another thread a class goes as its module.
  */
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { otpError } from '../errors.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
@@ -31,9 +31,10 @@ export function packSpec(place: Place, spec: ChildSpec): unknown {
     return new NodeLocal({ ...(copyTerm(rest) as object), start });
   }
   if (typeof start === 'function') {
-    throw new BadArgumentError(
-      'a function cannot be sent to a supervisor on another thread or node: give a class with static module, or { module, exported, args }',
-    );
+    throw otpError('function_not_sendable', {
+      receiver: 'a supervisor',
+      expected: 'a class with static module, or { module, exported, args }',
+    });
   }
   return packData(place, isCode(start) ? { ...spec, start: packClass(start) } : spec);
 }

@@ -5,7 +5,7 @@ import { describeTerm } from '../../runtime/term/describe.ts';
 import { isStruct } from '../../runtime/term/opaque.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { AUTO_SHUTDOWNS, type AutoShutdown, type ChildSpec } from '../start/child-spec.ts';
-import { ChildSpecError } from '../errors.ts';
+import { ChildSpecError, renderOtpError } from '../errors.ts';
 import type { OptionNames } from '../../runtime/process/assert-options.ts';
 import { explainUnknown } from '../start/child-spec.ts';
 import { createWords, type Words } from '../start/words.ts';
@@ -52,7 +52,10 @@ export function checkFlags(given: unknown, more: OptionNames = {}): CheckedFlags
   // OTP passes over what it does not know
   const unknown = isPlain(given) ? explainUnknown(given, { ...FLAGS, ...more }) : null;
   if (unknown !== null)
-    throw new ChildSpecError('bad_supervisor_flags', unknown.name, `supervisor flags: ${unknown.text}`, unknown.reason);
+    throw new ChildSpecError(
+      renderOtpError('unknown_supervisor_flag', { field: unknown.name, known: unknown.known }),
+      unknown.reason,
+    );
   const { strategy = 'oneForOne', intensity = 1, periodMs = 5000, autoShutdown = 'never' } = fields;
   const strategyWord = STRATEGIES.read(strategy);
   if (strategyWord === undefined) {
@@ -98,6 +101,8 @@ function reason(name: string, value: unknown): unknown {
 }
 
 function flagsError(field: string, found: unknown, right: string, term: unknown): ChildSpecError {
-  const message = `supervisor flags: ${field} is ${describeTerm(found)}; it must be ${right}`;
-  return new ChildSpecError('bad_supervisor_flags', field, message, term);
+  return new ChildSpecError(
+    renderOtpError('invalid_supervisor_flag', { field, expected: right, received: describeTerm(found) }),
+    term,
+  );
 }

@@ -15,7 +15,7 @@
  *
  * Source: OTP 25, supervisor(3).
  */
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { invalidType } from '../../runtime/invalid-argument.ts';
 import { definedOf } from '../../runtime/process/assert-options.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -32,7 +32,7 @@ import {
   type ChildOptions,
   type ChildSpec,
 } from '../start/child-spec.ts';
-import { SupervisorError } from '../errors.ts';
+import { SupervisorError, type Refusal } from '../errors.ts';
 import type { MaybePromise, ServerRef } from '../server/gen-server-types.ts';
 import type { ServerName } from '../start/names.ts';
 import { askToStart, packData, packSpec } from './sent-starts.ts';
@@ -161,10 +161,7 @@ export class Supervisor<Args = SupervisorInit> {
       checkChildSpecs([spec], null);
       const answer = await askToStart(self, supervisor, (place) => packSpec(place, spec));
       const isSimple = isTagged(answer, ERROR, 2) && answer[1] === nameAtom('badarg');
-      return readPid(
-        isSimple ? 'startChild (if that is a simpleOneForOne: use startDynamicChild)' : 'startChild',
-        answer,
-      );
+      return readPid('startChild', answer, isSimple ? 'needs_child_arguments' : undefined);
     });
   }
 
@@ -187,11 +184,10 @@ export class Supervisor<Args = SupervisorInit> {
   ): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.startDynamicChild', CALLER_OPTIONS, async (self) => {
       // a supervisor of another kind would take anything else for a specification of this node's own
-      if (!Array.isArray(args))
-        throw new BadArgumentError('Supervisor.startDynamicChild: the arguments are a list, as in [one]');
+      if (!Array.isArray(args)) throw invalidType('Supervisor.startDynamicChild', 'args', 'an array', args);
       const answer = await askToStart(self, supervisor, (place) => packData(place, args));
       const wantsSpec = isTagged(answer, ERROR, 2) && isTagged(answer[1], nameAtom('invalid_child_spec'), 2);
-      return readPid(`startDynamicChild${wantsSpec ? ' (if that is no simpleOneForOne: use startChild)' : ''}`, answer);
+      return readPid('startDynamicChild', answer, wantsSpec ? 'needs_child_spec' : undefined);
     });
   }
 
@@ -329,7 +325,7 @@ function ask(self: Self, supervisor: ServerRef, request: unknown): Promise<unkno
 async function askList<T>(self: Self, supervisor: ServerRef, request: Atom): Promise<T[]> {
   const answer = await ask(self, supervisor, request);
   if (Array.isArray(answer) && answer.every(isTuple)) return answer as T[];
-  throw new SupervisorError('badarg', `${request.name} (is that a supervisor?)`, answer);
+  throw new SupervisorError('badarg', 'not_a_supervisor', request.name, answer);
 }
 
 const UNDEFINED_STATES: ReadonlyMap<unknown, ChildInfo['state']> = new Map([
@@ -344,12 +340,12 @@ function readChild(entry: readonly unknown[]): ChildInfo {
   return { id, pid, state, type: textOf(type) as ChildInfo['type'], modules };
 }
 
-function readAnswer(what: string, answer: unknown): readonly unknown[] {
+function readAnswer(what: string, answer: unknown, condition: Refusal = 'request_refused'): readonly unknown[] {
   if (!isTagged(answer, ERROR, 2)) return Array.isArray(answer) ? answer : [answer];
   const reason = answer[1];
   const pid = isTagged(reason, ALREADY_STARTED, 2) && isPid(reason[1]) ? reason[1] : undefined;
   const code = pid !== undefined ? 'already_started' : REFUSALS.has(reason) ? textOf(reason) : 'start_failed';
-  throw new SupervisorError(code, what, reason, pid);
+  throw new SupervisorError(code, condition, what, reason, pid);
 }
 
 const ALREADY_STARTED = nameAtom('already_started');
@@ -366,8 +362,8 @@ const REFUSALS: ReadonlySet<unknown> = new Set(
   ].map((name) => nameAtom(name)),
 );
 
-function readPid(what: string, answer: unknown): Pid | undefined {
-  const pid = readAnswer(what, answer)[1];
+function readPid(what: string, answer: unknown, condition?: Refusal): Pid | undefined {
+  const pid = readAnswer(what, answer, condition)[1];
   return isPid(pid) ? pid : undefined;
 }
 

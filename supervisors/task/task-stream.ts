@@ -5,7 +5,6 @@
  */
 import { availableParallelism } from 'node:os';
 import { refuseNextTurn } from '../../runtime/env.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { presentEnv, scheduler } from '../../runtime/node/default.ts';
 import { currentSelf, isThenable } from '../../runtime/process/context.ts';
@@ -17,8 +16,8 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
-import { CallError } from '../errors.ts';
+import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
+import { CallError, otpError, renderOtpError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 import { readOutcome, refOfResult, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';
 
@@ -129,19 +128,15 @@ class Stream<Item, Result> {
     const processors = presentEnv().processors ?? availableParallelism();
     const { maxConcurrency = processors, ordered = true, timeoutMs = STREAM_TIMEOUT_MS } = options;
     if (!(maxConcurrency >= 1)) {
-      throw new BadArgumentError(
-        `Task.asyncStream: maxConcurrency must be at least 1, not ${describeValue(maxConcurrency)}`,
-      );
+      throw invalidArgument('Task.asyncStream', 'maxConcurrency', 'a number >= 1', maxConcurrency);
     }
     if (!(typeof timeoutMs === 'number' && timeoutMs >= 0))
-      throw new BadArgumentError(`Task.asyncStream: timeoutMs must be a number >= 0, not ${describeValue(timeoutMs)}`);
+      throw invalidArgument('Task.asyncStream', 'timeoutMs', 'a number >= 0', timeoutMs);
     if (![undefined, 'exit', 'killTask'].includes(options.onTimeout))
-      throw new BadArgumentError(`Task.asyncStream: onTimeout must be 'exit' or 'killTask', not ${options.onTimeout}`);
+      throw invalidArgument('Task.asyncStream', 'onTimeout', "'exit' or 'killTask'", options.onTimeout);
     const source = Object(items) as typeof items;
     if (!(Symbol.asyncIterator in source || Symbol.iterator in source))
-      throw new BadArgumentError(
-        'Task.asyncStream: takes an array or another iterable; a promise of one is awaited first',
-      );
+      throw invalidType('Task.asyncStream', 'items', 'an array or another iterable', items);
     this.#fn = fn;
     this.#start = start;
     this.#iterator = Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : source[Symbol.iterator]();
@@ -164,7 +159,7 @@ class Stream<Item, Result> {
   /** One that is killed does not get to the end of its function. */
   #onEnd(reason: unknown): void {
     if (this.#over) return;
-    this.#fail(new QuorateError('noproc', 'Task.asyncStream: the process of the stream was killed, or its node stops'));
+    this.#fail(otpError('stream_killed', {}));
     // at a stop who waits goes on waiting, as in a receive: a rejection would cut the program's own end short
     if (reason !== Exit.killed) this.#consumer = null;
     this.#close().catch(() => undefined);
@@ -327,5 +322,5 @@ class Stream<Item, Result> {
 
 function createStreamTimeout(timeoutMs: number): CallError {
   const reason = tuple2(Exit.timeout, tuple3(nameAtom('Task'), nameAtom('async_stream'), [timeoutMs]));
-  return new CallError('timeout', Exit.timeout, reason, `a task of the stream took longer than ${timeoutMs} ms`);
+  return new CallError(renderOtpError('stream_timeout', { timeoutMs }), Exit.timeout, reason);
 }

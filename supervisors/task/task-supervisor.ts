@@ -175,7 +175,7 @@ async function startChildTask(
         };
   const pid = await DynamicSupervisor.startChild(supervisor, { id: 'Task', start, restart, shutdown }, { self });
   if (pid !== undefined) return pid;
-  throw new SupervisorError('start_failed', 'the start of a task', nameAtom('ignore'));
+  throw new SupervisorError('start_failed', 'request_refused', 'Starting a task', nameAtom('ignore'));
 }
 
 /**

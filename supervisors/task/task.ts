@@ -14,7 +14,7 @@
  * Source: Elixir 1.14, Task.
  */
 import { assertKnown, assertTimeout, type OptionNames, definedOf } from '../../runtime/process/assert-options.ts';
-import { BadArgumentError } from '../../runtime/errors.ts';
+import { invalidType } from '../../runtime/invalid-argument.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -29,7 +29,7 @@ import { endTask } from './end-task.ts';
 import { dropResults, receiveEach } from './many-results.ts';
 import type { ModuleStart } from '../start/load.ts';
 import type { ChildOptions, ChildSpec, StartPlace } from '../start/child-spec.ts';
-import type { CallError } from '../errors.ts';
+import { otpError, type CallError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 import { sendGo, startPlacedTask } from './task-process.ts';
 import { isResultOf, readOutcome, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';
@@ -294,11 +294,9 @@ export function awaitable<Result>(self: Self, pid: Pid): Task<Result> {
 
 function ownerOf(task: Task, options: CallerOptions | undefined, what: string, names?: OptionNames): Self {
   const self = requireCaller(options, what, names);
-  if (task instanceof Promise) throw new BadArgumentError(`${what}: takes a task, not a promise: await its start`);
+  if (task instanceof Promise) throw invalidType(what, 'task', 'a task', task);
   if (samePid(self.pid, task.owner)) return self;
-  throw new BadArgumentError(
-    `${what}: the task is of ${task.owner.toString()}, which alone gets its result, not of ${self.pid.toString()}`,
-  );
+  throw otpError('not_task_owner', { operation: what, owner: task.owner.toString(), pid: self.pid.toString() });
 }
 
 async function receiveOutcome<Result>(

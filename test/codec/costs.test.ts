@@ -18,6 +18,7 @@ import { KEY_DEPTH_MAX } from '../../runtime/term/map-keys.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
 import { costOf } from '../kit/cost.ts';
 import { heapKept } from '../kit/heap.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 const size32 = (size: number): Buffer => hex(size.toString(16).padStart(8, '0'));
@@ -136,7 +137,10 @@ test('what goes along with a message, and the message, share what one may take',
 });
 
 test('a map of millions of keys is refused before the first is read', () => {
-  assert.throws(() => decodeTerm(Buffer.concat([hex('83 74'), size32(3e6), Buffer.alloc(6e6)])), /more than one may/);
+  assert.throws(
+    () => decodeTerm(Buffer.concat([hex('83 74'), size32(3e6), Buffer.alloc(6e6)])),
+    errorWith('bad_frame', { problem: /more than one may/ }),
+  );
 });
 
 test('fields named by numbers take no room for all numbers below, in what came and in its copies', () => {

@@ -13,6 +13,7 @@ import { Ref } from '../../runtime/term/ref.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { anyTerm } from '../kit/arbitrary-terms.ts';
 import { times } from '../kit/thorough.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 
@@ -131,7 +132,7 @@ for (const [name, level, innermost] of [
 ] as const) {
   test(`a million nested ${name} are refused without exhausting the stack`, () => {
     const bytes = Buffer.concat([hex('83'), Buffer.alloc((1_000_000 * level.length) / 2, hex(level)), hex(innermost)]);
-    assert.throws(() => decodeTerm(bytes), { code: 'bad_frame', message: /nested levels|arity/ });
+    assert.throws(() => decodeTerm(bytes), errorWith('bad_frame', { problem: /nested levels|arity/ }));
   });
 }
 

@@ -16,6 +16,7 @@ import { MemoryNetwork } from '../kit/memory-network.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
 import { VirtualEnv } from './virtual-env.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const host = '127.0.0.1';
 
@@ -60,11 +61,8 @@ test('where there is no room, a node does not say that somebody else has its nam
   await startEpmdServer(ask.transport, env, ask.address);
   for (let i = 0; i < 600; i++) await Promise.all([askRegister(ask, `idle${i}`, 1, true), env.advance(1)]);
   await Promise.all([
-    assert.rejects(directory.register(`late@${host}`, 1, true), { code: 'system_limit', message: /which nobody has/ }),
-    assert.rejects(directory.register(`idle0@${host}`, 1, true), {
-      code: 'name_taken',
-      message: /a living node of the name idle0/,
-    }),
+    assert.rejects(directory.register(`late@${host}`, 1, true), errorWith('system_limit', { condition: 'epmd_full' })),
+    assert.rejects(directory.register(`idle0@${host}`, 1, true), errorWith('name_taken', { short: 'idle0' })),
     env.advance(6000),
   ]);
   assert.match(reports.join(), /^nobody can dial early@.* refuses the name, which nobody has/);

@@ -20,6 +20,7 @@ import { NO_EVENTS, type Connection, type Transport } from '../../runtime/transp
 import { VirtualEnv } from './virtual-env.ts';
 import { until } from '../kit/wait.ts';
 import { freePort } from '../kit/ports.ts';
+import { badarg } from '../kit/errors.ts';
 
 const linux = { skip: process.platform === 'linux' ? false : 'the system does not tell' };
 const cleanUps: (() => unknown)[] = [];
@@ -336,7 +337,7 @@ test('ERL_EPMD_PORT names the port, 4369 is the default', () => {
   assert.equal(epmdPortOf({ ERL_EPMD_PORT: '5000' }), 5000);
   assert.equal(epmdPortOf({ ERL_EPMD_PORT: '' }), 4369);
   for (const wrong of ['x', '0', '65536'])
-    assert.throws(() => epmdPortOf({ ERL_EPMD_PORT: wrong }), { code: 'badarg', message: /ERL_EPMD_PORT must be/ });
+    assert.throws(() => epmdPortOf({ ERL_EPMD_PORT: wrong }), badarg({ variable: 'ERL_EPMD_PORT', received: wrong }));
 });
 
 test("a user's resolve finds nodes by their full name, and its errors mean unknown", async () => {

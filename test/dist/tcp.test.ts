@@ -14,6 +14,7 @@ import type { TestNode, TestNodeOptions } from './node-kit.ts';
 import { freePort } from '../kit/ports.ts';
 import { RawPeer } from './raw-peer.ts';
 import { until } from '../kit/wait.ts';
+import { errorWith } from '../kit/errors.ts';
 
 async function epmdDirectory(t: TestContext): Promise<EpmdDirectory> {
   const directory = createEpmdDirectory({ transport: tcpTransport, env: realEnv, port: await freePort() });
@@ -60,10 +61,7 @@ test('a taken name and a used port are errors that say what to do', async (t) =>
   const a = await start(t, 'a@127.0.0.1', { directory });
   const listen = { host: '127.0.0.1', port: a.dist.port };
   await assert.rejects(startTestNode('b@127.0.0.1', { directory, listen }), (error) => hasCode(error, 'port_in_use'));
-  await assert.rejects(startTestNode('a@127.0.0.1', { directory }), (error: Error) => {
-    assert.match(error.message, /choose another name.*restart, not reload/);
-    return hasCode(error, 'name_taken');
-  });
+  await assert.rejects(startTestNode('a@127.0.0.1', { directory }), errorWith('name_taken', { name: 'a@127.0.0.1' }));
 });
 
 test('an address that is not of this machine is bad_address', async () => {

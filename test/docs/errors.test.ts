@@ -1,30 +1,28 @@
 /** docs/errors.md has every code that an error of the package can have, and none that there is not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
+import { RUNTIME_ERRORS } from '../../runtime/error-messages.ts';
+import type { ErrorTable } from '../../runtime/errors.ts';
+import { OTP_ERRORS } from '../../supervisors/error-messages.ts';
 import { readRepositoryTexts } from '../tooling/repository.ts';
 
-/**
- * Where a source says which code an error has: as it makes one, in a field `code` or `reason` of what becomes one, and
- * in a type or a list of codes.
- */
+const TABLES: readonly ErrorTable[] = [RUNTIME_ERRORS, OTP_ERRORS, NODE_ERRORS];
+
+/** Sources with codes that are in no table: the store, connections, exits, and the refusals of OTP's supervisors. */
+const SOURCES = /^(?:kv\/(?!cli|observe\/page|node\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
+
+/** Where those sources name a code: in a constructor call, in a `code` or `reason` field, or in a type or a list. */
 const PLACES: readonly RegExp[] = [
   /(?:new (?!BadArgument|Type)\w*Error|\bsuper|\bref(?:use|usal)|\bfailed)\(\s*([^,;]*)/g,
   /\b(?:code|reason): (\S+)/g,
   /\bcode(?:: string)? = ([^;]*);/g,
   /type \w*(?:Code|HandshakeFailure) =([^;]*);/g,
-  /const (?:REFUSALS|NO_PEER_CERTIFICATE|ALREADY_REGISTERED)\b[^=]*=([^;]*);/g,
+  /const (?:REFUSALS|NO_PEER_CERTIFICATE)\b[^=]*=([^;]*);/g,
 ];
 
 /** What is found there, and is no code: reasons of gaps and of lost locks, parts of messages. */
-const OTHERS: ReadonlySet<string> = new Set([
-  'ended',
-  'silence',
-  'value',
-  'missed',
-  'forgotten',
-  'refused',
-  'unknown_field',
-]);
+const OTHERS: ReadonlySet<string> = new Set(['ended', 'silence', 'value', 'missed', 'forgotten', 'refused']);
 
 function codesOf(source: string): string[] {
   const code = source.replace(/^ *(?:\/\/|\/?\*).*$/gm, '');
@@ -47,8 +45,11 @@ function codesIn(page: string): string[] {
 test('every code is explained, and every code that is explained can come', () => {
   const texts = readRepositoryTexts();
   const page = texts.find(({ path }) => path === 'docs/errors.md')?.text ?? '';
-  const sources = texts.filter(({ path }) => /^(?:runtime|supervisors|kv)\/(?!cli|observe\/page).*\.ts$/.test(path));
-  const codes = new Set(sources.flatMap(({ text }) => codesOf(text)).filter((word) => !OTHERS.has(word)));
+  const sources = texts.filter(({ path }) => SOURCES.test(path));
+  const codes = new Set([
+    ...TABLES.flatMap((table) => Object.values(table).map(([code]) => code)),
+    ...sources.flatMap(({ text }) => codesOf(text)).filter((word) => !OTHERS.has(word)),
+  ]);
   assert.ok(codes.size > 80);
   const explained = new Set(codesIn(page));
   assert.deepEqual(

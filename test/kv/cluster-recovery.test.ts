@@ -8,6 +8,7 @@ import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { Supervisor } from '../../supervisors/index.ts';
 import { eventually, settled, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 import { assertAnswer } from '../kit/answers.ts';
+import { badarg } from '../kit/errors.ts';
 
 const NO_QUORUM = { ok: false, error: 'no_quorum' };
 const KEYS = Array.from({ length: 120 }, (_, i) => `key ${i}`);
@@ -201,7 +202,9 @@ test('a member that is back with another cookie is not advised to reset by force
   }));
 
 test('a name with a port is refused', () =>
-  withInside((cluster) => assert.rejects(cluster.start(1, { name: 'n1@127.0.0.1:7001' }), /leave the port out/)));
+  withInside((cluster) =>
+    assert.rejects(cluster.start(1, { name: 'n1@127.0.0.1:7001' }), badarg({ condition: 'node_name_with_port' })),
+  ));
 
 test('what is left on one member waits for others to run the bucket again, and says so', () =>
   withInside(async (cluster) => {

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { freePort } from '../kit/ports.ts';
 import { withInside } from './kit/cluster-inside.ts';
+import { badarg } from '../kit/errors.ts';
 
 test('an empty host is not all addresses, and ~ is no folder', () =>
   withInside(async (nodes) => {
@@ -15,7 +16,10 @@ test('an empty host is not all addresses, and ~ is no folder', () =>
       { health: { port: 0, host: '' } },
       { stateDir: '~/state', recordStorage: undefined as never },
     ])
-      await assert.rejects(nodes.start(1, slip), { code: 'badarg', message: /host must be|only a shell/ });
+      await assert.rejects(
+        nodes.start(1, slip),
+        'stateDir' in slip ? { code: 'badarg', message: /only a shell/ } : badarg({ argument: /\.host$/ }),
+      );
   }));
 
 test('a cookie with a line end, and founders that were guessed wrongly, are named', () =>

@@ -5,6 +5,7 @@ import { checkClusterOptions } from '../../kv/cluster/options.ts';
 import { finderOf, isDiscovery, type Resolvers } from '../../kv/node/discovery.ts';
 import { withInside } from './kit/cluster-inside.ts';
 import { until } from '../kit/wait.ts';
+import { badarg } from '../kit/errors.ts';
 
 const resolvers: Resolvers = {
   addressesOf: async (host, family) => [`${host} ${family}a`, `${host} ${family}b`],
@@ -17,7 +18,7 @@ test('a node is called as this one is, at each address of a host or host of a se
   assert.deepEqual(await finderOf('app@10.0.0.1', 'srv:peers.svc', resolvers)(), ['app@a.peers.svc']);
   assert.deepEqual(await finderOf('app@10.0.0.1', () => ['x@y'])(), ['x@y']);
   for (const wrong of ['peers', 'dns:peers,n1@127.0.0.1'])
-    assert.throws(() => finderOf('app@10.0.0.1', wrong as never), { code: 'badarg', message: /one of 'dns:HOST'/ });
+    assert.throws(() => finderOf('app@10.0.0.1', wrong as never), badarg({ argument: 'join' }));
   assert.throws(() => checkClusterOptions('n1@h', { join: ['dns:peers'] }), /instead of the array, one dns:HOST/);
   assert.equal(isDiscovery(['a@b']), false);
 });

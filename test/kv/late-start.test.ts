@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { createMemoryStorage, startQuorate, type Quorate, type RecordStorage } from '../../kv/index.ts';
 import { MemoryNetwork } from '../kit/memory-network.ts';
 import { VirtualEnv } from '../dist/virtual-env.ts';
+import { errorWith } from '../kit/errors.ts';
 
 function start(env: VirtualEnv, storage: RecordStorage): Promise<Quorate> {
   return startQuorate({
@@ -50,7 +51,7 @@ test('a start whose boot record is never read or saved rejects, and says what it
   const memory = createMemoryStorage();
   let env = new VirtualEnv();
   const noLoad = await outcomeOf(env, start(env, { ...memory, place: '/state', load: never }));
-  assert.match(String(noLoad), /has not started: it waited 60000 ms for the boot record in \/state; see/);
+  errorWith('timeout', { condition: 'store_start_timeout', timeoutMs: 60_000, waitingFor: /\/state$/ })(noLoad);
   env = new VirtualEnv();
   const save: RecordStorage['save'] = (record) => (record.boots === 0 ? memory.save(record) : never());
   const noSave = await outcomeOf(env, start(env, { ...memory, save }));

@@ -20,6 +20,7 @@ import { atom, LocalNode } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, runWithFewHandles, startErlang } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const PLACED = new URL('../fixtures/placed.js', import.meta.url).href;
 const NODE = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
@@ -308,7 +309,10 @@ test('a resize that was under way says that it was stopped', async (t) => {
   const a = await start(t);
   const resizing = a.node.run(() => Cluster.resizeCluster(3));
   await until(() => a.status?.waits.some((text) => text.includes('resizing')) === true);
-  await Promise.all([assert.rejects(resizing, { code: 'stopped', message: /cluster service/ }), loseThread(a)]);
+  await Promise.all([
+    assert.rejects(resizing, errorWith('stopped', { condition: 'service_exited_during_request' })),
+    loseThread(a),
+  ]);
 });
 
 test('a schedule goes on whose job ran just then', async (t) => {

@@ -77,13 +77,13 @@ test('a deleted working directory is named, with the way out', async (t) => {
     import { tmpdir } from 'node:os';
     process.chdir(mkdtempSync(tmpdir() + '/quorate-release-'));
     rmdirSync(process.cwd());
-    console.log(await start().catch((error) => error.message));
+    console.log(await start().catch((error) => error.details.condition));
     process.chdir(tmpdir());
     const quorate = await start();
     console.log((await quorate.ready()).role);
     await quorate.stop();
   `;
-  assert.match(await runWithFewHandles(t, program), /working directory is deleted: process.chdir.*\nmember\n$/);
+  assert.match(await runWithFewHandles(t, program), /working_directory_deleted\nmember\n$/);
 });
 
 test('a start with too few handles blames no thread and no module', async (t) => {

@@ -32,6 +32,7 @@ import {
 } from '../kit/redis-servers.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
+import { badarg } from '../kit/errors.ts';
 
 const bucket = 'Foreign';
 const skip = skipWithoutRedis();
@@ -294,7 +295,7 @@ test('clients that cannot be are refused', async () => {
     /there are no partitions/,
   );
   const all = startQuorate({ name, storage: storage as unknown as 'disk' });
-  await assert.rejects(all, /redis\(\[...\]\) is the storage of a bucket, as in/);
+  await assert.rejects(all, badarg({ condition: 'redis_as_node_storage' }));
 });
 
 test('a new server takes the place of one that is gone for good', { skip }, async (t) => {

@@ -13,6 +13,7 @@ import { withInside } from './kit/cluster-inside.ts';
 import { ClusterProgram } from './kit/cluster-program.ts';
 import { World } from './kit/cluster-world.ts';
 import { BUCKET, MemberWorld } from './kit/member-world.ts';
+import { badarg } from '../kit/errors.ts';
 
 test('not to start a member that runs with another cookie, nor to reset by force', () =>
   withInside(async (cluster) => {
@@ -76,14 +77,14 @@ test('a member that stops says so when its only heir cannot write', () =>
   }));
 
 test('names that no node can have are refused at once', async () => {
-  const refusal = { code: 'badarg', message: /must be node names like/ };
+  const refusal = badarg({ argument: /^(leaving and joining|members)$/ });
   for (const name of ['n4', '', 'n4@127.0.0.1:4369', `${'n'.repeat(300)}@host`, 4] as string[]) {
     await assert.rejects(Cluster.replaceMember('n1@127.0.0.1', name), refusal);
     await assert.rejects(Cluster.forceReset({ cluster: 'id', members: [name] }), refusal);
   }
   const members = Array.from({ length: 31 }, (_, i) => `n${i}@host`);
-  await assert.rejects(Cluster.forceReset({ cluster: 'id', members }), /are 31, and a cluster has 30 at most/);
-  await assert.rejects(Cluster.forceReset(undefined as never), { code: 'badarg', message: /the id that status/ });
+  await assert.rejects(Cluster.forceReset({ cluster: 'id', members }), badarg({ count: 31, limit: 30 }));
+  await assert.rejects(Cluster.forceReset(undefined as never), badarg({ argument: 'cluster' }));
 });
 
 test('nodes that each name the others as founders are told that', () =>

@@ -15,6 +15,7 @@ import {
   type InitResult,
 } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions } = kv;
 /** More than the scheduler answers in one turn. */
@@ -95,7 +96,8 @@ test('no loop of calls keeps the thread after the stop, which the refusal names'
   };
   for (const [name, call] of Object.entries(calls)) if (!(await leavesTurn(call))) keeping.push(name);
   assert.deepEqual(keeping, []);
-  for (const ask of [() => Register.get('key'), () => Cluster.status()]) await assert.rejects(ask, /one was stopped/);
+  for (const ask of [() => Register.get('key'), () => Cluster.status()])
+    await assert.rejects(ask, errorWith('no_node', { condition: 'node_was_stopped' }));
 });
 
 for (const threads of [0, 1])

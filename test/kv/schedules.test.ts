@@ -369,7 +369,7 @@ test('what cannot be is refused with what would be right', async () => {
       [['* * * * *', job], /takes a name, the times, and a function/],
       [['', '* * * * *', job], /the name of a schedule is a string/],
       [['x'.repeat(501), '* * * * *', job], /a string of 1 to 500 characters/],
-      [['job', '* * * * *', job, { timezone: 'UTC' }], /there is no option timezone; there are .*timeZone/],
+      [['job', '* * * * *', job, { timezone: 'UTC' }], /there is no option timezone\b.*timeZone/],
       [['job', '* * * * *', job, { timeZone: 'Berlin' }], /there is no time zone Berlin/],
       [['job', '* * * * *', job, { overlap: 'wait' }], /overlap must be one of skip, queue, allow, replace/],
     ];

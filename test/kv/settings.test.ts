@@ -5,6 +5,7 @@ import { devNull, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { explainCookie, explainUnknownVariables, withEnvironment } from '../../kv/node/settings.ts';
+import { badarg } from '../kit/errors.ts';
 
 test('what is not given in code comes from the environment', () => {
   const environment = {
@@ -38,7 +39,7 @@ test('an address has a host, a port, or both', () => {
   assert.deepEqual(listen('::1'), { host: '::1' });
   assert.deepEqual(listen('[::1]:7000'), { host: '::1', port: 7000 });
   for (const wrong of ['server:port', 'server:70000', '[::1', '7000'])
-    assert.throws(() => listen(wrong), { code: 'badarg', message: /^QUORATE_LISTEN must be HOST, HOST:PORT/ });
+    assert.throws(() => listen(wrong), badarg({ variable: 'QUORATE_LISTEN' }));
 });
 
 test('a variable is read from the file that its name with _FILE says', () => {
@@ -51,15 +52,24 @@ test('a variable is read from the file that its name with _FILE says', () => {
       () => withEnvironment({}, { QUORATE_COOKIE_FILE: join(folder, 'none') }),
       /^.*QUORATE_COOKIE_FILE: ENOENT/,
     );
-    assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file, QUORATE_COOKIE: 'x' }), /both set/);
-    assert.throws(() => withEnvironment({}, { QUORATE_TLS_CA_FILE: devNull }), /QUORATE_TLS_CA_FILE: .* is empty/);
+    assert.throws(
+      () => withEnvironment({}, { QUORATE_COOKIE_FILE: file, QUORATE_COOKIE: 'x' }),
+      badarg({ condition: 'variable_and_file' }),
+    );
+    assert.throws(
+      () => withEnvironment({}, { QUORATE_TLS_CA_FILE: devNull }),
+      badarg({ variable: 'QUORATE_TLS_CA', why: /is empty/ }),
+    );
     const given = { cookie: 'given', stateDir: null, tls: { cert: 'a', key: 'b', ca: 'c' } };
     const unread = { QUORATE_COOKIE_FILE: devNull, QUORATE_STATE_DIR_FILE: devNull, QUORATE_TLS_CA_FILE: devNull };
     assert.deepEqual(withEnvironment(given, unread), given);
     writeFileSync(file, Uint8Array.of(0xff, 0x80));
     assert.match(String(explainCookie(withEnvironment({}, { QUORATE_COOKIE_FILE: file }).cookie)), /no UTF-8/);
     chmodSync(file, 0o666);
-    assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file }), /chmod go-w/);
+    assert.throws(
+      () => withEnvironment({}, { QUORATE_COOKIE_FILE: file }),
+      badarg({ variable: 'QUORATE_COOKIE', why: /chmod go-w/ }),
+    );
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -76,6 +86,12 @@ test('a variable that sets nothing is named, with the one that may be meant', ()
 });
 
 test('what cannot be is refused with the name of its variable', () => {
-  assert.throws(() => withEnvironment({}, { QUORATE_CLUSTER_SIZE: 'three' }), /QUORATE_CLUSTER_SIZE must be a whole/);
-  assert.throws(() => withEnvironment({}, { QUORATE_TLS_KEY: 'b.pem' }), /set all three/);
+  assert.throws(
+    () => withEnvironment({}, { QUORATE_CLUSTER_SIZE: 'three' }),
+    badarg({ variable: 'QUORATE_CLUSTER_SIZE' }),
+  );
+  assert.throws(
+    () => withEnvironment({}, { QUORATE_TLS_KEY: 'b.pem' }),
+    badarg({ condition: 'incomplete_tls_variables' }),
+  );
 });

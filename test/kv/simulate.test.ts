@@ -315,7 +315,7 @@ describe('a test that is over', () => {
 });
 
 const BAD: readonly (readonly [options: object, message: RegExp])[] = [
-  [{ node: 3 }, /there is no option node; there are nodes, seed/],
+  [{ node: 3 }, /there is no option node\b.* nodes, seed/],
   [{ nodes: 0 }, /nodes must be a whole number from 1 to 64, not 0/],
   [{ seed: 1.5 }, /seed must be a whole number/],
   [{ seeds: 0 }, /seeds must be a whole number/],

@@ -5,6 +5,7 @@ import { Cluster, Leader, once, PaxosKV, Paxtor, Register, startQuorate, type St
 import { simulate } from '../../kv/testing/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { startProgram } from '../kit/programs.ts';
+import { badarg } from '../kit/errors.ts';
 
 const KV = new URL('../../kv/index.js', import.meta.url).href;
 const ONE_OF_THREE = {
@@ -84,5 +85,8 @@ test('whatever waits for a quorum when its node is stopped ends with stopped', (
 test('without a node those who answer with results do so, and a start that is refused is named as it was called', async () => {
   for (const result of [await PaxosKV.keys({ strict: true }), await PaxosKV.instanceStatus('key')])
     assert.equal(result.ok || result.error, 'no_node');
-  await assert.rejects(startQuorate({ ...ONE_OF_THREE, name: 'n1@127.0.0.1', threads: -1 }), /startQuorate: threads/);
+  await assert.rejects(
+    startQuorate({ ...ONE_OF_THREE, name: 'n1@127.0.0.1', threads: -1 }),
+    badarg({ operation: 'startQuorate', argument: 'threads' }),
+  );
 });

@@ -268,7 +268,7 @@ test('a node that others cannot reach says so, and why', { skip }, async (t) => 
   const member = ['node', '1', '--name', `m1@${hosts.address(1)}`, '--listen', '127.0.0.1', '--no-repl'];
   await hosts.start(1, COMMAND, ...member).printed(/start m2@.*; other hosts could not reach m1@/, PATIENCE_MS);
   const elsewhere = hosts.start(1, ...EVAL, ONE_NODE, foreign);
-  await elsewhere.printed(/cannot listen on 10\.77\.9\.9:0: this machine has no such address; listen on/, PATIENCE_MS);
+  await elsewhere.printed(/code: 'bad_address'/, PATIENCE_MS);
   const behind = hosts.start(1, ...EVAL, ONE_NODE, foreign, '0.0.0.0');
   await behind.printed(
     /warn out_of_reach: other hosts cannot reach n2@10\.77\.9\.9: the EPMD at 10\.77\.9\.9:4369/,

@@ -184,12 +184,12 @@ test('a thread that cannot start refuses the start, with the reason', async (t) 
 import { LocalNode } from 'quorate/runtime';
 const url = new URL(process.argv[3], import.meta.url);
 const node = await LocalNode.start({ threads: 2, [process.argv[2]]: process.argv[2] === 'preload' ? [url] : url }).catch((error) => error);
-console.log(node.code, node.message);`,
+console.log(node.code, node.details.condition, node.details.why);`,
   });
   const start = (option: string, module: string): Promise<string> => run(t, folder, ['./main.js', option, module]);
-  assert.match(await start('threadEntry', 'missing.js'), /^thread_ended thread \d has ended: .*missing\.js/m);
-  assert.match(await start('threadEntry', 'throws.js'), /^thread_ended thread \d has ended: bad at heart/m);
-  assert.match(await start('preload', 'exits.js'), /^thread_ended thread \d has ended: .*code: 3/m);
+  assert.match(await start('threadEntry', 'missing.js'), /^thread_ended thread_failed .*missing\.js/m);
+  assert.match(await start('threadEntry', 'throws.js'), /^thread_ended thread_failed bad at heart/m);
+  assert.match(await start('preload', 'exits.js'), /^thread_ended thread_failed .*code: 3/m);
 });
 
 test('a thread that loads the program itself, which would start its node again there, says so at once', async (t) => {
@@ -213,10 +213,10 @@ test(
       'main.js': `
 import { LocalNode } from 'quorate/runtime';
 const preload = [new URL('./endless.js', import.meta.url)];
-await LocalNode.start({ preload }).catch((error) => console.log(error.code, error.message));`,
+await LocalNode.start({ preload }).catch((error) => console.log(error.code, error.details.condition, error.details.modules));`,
     });
     const output = await run(t, folder, ['./main.js']);
     assert.match(output, /QUORATE_SLOW_START\] .*: thread 1 of nonode@nohost has not started .*endless\.js$/m);
-    assert.match(output, /^thread_ended thread 1 was not ready within .*endless\.js$/m);
+    assert.match(output, /^thread_ended thread_start_timeout .*endless\.js$/m);
   },
 );

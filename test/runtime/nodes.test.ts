@@ -9,6 +9,7 @@ import { atom, Exit, isDown, isExit, isTagged, LocalNode, spawn, tuple, type Sel
 import { freePort } from '../kit/ports.ts';
 import { startNodeProgram } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
+import { badarg, errorWith } from '../kit/errors.ts';
 
 const cookie = 'nodes-test';
 const PATIENCE = { timeoutMs: 60_000 };
@@ -204,15 +205,15 @@ test('who hears nodeup finds the node in nodes(), and who hears nodedown does no
 test('a node that is to listen on the port of EPMD is told so', async () => {
   const port = await freePort();
   const options = { name: OTHER, cookie: 'secret', threads: 0, epmd: { port }, listen: { port } };
-  await assert.rejects(LocalNode.start(options), { code: 'badarg', message: /that of EPMD: choose another/ });
+  await assert.rejects(LocalNode.start(options), badarg({ condition: 'port_of_epmd' }));
 });
 
 test('when the first of two nodes in a thread has stopped, the error says how to use the other', async (t) => {
   const port = await freePort();
   const [first, second] = [await startNode(t, port, 0), await startNode(t, port, 0, OTHER)];
   await first.stop();
-  assert.throws(() => spawn(() => undefined), { code: 'no_node', message: /that one's node\.run\(\)/ });
+  assert.throws(() => spawn(() => undefined), errorWith('no_node', { condition: 'default_node_stopped' }));
   assert.equal((await second.run(() => spawn(() => undefined))).node, OTHER);
   await second.stop();
-  assert.throws(() => spawn(() => undefined), /no node runs in this thread/);
+  assert.throws(() => spawn(() => undefined), errorWith('no_node', { condition: 'node_was_stopped' }));
 });

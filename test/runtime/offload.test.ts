@@ -3,6 +3,7 @@ import { after, before, describe, test } from 'node:test';
 import { hasCode } from '../../runtime/errors.ts';
 import { atom, Exit, float, isDown, isTagged, LocalNode, offload, tuple } from '../../runtime/index.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 60_000 };
@@ -40,10 +41,10 @@ for (const threads of [0, 2]) {
 
     test('names what is missing or cannot be sent', async () => {
       const missing = new URL('./nowhere.js', import.meta.url).href;
-      await assert.rejects(node.offload(missing, 'f'), (error: Error) => {
-        assert.match(error.message, /offload: cannot find .*nowhere\.js/);
-        return hasCode(error, 'module_not_found');
-      });
+      await assert.rejects(
+        node.offload(missing, 'f'),
+        errorWith('module_not_found', { operation: 'offload', module: missing }),
+      );
       await assert.rejects(node.offload(placed, 'nope'), (error) => hasCode(error, 'undef'));
       await assert.rejects(node.offload(placed, 'echoAll', [() => 1]), (error) => hasCode(error, 'not_sendable'));
       await assert.rejects(node.offload(placed, 'giveFunction'), (error) => hasCode(error, 'not_sendable'));

@@ -7,6 +7,7 @@ import { isDown } from '../../runtime/process/message.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
 import { createTestScheduler, inProcess } from '../kit/scheduler.ts';
 import { until } from '../kit/wait.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const isNumber = (message: unknown): message is number => typeof message === 'number';
 
@@ -167,7 +168,7 @@ test(
   inProcess(async (self) => {
     assert.throws(
       () => self.send(self.pid, { users: [{ name: 'x' }, { socket: () => 1 }] }),
-      (error) => hasCode(error, 'not_sendable') && /users\[1\]\.socket/.test((error as Error).message),
+      errorWith('not_sendable', { path: /users\[1\]\.socket/ }),
     );
     assert.equal(await self.receive({ timeoutMs: 0, otherwise: 'nothing' }), 'nothing');
   }),

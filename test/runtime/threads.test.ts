@@ -15,11 +15,11 @@ import {
   LocalNode,
   tuple,
   type Pid,
-  type QuorateError,
   type Self,
 } from '../../runtime/index.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import { unlessThorough } from '../kit/thorough.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 60_000 };
@@ -158,15 +158,14 @@ describe('threads of a node', () => {
     inNode(async (self) => {
       const missing = new URL('./no-such-module.js', import.meta.url).href;
       for (const thread of [0, 1]) {
-        await assert.rejects(self.spawn(missing, 'f', [], { thread }), (error: Error) => {
-          assert.match(error.message, /cannot find .*no-such-module\.js/);
-          assert.deepEqual((error as QuorateError).details, { module: missing });
-          return hasCode(error, 'module_not_found');
-        });
-        await assert.rejects(self.spawn(placed, 'nothing', [], { thread }), (error: Error) => {
-          assert.match(error.message, /placed\.js exports no nothing; it has .*echo/);
-          return hasCode(error, 'undef');
-        });
+        await assert.rejects(
+          self.spawn(missing, 'f', [], { thread }),
+          errorWith('module_not_found', { module: missing }),
+        );
+        await assert.rejects(
+          self.spawn(placed, 'nothing', [], { thread }),
+          errorWith('undef', { module: placed, exported: 'nothing', known: /echo/ }),
+        );
         await assert.rejects(self.spawn('./placed.js', 'echo', [], { thread }), (error) => hasCode(error, 'badarg'));
         await assert.rejects(self.spawn(placed, 'notAFunction', [], { thread }), (error) => hasCode(error, 'undef'));
       }

@@ -19,6 +19,7 @@ import { testProgram } from '../kit/package.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
+import { errorWith } from '../kit/errors.ts';
 
 function startApplication(t: TestContext, how: string): Program {
   const path = testProgram('fixtures/application-program.js');
@@ -132,7 +133,7 @@ test('when a tree cannot start, those before it end again and the start rejects 
 test('the supervisors of an application are found by the names of their trees', async () => {
   const application = await Application.start({ name: 'only', children: [] }, { signals: [] });
   assert.deepEqual(await Supervisor.whichChildren(application.supervisor('only')), []);
-  assert.throws(() => application.supervisor('other'), { code: 'not_found', message: /only/ });
+  assert.throws(() => application.supervisor('other'), errorWith('not_found', { known: ['only'] }));
   assert.deepEqual(await application.stop(), { cause: 'stop', reason: undefined, killed: [], exitCode: 0 });
 });
 

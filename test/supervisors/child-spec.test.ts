@@ -17,6 +17,7 @@ import {
 } from '../../supervisors/index.ts';
 import type { ChildSpecError } from '../../supervisors/errors.ts';
 import { checkFlags } from '../../supervisors/supervisor/supervisor-flags.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const start = (): never => {
   throw new Error('never called');
@@ -85,7 +86,7 @@ for (const [field, spec, reason, autoShutdown = 'never'] of wrong) {
     assert.equal(error.code, 'bad_child_spec');
     assert.equal(error.field, field);
     assert.equal(describeTerm(error.reason).replaceAll(' ', ''), reason);
-    assert.match(error.message, new RegExp(field));
+    assert.equal(error.details['field'], field);
   });
 }
 
@@ -156,5 +157,8 @@ test('a class is no start function', () => {
   class Plain {
     count = 0;
   }
-  assert.throws(() => checkChildSpec({ id: 'one', start: Plain }, null), /class that extends GenServer/);
+  assert.throws(
+    () => checkChildSpec({ id: 'one', start: Plain }, null),
+    errorWith('bad_child_spec', { field: 'start', expected: /GenServer/ }),
+  );
 });

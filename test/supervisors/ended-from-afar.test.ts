@@ -5,6 +5,7 @@ import { Exit, LocalNode, type Pid } from '../../runtime/index.ts';
 import { getState, replaceState, Task } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { Seen } from './seen-server.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const PATIENCE = { timeout: 60_000 };
 
@@ -17,7 +18,7 @@ test('a stream whose process is killed rejects, and closes its source', PATIENCE
   const stream = Task.asyncStream(source, (_, task) => task.exit(task.processInfo().monitoredBy[0] as Pid, Exit.kill), {
     maxConcurrency: 2,
   });
-  await assert.rejects(stream.next(), { code: 'noproc', message: /the process of the stream was killed/ });
+  await assert.rejects(stream.next(), errorWith('noproc', { condition: 'stream_killed' }));
   assert.equal((await source.next()).done, true);
 });
 

@@ -19,6 +19,7 @@ import {
 import type { StartOptions } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { type DbError, Failing, failingTask } from './failing.ts';
+import { badarg, errorWith } from '../kit/errors.ts';
 
 const cookie = 'errors';
 const B = 'errors-b@127.0.0.1';
@@ -41,12 +42,12 @@ after(async () => {
 });
 beforeEach(() => void lines.splice(0));
 
-/** Rejects with an error of that message, whose cause is what was thrown; nothing of it that is printed is a term. */
-async function assertCause(failing: Promise<unknown>, message: RegExp): Promise<void> {
+/** Rejects with an error with that code and those fields, whose cause is what was thrown; nothing of it that is printed is a term. */
+async function assertCause(failing: Promise<unknown>, code: string, fields: Record<string, unknown>): Promise<void> {
   await assert.rejects(failing, (error: Error) => {
-    assert.match(error.message, message);
-    const { name, message: text, code, errno, details, cause, socket } = error.cause as DbError;
-    assert.deepEqual([name, text, code, errno], ['DbError', 'no db', 'ECONNREFUSED', -111]);
+    errorWith(code, { why: 'no db', ...fields })(error);
+    const { name, message: text, code: causeCode, errno, details, cause, socket } = error.cause as DbError;
+    assert.deepEqual([name, text, causeCode, errno], ['DbError', 'no db', 'ECONNREFUSED', -111]);
     assert.deepEqual(details, { host: 'db1', tried: [5432, 5433] });
     assert.ok(cause instanceof TypeError && cause.message === 'wrong port');
     assert.equal(socket, undefined);
@@ -62,9 +63,9 @@ const places: Readonly<Record<string, StartOptions>> = {
 };
 for (const [where, place] of Object.entries(places)) {
   test(`an init and a call that throw on ${where} reject with the error as cause`, async () => {
-    await assertCause(Failing.start('init', place), /^start of Failing failed: no db$/);
+    await assertCause(Failing.start('init', place), 'start_failed', { server: 'Failing' });
     const server = await Failing.start('call', place);
-    await assertCause(Failing.call(server, 'work'), /^call of #Pid<.*> failed: no db$/);
+    await assertCause(Failing.call(server, 'work'), 'exit', { operation: /^call of #Pid/ });
   });
 }
 
@@ -72,28 +73,36 @@ test('so do a task, an agent, and supervisors whose children cannot start', asyn
   const trapping = { trapExit: true };
   await assertCause(
     here.run(() => Task.await(Task.async(failingTask)), trapping),
-    /^task #Pid<.*> failed: no db$/,
+    'exit',
+    { operation: /^task #Pid/ },
   );
   const placed = { module: FAILING, exported: 'failingTask' };
   await assertCause(
     here.run(async () => Task.await(await Task.asyncPlaced(placed, { thread: 1 })), trapping),
-    /^task #Pid<.*> failed: no db$/,
+    'exit',
+    { operation: /^task #Pid/ },
   );
-  await assertCause(Agent.start(failingTask), /^start of Agent failed: no db$/);
+  await assertCause(Agent.start(failingTask), 'start_failed', { server: 'Agent' });
   const children = [Failing.childSpec('init')];
   const init = { children: [Supervisor.childSpec({ children }, { id: 'inner' })] };
-  const nested = /^start of Supervisor failed: child inner did not start: child Failing did not start: no db$/;
-  await assertCause(Supervisor.startLink(init), nested);
+  const nested = { server: 'Supervisor', why: /inner.*Failing.*no db$/ };
+  await assertCause(Supervisor.startLink(init), 'start_failed', nested);
   const empty = await Supervisor.startLink({ children: [] });
-  await assertCause(Supervisor.startChild(empty, Failing.childSpec('init')), /^startChild failed: .*no db$/);
+  await assertCause(Supervisor.startChild(empty, Failing.childSpec('init')), 'start_failed', {
+    operation: 'startChild',
+    why: /no db$/,
+  });
   const dynamic = await DynamicSupervisor.startLink({});
-  await assertCause(DynamicSupervisor.startChild(dynamic, Failing.childSpec('init')), /^startChild failed: no db$/);
+  await assertCause(DynamicSupervisor.startChild(dynamic, Failing.childSpec('init')), 'start_failed', {
+    operation: 'startChild',
+  });
 });
 
 test('who is linked to it is told the error too, and so is who monitors it', async () => {
   await assertCause(
     run(() => Failing.startLink('init')),
-    /^the process ended before it had a result: no db$/,
+    'exited',
+    {},
   );
   const down = await run((self) => self.receive(isDown(self.monitor(self.spawn(failingTask)))));
   assert.equal(errorOf(down.reason)?.message, 'no db');
@@ -150,10 +159,10 @@ test('what is wrong after the state in Next is shown as it was given', async () 
 });
 
 test('what could never be started is refused by startable or a starter, and not when another node asks for it', async () => {
-  const message = /is not a server or supervisor class/;
-  assert.throws(() => startable(Agent as never), { code: 'badarg', message });
+  const refusal = badarg({ argument: 'class' });
+  assert.throws(() => startable(Agent as never), refusal);
   await assert.rejects(
     here.run(() => ChildStarter.start({ agent: Agent as never })),
-    { message },
+    (error: Error) => refusal(error.cause),
   );
 });

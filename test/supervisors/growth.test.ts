@@ -34,6 +34,7 @@ import { heapKept } from '../kit/heap.ts';
 import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
 import { assertLinear, assertLinearFar } from './linear.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const node = createTestNode();
 
@@ -395,5 +396,5 @@ test('children with long ids are started', () =>
 test('children whose ids cannot be sent are checked in linear time', () =>
   assertLinearFar(2000, async (count) => {
     const specs = Array.from({ length: count }, () => ({ id: Symbol('child'), start: () => undefined }));
-    assert.throws(() => checkChildSpecs([...specs, specs[0]], null), /unique/);
+    assert.throws(() => checkChildSpecs([...specs, specs[0]], null), errorWith('bad_child_spec', { field: 'id' }));
   }));

@@ -28,6 +28,7 @@ import {
 } from '../../supervisors/index.ts';
 import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
+import { badarg, errorWith } from '../kit/errors.ts';
 
 const node = createTestNode();
 afterEach(() => void setGlobalRegistry(undefined));
@@ -166,10 +167,10 @@ test('no process is left of a request to a name that was given up, or whose send
 
 test('a call whose name was not found in time says that it was not sent', async () => {
   const via = { ...createRegistry(true), whereis: () => new Promise<undefined>(() => undefined) };
-  await assert.rejects(Counter.call({ via, name: 1 }, 'get', { timeoutMs: 1 }), {
-    code: 'timeout',
-    message: /was not sent/,
-  });
+  await assert.rejects(
+    Counter.call({ via, name: 1 }, 'get', { timeoutMs: 1 }),
+    errorWith('timeout', { condition: 'call_unsent' }),
+  );
 });
 
 test('a registry that fails is the error of a call to an agent, and of nothing else', async () => {
@@ -230,7 +231,6 @@ test('without a registry a global name is refused, and the error says what is mi
   node.run(async () => {
     await assert.rejects(Counter.call({ global: 'x' }, 'get'), {
       code: 'no_global_registry',
-      message: /setGlobalRegistry/,
     });
     await assert.rejects(Counter.start(1, { name: { global: 'x' } }), { code: 'no_global_registry' });
     assert.throws(() => Counter.cast({ global: 'x' }, 'inc'), { code: 'no_global_registry' });
@@ -293,8 +293,14 @@ test('multiCall asks this node by default, and lists nodes without the server as
 
 test('what somebody would guess who knows OTP is answered, or refused with what is right', () =>
   node.run(async (self) => {
-    await assert.rejects(GenServer.start(Counter as never), /write Counter\.start\(args\)/);
-    assert.throws(() => Counter.childSpec(...([0, { id: 1 }, { name: 'a' }] as never as [0])), /one object/);
+    await assert.rejects(
+      GenServer.start(Counter as never),
+      badarg({ condition: 'class_as_argument', server: 'Counter' }),
+    );
+    assert.throws(
+      () => Counter.childSpec(...([0, { id: 1 }, { name: 'a' }] as never as [0])),
+      badarg({ condition: 'extra_arguments' }),
+    );
     for (const name of ['a@127.0.0.1', 'b@127.0.0.1']) self.monitorNode(name);
     assert.equal((await self.receive(isNodeDown('b@127.0.0.1')))[1].name, 'b@127.0.0.1');
   }));

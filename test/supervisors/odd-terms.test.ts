@@ -12,6 +12,7 @@ import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { GenServer, Pg, Registry, Supervisor } from '../../supervisors/index.ts';
 import { anyTerm } from '../kit/arbitrary-terms.ts';
 import { createTestNode } from './kit.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const node = createTestNode();
 const OK = atom('ok');
@@ -58,7 +59,7 @@ test('what an application makes of such a message by Object.assign passes for no
     const heir = Object.assign({}, { ['__proto__']: term, bytes });
     for (const send of [copyTerm, encodeTerm]) {
       send([term]);
-      assert.throws(() => send([heir]), { code: 'not_sendable', message: /inherits from another/ });
+      assert.throws(() => send([heir]), errorWith('not_sendable', { found: /inherits from another/ }));
     }
   }
 });

@@ -4,6 +4,7 @@ import { after, before, test } from 'node:test';
 import { LocalNode, type Pid, type Self } from '../../runtime/index.ts';
 import { Agent, Application, DynamicSupervisor, GenServer, GenStateMachine } from '../../supervisors/index.ts';
 import { getState, Pg, Registry, Supervisor, Task, TaskSupervisor } from '../../supervisors/index.ts';
+import { badarg } from '../kit/errors.ts';
 
 let node: LocalNode;
 before(async () => (node = await LocalNode.start({ threads: 0, logger: false })));
@@ -49,8 +50,8 @@ const calls: readonly (readonly [what: string, call: (self: Self) => unknown])[]
 for (const [what, call] of calls) {
   test(`${what} refuses an option that there is not`, () =>
     node.run(async (self) => {
-      const names = what === 'monitor' ? /tag and alias/ : new RegExp(`^${what}: there is no option \\w+; there are `);
-      await assert.rejects(async () => call(self), { code: 'badarg', message: names });
+      const details = what === 'monitor' ? { argument: 'options' } : { condition: 'unknown_option' };
+      await assert.rejects(async () => call(self), badarg({ operation: what, ...details }));
     }));
 }
 

@@ -11,6 +11,7 @@ import { Pg } from '../../supervisors/index.ts';
 import { Groups } from '../../supervisors/registry/pg-groups.ts';
 import { freePort } from '../kit/ports.ts';
 import { assertLinearFar } from './linear.ts';
+import { badarg } from '../kit/errors.ts';
 
 const cookie = 'pg-test';
 const PATIENCE = { timeoutMs: 5000 };
@@ -106,7 +107,7 @@ test("scopes of connected nodes know each other's members, from before and after
     assert.deepEqual(await change(self), ['join', 'late', [far?.toString()]]);
     assert.deepEqual((await Pg.getMembers('late', options)).map(String), [far?.toString()]);
     assert.deepEqual(await Pg.getLocalMembers('late', options), []);
-    await assert.rejects(Pg.join('late', far as Pid, options), { code: 'badarg', message: /its own node/ });
+    await assert.rejects(Pg.join('late', far as Pid, options), badarg({ condition: 'join_remote' }));
     await two.run(async (own) => {
       own.exit(far as Pid, Exit.kill);
       await own.receive(isDown(own.monitor(far as Pid)), PATIENCE);

@@ -8,6 +8,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { GenServer, Pg, Registry, Supervisor } from '../../supervisors/index.ts';
 import { PlacedCounter } from './placed-counter.ts';
+import { badarg } from '../kit/errors.ts';
 
 const node = await LocalNode.start({ threads: 1 });
 after(() => node.stop());
@@ -145,10 +146,10 @@ test('what is looked up is a copy, and a value that could not be given back is r
     (await valueOf()).push(2);
     assert.deepEqual(await valueOf(), [1]);
     const deep = Array.from({ length: 1095 }).reduce((inner) => [inner], 0);
-    await assert.rejects(Registry.register('copies', 'other', deep), /nested too deeply/);
+    await assert.rejects(Registry.register('copies', 'other', deep), badarg({ condition: 'entry_too_deep' }));
     await assert.rejects(
       Registry.updateValue('copies', 'key', () => deep),
-      /nested too deeply/,
+      badarg({ condition: 'entry_too_deep' }),
     );
     await Registry.stop('copies');
   }));

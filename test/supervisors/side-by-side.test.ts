@@ -11,6 +11,7 @@ import { Agent, GenServer, Next, replyTo, Supervisor, Task, type Call, type From
 import { createTestNode } from './kit.ts';
 import { assertLinear, assertLinearFar } from './linear.ts';
 import { PlacedCounter } from './placed-counter.ts';
+import { badarg, errorWith } from '../kit/errors.ts';
 
 const node = createTestNode();
 
@@ -192,7 +193,10 @@ test('who awaits an answer that the receive has taken already is told so, and do
     const task = Task.async(() => 1);
     await nextTurn();
     await assert.rejects(Task.awaitMany([task]), { code: 'receive_pending' });
-    await assert.rejects(GenServer.receiveResponse(request), { code: 'receive_pending', message: /Promise.all/ });
+    await assert.rejects(
+      GenServer.receiveResponse(request),
+      errorWith('receive_pending', { condition: 'answer_taken' }),
+    );
   });
   assert.equal(got.length, 2);
 });
@@ -223,7 +227,7 @@ test('a wrong timeout, or what is no server, is refused before anything is sent'
     const wrong = { timeoutMs: '5000' as never };
     await assert.rejects(
       Agent.update(agent, () => 1, wrong),
-      { code: 'badarg', message: /^Agent: timeoutMs/ },
+      badarg({ operation: 'Agent', argument: 'timeoutMs' }),
     );
     await assert.rejects(Agent.stop(agent, Exit.normal, wrong), { code: 'badarg' });
     await assert.rejects(
@@ -233,14 +237,17 @@ test('a wrong timeout, or what is no server, is refused before anything is sent'
     assert.deepEqual([await Agent.get(agent, (state) => state), self.whereis('early')], [0, undefined]);
     const task = Task.async(() => 1);
     await assert.rejects(Task.shutdown(task, { timeoutMs: 1 } as never), { code: 'badarg' });
-    await assert.rejects(Task.await(Promise.resolve(task) as never), { code: 'badarg', message: /await its start/ });
-    await assert.rejects(GenServer.call(Promise.resolve(agent) as unknown as Pid, 1), {
-      code: 'badarg',
-      message: /await/,
-    });
+    await assert.rejects(
+      Task.await(Promise.resolve(task) as never),
+      badarg({ argument: 'task', received: 'a promise' }),
+    );
+    await assert.rejects(
+      GenServer.call(Promise.resolve(agent) as unknown as Pid, 1),
+      badarg({ argument: 'server', received: 'a promise' }),
+    );
     await assert.rejects(GenServer.stop(Promise.resolve(agent) as unknown as Pid), { code: 'badarg' });
     for (const none of [undefined, null, { name: 'early' }])
-      await assert.rejects(GenServer.call(none as unknown as Pid, 1), { code: 'badarg', message: /a server is a pid/ });
+      await assert.rejects(GenServer.call(none as unknown as Pid, 1), badarg({ argument: 'server' }));
   }));
 
 test('a process that ends while it waits for several replies leaves no timer', (t) =>

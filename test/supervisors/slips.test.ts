@@ -7,6 +7,7 @@ import type { CastResult, InitResult } from '../../supervisors/index.ts';
 import { askToHandOver } from '../../supervisors/server/hand-over.ts';
 import { startable, STARTABLE } from '../../supervisors/start/start-class.ts';
 import { createTestNode } from './kit.ts';
+import { badarg, errorWith } from '../kit/errors.ts';
 import * as placed from './placed-counter.ts';
 
 const node = createTestNode();
@@ -34,14 +35,14 @@ test('a subclass is not taken for its base class elsewhere', () =>
       static readonly exported: string = 'PlacedEcho';
     }
     class Other extends PlacedEcho {}
-    await assert.rejects(PlacedEcho.start(1, { thread: 0 }), { code: 'badarg', message: /of its own/ });
+    await assert.rejects(PlacedEcho.start(1, { thread: 0 }), badarg({ condition: 'class_without_module' }));
     assert.deepEqual(Object.keys(startable(Other)[STARTABLE] ?? {}), ['Other']);
   }));
 
 test('Registry itself as via, as Elixir has it', () =>
   node.run(async () => {
     const name = { via: Registry, name: tuple('rooms', 'lobby') } as never;
-    const refusal = { code: 'badarg', message: /write Registry\.via\(registry, key\)/ };
+    const refusal = badarg({ argument: 'via' });
     await assert.rejects(
       Agent.start(() => 1, { name }),
       refusal,
@@ -68,7 +69,7 @@ test('shutdown as a string in a tuple', () =>
 test('the name of a supervisor for that of a registry', () =>
   node.run(async () => {
     await DynamicSupervisor.startLink({}, { name: 'rooms' });
-    const refused = { code: 'badarg', message: /rooms is another kind/ };
+    const refused = badarg({ condition: 'wrong_server_kind', name: 'rooms' });
     await assert.rejects(Registry.lookup('rooms', 1), refused);
     await assert.rejects(
       Agent.start(() => 1, { name: Registry.via('rooms', 1) }),
@@ -81,13 +82,16 @@ test('a child spec for a supervisor with a template', () =>
   node.run(async () => {
     const spec = Agent.childSpec(() => 1);
     const tree = await Supervisor.startLink({ strategy: 'simpleOneForOne', children: [spec] });
-    await assert.rejects(Supervisor.startChild(tree, spec), { code: 'badarg', message: /startDynamicChild/ });
+    await assert.rejects(Supervisor.startChild(tree, spec), badarg({ condition: 'needs_child_arguments' }));
   }));
 
 test('arguments for a supervisor without a template', () =>
   node.run(async () => {
     for (const tree of [await DynamicSupervisor.startLink({}), await Supervisor.startLink({ children: [] })])
-      await assert.rejects(Supervisor.startDynamicChild(tree, ['lobby']), /use startChild/);
+      await assert.rejects(
+        Supervisor.startDynamicChild(tree, ['lobby']),
+        errorWith('start_failed', { condition: 'needs_child_spec' }),
+      );
   }));
 
 test('the name of a registry for that of a scope or a supervisor, and the other way round', () =>

@@ -25,6 +25,7 @@ import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { Seen, type SeenState } from './seen-server.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const node = await LocalNode.start({ threads: 1 });
 after(() => node.stop());
@@ -74,7 +75,10 @@ test('a supervisor answers with words for what is no term, and restarts a child 
     await until(() => starts === 3);
     const failing = { id: 'url', start: () => ({ kind: 'error', reason: { at: new URL('http://here') } }) as const };
     await assert.rejects(Supervisor.startChild(pid, failing), /URL/);
-    assert.throws(() => Supervisor.checkChildSpecs([{ id: [Seen, 1], start }]), /a term that can be sent/);
+    assert.throws(
+      () => Supervisor.checkChildSpecs([{ id: [Seen, 1], start }]),
+      errorWith('bad_child_spec', { field: 'id' }),
+    );
     await Supervisor.stop(pid);
   }));
 

@@ -5,6 +5,7 @@ import { Exit, isDown, LocalNode } from '../../runtime/index.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import { DynamicSupervisor, GenServer, Registry, Supervisor, type ChildSpec } from '../../supervisors/index.ts';
 import { PlacedCounter, PlacedDynamic, PlacedTree } from './placed-counter.ts';
+import { badarg } from '../kit/errors.ts';
 
 const PATIENCE = { timeoutMs: 5000 };
 
@@ -32,13 +33,13 @@ test('a class that its module does not export fails its start on another thread 
     class Unexported extends GenServer {
       static readonly module: string = PlacedCounter.module;
     }
-    await assert.rejects(Unexported.start(undefined, { thread: 1 }), /exports no Unexported; it has .*PlacedCounter/);
+    await assert.rejects(Unexported.start(undefined, { thread: 1 }), /Unexported.*PlacedCounter/);
   }));
 
 test('a class without a module cannot be placed, and says what is missing', () =>
   node.run(async () => {
     class Nowhere extends GenServer {}
-    await assert.rejects(Nowhere.start(undefined, { thread: 1 }), /static module/);
+    await assert.rejects(Nowhere.start(undefined, { thread: 1 }), badarg({ condition: 'class_without_module' }));
   }));
 
 test('a supervisor here restarts its child on the thread it is placed on', () =>

@@ -9,6 +9,7 @@ import { readPems, watchPems } from '../../runtime/transport/certificates.ts';
 import { crossSigned, makeCertificate, makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
+import { badarg, errorWith } from '../kit/errors.ts';
 
 const HERE = 'IP:127.0.0.1';
 
@@ -55,7 +56,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const { folder, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
-    await until(() => log().includes('as a client certificate, the new one is not'), log);
+    await until(() => log().includes('as a client certificate'), log);
     makeChained(folder, 'expired');
     await until(() => log().includes('CN=expired behind it is valid only'), log);
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
@@ -81,7 +82,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     makeCertificate(folder, 'between', 'authority', HERE, { usage: 'serverAuth', more: 'basicConstraints=CA:TRUE' });
     makeCertificate(folder, 'node', 'between', HERE);
     appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
-    await until(() => log().includes('as a client certificate, the new one is not'), log);
+    await until(() => log().includes('as a client certificate'), log);
     appendFileSync(nodePaths.ca, crossSigned(folder, 'authority', 'stranger-authority'));
     // by its host the new one is told from the former
     makeCertificate(folder, 'node', 'authority', 'DNS:elsewhere.example');
@@ -144,15 +145,15 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
 
   test('slips in the options are named, and switch nothing off', async (t) => {
     const { node } = makeCertificates(t);
-    const slips: [object, RegExp][] = [
-      [{ verifyHost: '' }, /verifyHost must be true or false/],
-      [{ passphrase: 987654 }, /passphrase must be a string$/],
-      [{ ca: undefined }, /ca is missing/],
-      [{ ca: `\n\n  ${node.ca}${node.ca}` }, /tls.ca: the certificate at line 3 is indented/],
-      [{ ca: [node.ca] }, /not a list/],
-      [{ key: node.key.replaceAll('\n', '\\n') }, /where lines should end/],
+    const slips: [object, (error: unknown) => true][] = [
+      [{ verifyHost: '' }, badarg({ argument: 'verifyHost' })],
+      [{ passphrase: 987654 }, badarg({ argument: 'tls.passphrase', received: 'a number' })],
+      [{ ca: undefined }, badarg({ requires: 'tls.ca' })],
+      [{ ca: `\n\n  ${node.ca}${node.ca}` }, errorWith('bad_certificate', { option: 'tls.ca', why: /line 3/ })],
+      [{ ca: [node.ca] }, badarg({ argument: 'tls.ca', received: 'an array' })],
+      [{ key: node.key.replaceAll('\n', '\\n') }, errorWith('bad_certificate', { condition: 'pem_escaped_newlines' })],
     ];
-    for (const [slip, message] of slips) await assert.rejects(startTwo(t, { ...node, ...slip }, node), { message });
+    for (const [slip, refusal] of slips) await assert.rejects(startTwo(t, { ...node, ...slip }, node), refusal);
   });
 
   test('one that is not for servers is named by who dials', async (t) => {

@@ -28,6 +28,7 @@ import { until } from '../kit/wait.ts';
 import { makeCertificates, skipWithoutOpenssl, type Certificates } from '../kit/certificates.ts';
 import { freePort } from '../kit/ports.ts';
 import { SYSTEM_THREADS } from '../kit/thorough.ts';
+import { errorWith } from '../kit/errors.ts';
 
 const options = { skip: skipWithoutOpenssl() };
 const withErl = { skip: skipWithoutOpenssl() || ERL_MISSING };
@@ -394,5 +395,8 @@ test('a key may be bytes, and is in no error when it is taken for a path', optio
   const isSilent = (error: unknown): boolean => !inspect(error).includes(secret.slice(40, 80));
   await assert.rejects(start(secret), isSilent);
   assert.throws(() => readVariable('QUORATE_TLS_KEY', { QUORATE_TLS_KEY_FILE: `/${secret.slice(0, 80)}` }), isSilent);
-  await assert.rejects(start('certs/key.pem'), /certs.key.pem .*ENOENT/);
+  await assert.rejects(
+    start('certs/key.pem'),
+    errorWith('bad_certificate', { source: /certs.key.pem/, errno: 'ENOENT' }),
+  );
 });

@@ -1,5 +1,5 @@
 /** The aliases of a thread's processes: references that messages can be sent to for a while. */
-import { BadArgumentError } from '../../errors.ts';
+import { invalidArgument, invalidType } from '../../invalid-argument.ts';
 import { isRef, sameRef, type Ref } from '../../term/ref.ts';
 import type { Refs } from '../home.ts';
 import type { ProcessState } from '../process-state.ts';
@@ -21,7 +21,7 @@ export class Aliases {
 
   alias(self: ProcessState, mode: 'explicitUnalias' | 'reply'): Ref {
     if (mode !== 'explicitUnalias' && mode !== 'reply') {
-      throw new BadArgumentError(`alias: the mode must be explicitUnalias or reply, not ${String(mode)}`);
+      throw invalidArgument('alias', 'mode', "'explicitUnalias' or 'reply'", mode);
     }
     const ref = this.#refs.makeRef();
     this.add(self, ref, mode);
@@ -29,7 +29,7 @@ export class Aliases {
   }
 
   unalias(self: ProcessState, ref: Ref): boolean {
-    if (!isRef(ref)) throw new BadArgumentError('unalias: takes a reference that alias or monitor returned');
+    if (!isRef(ref)) throw invalidType('unalias', 'ref', 'a reference returned by alias or monitor', ref);
     const found = this.find(ref);
     if (found === undefined || found.process !== self) return false;
     this.drop(self, this.#refs.countOf(ref));

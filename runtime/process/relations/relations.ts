@@ -5,7 +5,8 @@
  *
  * Between processes of this thread both sides change at once. Towards others the signals of the distribution are used.
  */
-import { BadArgumentError } from '../../errors.ts';
+import { runtimeError } from '../../errors.ts';
+import { invalidType } from '../../invalid-argument.ts';
 import { SteadyMap } from '../../steady-map.ts';
 import type { Atom } from '../../term/atom.ts';
 import { Exit } from '../../term/exit-reason.ts';
@@ -213,9 +214,9 @@ export class Relations {
   demonitor(self: ProcessState, ref: Ref, options: DemonitorOptions = NO_OPTIONS): boolean {
     if (options !== NO_OPTIONS) assertDemonitorOptions(options);
     const scheduler = this.#scheduler;
-    if (!isRef(ref)) throw new BadArgumentError('demonitor: takes the reference that monitor returned');
+    if (!isRef(ref)) throw invalidType('demonitor', 'ref', 'a reference returned by monitor', ref);
     if (!scheduler.isOwnNode(ref.nodeAtom, ref.creation)) {
-      throw new BadArgumentError(`demonitor: ${ref.toString()} is a reference of another node`);
+      throw runtimeError('not_local', { operation: 'demonitor', target: ref.toString() });
     }
     const held = self.monitors?.get(this.#scheduler.countOf(ref));
     const isHeld = held !== undefined && sameRef(held.ref, ref);
@@ -306,7 +307,7 @@ export class Relations {
   // Nodes
 
   monitorNode(self: ProcessState, node: Atom | string, flag: boolean): void {
-    if (typeof flag !== 'boolean') throw new BadArgumentError('monitorNode: the flag must be true or false');
+    if (typeof flag !== 'boolean') throw invalidType('monitorNode', 'flag', 'true or false', flag);
     const name = toName(node, 'monitorNode');
     if (name === this.#scheduler.nodeName) return;
     this.#nodeWatchers.change(self, name, flag ? 1 : -1);

@@ -5,7 +5,7 @@
  *
  * What another node names is never loaded, only looked up among what the application registered (`findRegistered`).
  */
-import { BadArgumentError, messageOf, QuorateError } from '../../errors.ts';
+import { messageOf, runtimeError } from '../../errors.ts';
 
 /** A function that can be started by name: gets the process, or the state of an agent, and the arguments. */
 export type PlacedFunction = (...args: never[]) => unknown;
@@ -50,7 +50,7 @@ export async function loadFunction(
 ): Promise<AnyFunction> {
   const found = await loadExport(modules, load, module, exported, what);
   if (typeof found === 'function') return found as AnyFunction;
-  throw createUndefError(`${what}: ${exported} of ${module} is no function`, module, exported);
+  throw runtimeError('export_not_function', { operation: what, module, exported });
 }
 
 /** As `loadFunction` for any value. */
@@ -64,30 +64,21 @@ export async function loadExport(
   const registered = Object.hasOwn(modules, module) ? modules[module] : undefined;
   const loaded = registered ?? (await loadModule(load, module, what));
   if (Object.hasOwn(loaded, exported)) return loaded[exported];
-  const names = Object.keys(loaded).join(', ');
-  throw createUndefError(`${what}: ${module} exports no ${exported}; it has ${names || 'nothing'}`, module, exported);
-}
-
-function createUndefError(message: string, module: string, exported: string): QuorateError {
-  return new QuorateError('undef', message, { details: { module, exported } });
+  throw runtimeError('missing_export', { operation: what, module, exported, known: Object.keys(loaded) });
 }
 
 async function loadModule(load: ModuleLoader, module: string, what: string): ReturnType<ModuleLoader> {
   if (/^\.{1,2}(?:\/|$)/.test(module)) {
-    throw new BadArgumentError(
-      `${what}: ${module} is relative, and nobody knows to what; give import.meta.url, new URL('${module}', import.meta.url).href or a package`,
-      { details: { module } },
-    );
+    throw runtimeError('relative_module', { operation: what, module });
   }
   try {
     return await load(module);
   } catch (error) {
     const code = (error as { code?: unknown } | null)?.code;
-    const found = NOT_FOUND.includes(code) ? 'cannot find' : 'failed to load';
-    throw new QuorateError(
+    throw runtimeError(
       NOT_FOUND.includes(code) ? 'module_not_found' : 'module_failed',
-      `${what}: ${found} ${module}: ${messageOf(error)}`,
-      { cause: error, details: { module } },
+      { operation: what, module, why: messageOf(error) },
+      error,
     );
   }
 }

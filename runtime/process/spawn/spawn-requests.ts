@@ -3,8 +3,9 @@
  * sets up this side's half of the link and the monitor before anything of the child's can arrive; the child's side was
  * set up before its first instruction.
  */
-import { BadArgumentError, fromPlainError, QuorateError, type PlainError } from '../../errors.ts';
-import { describeValue } from '../../term/describe-value.ts';
+import { fromPlainError, renderError, runtimeError, type PlainError, type QuorateError } from '../../errors.ts';
+import { RUNTIME_ERRORS } from '../../error-messages.ts';
+import { describeType, invalidArgument } from '../../invalid-argument.ts';
 import { atom, nameAtom, type Atom } from '../../term/atom.ts';
 import { Exit } from '../../term/exit-reason.ts';
 import { isPid, type Pid } from '../../term/pid.ts';
@@ -165,7 +166,12 @@ export function deliverReply(process: ProcessState, ref: Ref, options: SpawnRequ
 /** @throws `badarg` */
 export function assertRequest(module: unknown, exported: unknown, args: unknown, options: PlacedSpawnOptions): void {
   if (typeof module !== 'string' || typeof exported !== 'string' || !Array.isArray(args)) {
-    throw new BadArgumentError('spawn: takes a function, or module, export and an array of arguments');
+    throw invalidArgument(
+      'spawn',
+      'arguments',
+      'a function, or a module, an export name and an array',
+      [module, exported, args].map(describeType),
+    );
   }
   assertFlags(options, ['link'], 'spawn');
   if (options.node !== undefined) toName(options.node, 'spawn');
@@ -193,31 +199,32 @@ export function hasKnownOptions(options: SpawnRequestOptions): boolean {
 function assertPlace({ node, thread, isolated, memoryLimitMb }: SpawnRequestOptions): void {
   const isNumber = Number.isInteger(thread) && (thread as number) >= 0;
   if (thread !== undefined && !isNumber && !PLACEMENTS.includes(thread)) {
-    throw new BadArgumentError(
-      `spawn: thread must be a thread's number, ${PLACEMENTS.join(', ')}; not ${describeValue(thread)}`,
-    );
+    throw invalidArgument('spawn', 'thread', `${PLACEMENTS.join(', ')} or a thread number`, thread);
   }
   if (isolated !== undefined && typeof isolated !== 'boolean') {
-    throw new BadArgumentError(`spawn: isolated must be true or false, not ${describeValue(isolated)}`);
+    throw invalidArgument('spawn', 'isolated', 'true or false', isolated);
   }
   if (isolated === true && (thread !== undefined || node !== undefined)) {
-    throw new BadArgumentError('spawn: an isolated process has a thread of its own here; give no thread and no node');
+    throw runtimeError('conflicting_options', {
+      operation: 'spawn',
+      argument: 'isolated',
+      other: node === undefined ? 'thread' : 'node',
+    });
   }
   if (memoryLimitMb === undefined) return;
   if (isolated !== true || !Number.isInteger(memoryLimitMb) || memoryLimitMb < MEMORY_LIMIT_MB_MIN) {
-    throw new BadArgumentError(
-      `spawn: memoryLimitMb is for isolated: true, a whole number of at least ${MEMORY_LIMIT_MB_MIN}; not ${describeValue(memoryLimitMb)}`,
-    );
+    throw isolated === true
+      ? invalidArgument('spawn', 'memoryLimitMb', `a whole number >= ${MEMORY_LIMIT_MB_MIN}`, memoryLimitMb)
+      : runtimeError('option_requires', { operation: 'spawn', argument: 'memoryLimitMb', requires: 'isolated: true' });
   }
 }
 
-export function createSpawnError(what: string, result: Atom): QuorateError {
-  if (result === Exit.noconnection) {
-    return new QuorateError('noconnection', `spawn of ${what}: its thread or node cannot be reached`);
-  }
-  const why =
-    result === NOTSUP
-      ? 'its application has not registered that module and function, or it takes no spawns'
-      : 'it refused';
-  return new QuorateError(result.name, `spawn of ${what} there: ${result.name}; ${why}`);
+export function createSpawnError(target: string, result: Atom): QuorateError {
+  if (result === Exit.noconnection) return runtimeError('spawn_unreachable', { target });
+  if (result === NOTSUP) return runtimeError('spawn_not_allowed', { target });
+  // The other node chooses the code, as in OTP.
+  return fromPlainError({
+    ...renderError(RUNTIME_ERRORS, 'spawn_refused', { target, reason: result.name }),
+    code: result.name,
+  });
 }

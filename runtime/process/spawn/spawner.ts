@@ -4,7 +4,7 @@
  * application registered by name, and an unregistered one is refused with `notsup`, never loaded.
  */
 import { sleep, type Env } from '../../env.ts';
-import { BadArgumentError, QuorateError, toPlainError, type PlainError } from '../../errors.ts';
+import { QuorateError, runtimeError, toPlainError, type PlainError } from '../../errors.ts';
 import { importModule } from '../../imports.ts';
 import { atom, isAtom, nameAtom, type Atom } from '../../term/atom.ts';
 import { copyTerm } from '../../term/copy.ts';
@@ -155,7 +155,7 @@ export class Spawner {
     const name = options.name === undefined ? undefined : toName(options.name, 'spawn');
     if (node !== scheduler.nodeName) {
       if (name === undefined) return this.#requests.send(wanted, node, module, exported, args);
-      throw new BadArgumentError('spawn: name is for this node; on another one the process has to register itself');
+      throw runtimeError('conflicting_options', { operation: 'spawn', argument: 'name', other: 'node' });
     }
     const placed = options.isolated === true ? null : this.place(options.thread);
     if (placed !== null && placed !== scheduler.thread && !this.isAway(placed))

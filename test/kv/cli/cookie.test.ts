@@ -20,6 +20,7 @@ import { CommandError } from '../../../kv/cli/exit-codes.ts';
 import { withEnvironment } from '../../../kv/node/settings.ts';
 import { realEnv } from '../../../runtime/env.ts';
 import { skipWithoutOtherOwners } from '../../kit/machine.ts';
+import { badarg } from '../../kit/errors.ts';
 
 const NOT_GIVEN = { cookie: undefined, cookieFile: undefined };
 
@@ -84,7 +85,7 @@ test('the arguments go before the environment, and its empty variables count as 
   const environment = { QUORATE_COOKIE: 'from-environment', QUORATE_COOKIE_FILE: file };
   assert.equal(givenCookie({ cookie: 'given', cookieFile: undefined }, environment), 'given');
   assert.equal(givenCookie({ cookie: undefined, cookieFile: file }, environment), 'from-file');
-  assert.throws(() => givenCookie(NOT_GIVEN, environment), /are both set/);
+  assert.throws(() => givenCookie(NOT_GIVEN, environment), badarg({ condition: 'variable_and_file' }));
   assert.equal(givenCookie(NOT_GIVEN, { ...environment, QUORATE_COOKIE_FILE: '' }), 'from-environment');
   assert.equal(givenCookie(NOT_GIVEN, { ...environment, QUORATE_COOKIE: '' }), 'from-file');
   assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE: '', QUORATE_COOKIE_FILE: '' }), null);
@@ -109,7 +110,10 @@ test('the command takes any cookie that the library takes, as the two lines of o
   assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: file }), cookie);
   writeFileSync(file, Buffer.alloc(32));
   refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /holds no cookie/);
-  assert.throws(() => withEnvironment({}, { QUORATE_COOKIE_FILE: file }), /is empty/);
+  assert.throws(
+    () => withEnvironment({}, { QUORATE_COOKIE_FILE: file }),
+    badarg({ condition: 'variable_file_unusable', why: /is empty/ }),
+  );
 });
 
 test('a cookie that is given in the place of its file is not shown', () => {

@@ -69,7 +69,7 @@ test('a port that another program listens on ends with 3', async (context) => {
   context.after(() => other.close());
   const { port } = other.address() as AddressInfo;
   const ended = await machine.run(['node', '1', '--port', String(port), '--eval', '1']);
-  assertFailure(ended, 'portInUse', new RegExp(`${port}: another program uses that port`));
+  assertFailure(ended, 'portInUse', new RegExp(`127.0.0.1:${port}`));
 });
 
 test('an address that this machine has not is no bug', async (context) => {
@@ -257,7 +257,7 @@ test('variables that the command does not go by are named, and wrong ones are no
   const machine = await Machine.create(context);
   const { stderr } = await inShell(machine, 'QUORATE_STORAGE=disk QUORATE node 1 --eval 1 --wait 0');
   assert.match(stderr, /goes by its arguments .* not by QUORATE_STORAGE/);
-  assertFailure(await inShell(machine, 'QUORATE_TLS_CA=x QUORATE status --cookie c'), 'usage', /belong together/);
+  assertFailure(await inShell(machine, 'QUORATE_TLS_CA=x QUORATE status --cookie c'), 'usage', /QUORATE_TLS_KEY/);
   const missing = 'QUORATE_TLS_CA=x QUORATE_TLS_CERT=x QUORATE_TLS_KEY=x QUORATE status --cookie c';
   assertFailure(await inShell(machine, missing), 'usage', /cert/);
 });
@@ -328,7 +328,7 @@ test('an EPMD that has its port and gives no answer is not taken for none', asyn
   await once(mute, 'listening');
   const status = await machine.run(['status', '--name', 'n1@127.0.0.1', '--cookie', 'c']);
   assertFailure(status, 'unreachable', /see to the program that has its port/);
-  assertFailure(await machine.run(['node', '1', '--eval', '1']), 'portInUse', /see to the program that has that port/);
+  assertFailure(await machine.run(['node', '1', '--eval', '1']), 'portInUse', /EPMD/);
 });
 
 test('a node that was on disk and is started without, or cannot read its record, ends with 6', async (context) => {

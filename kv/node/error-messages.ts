@@ -1,0 +1,68 @@
+/** The errors of starting and managing a node, in the format of runtime/error-messages.ts. */
+import {
+  errorFactory,
+  renderError,
+  type ConditionWithCode,
+  type ErrorFactory,
+  type ErrorFields,
+} from '../../runtime/errors.ts';
+import { StoreError, type OutcomeOfFailure, type StoreErrorCode } from '../errors.ts';
+
+export const NODE_ERRORS = {
+  // Options and environment variables
+  missing_name: [
+    'badarg',
+    'startQuorate: the node has no name. Pass a name such as n1@127.0.0.1, or set QUORATE_NAME.',
+  ],
+  redis_as_node_storage: [
+    'badarg',
+    "startQuorate: redis([...]) can only be the storage of a bucket, as in { buckets: [{ bucket: 'sessions', storage: redis([...]) }] }. Locks and schedules are stored on the nodes.",
+  ],
+  reserved_bucket: [
+    'badarg',
+    "startQuorate: <bucket> is the bucket for locks and schedules and cannot be listed in buckets. It uses the node's storage option; a schedule can set keptIn.",
+  ],
+  duplicate_bucket: ['badarg', 'startQuorate: buckets lists <bucket> twice.'],
+  incomplete_tls_variables: ['badarg', 'QUORATE_TLS_CERT, QUORATE_TLS_KEY and QUORATE_TLS_CA must be set together.'],
+  variable_and_file: ['badarg', '<variable> and <variable>_FILE are both set. Set only one of them.'],
+  variable_file_unusable: ['badarg', '<variable>_FILE: <why>'],
+  too_many_members: ['badarg', '<argument> lists <count> nodes, but a cluster has at most <limit> voters.'],
+
+  // Starting and stopping
+  store_start_timeout: [
+    'timeout',
+    'The store on <node> did not start: it waited <timeoutMs> ms for <waitingFor>. Check whether the disk is responding.',
+  ],
+  cluster_service_exited: ['start_failed', 'The cluster service on <node> exited during startup.'],
+  quorum_timeout: ['timeout', 'Timed out waiting for a quorum: <why>'],
+  ready_timeout: ['timeout', '<node> was not ready in time: <why>'],
+  invalid_ready_option: ['invalid_value', 'ready: <path>: <why>'],
+  node_stopped: ['stopped', '<operation>: <node> was stopped.'],
+
+  // Requests to the cluster
+  no_cluster: [
+    'no_cluster',
+    'No cluster service is running on this node. Start it with startQuorate, or with Cluster.childSpec in a supervisor. If it was started, it is restarting.',
+  ],
+  stopped_during_request: ['stopped', 'This node was stopped during the request. Completed steps remain in effect.'],
+  service_exited_during_request: [
+    'stopped',
+    'The cluster service on this node exited during the request. Completed steps remain in effect.',
+  ],
+  global_name_failed: ['unknown', 'Cannot <operation> the name { global: <name> }: <why>'],
+} as const;
+
+export const nodeError: ErrorFactory<typeof NODE_ERRORS> = errorFactory(NODE_ERRORS);
+
+type StoreCondition = ConditionWithCode<typeof NODE_ERRORS, StoreErrorCode>;
+
+/** Like `nodeError`, for errors that also report whether the operation took effect. */
+export function nodeStoreError<K extends StoreCondition>(
+  condition: K,
+  outcome: OutcomeOfFailure,
+  fields: ErrorFields<typeof NODE_ERRORS, K>,
+  cause?: unknown,
+): StoreError {
+  const { code, message, details } = renderError(NODE_ERRORS, condition, fields);
+  return new StoreError(code, outcome, message, { details, cause });
+}

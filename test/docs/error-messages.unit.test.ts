@@ -1,0 +1,91 @@
+/** The only test of the wording of thrown errors. Other tests assert `code` and `details`. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
+import { RUNTIME_ERRORS } from '../../runtime/error-messages.ts';
+import {
+  BadArgumentError,
+  renderError,
+  runtimeError,
+  type ErrorDetails,
+  type ErrorTable,
+} from '../../runtime/errors.ts';
+import { OTP_ERRORS } from '../../supervisors/error-messages.ts';
+import { assertSnapshot } from '../kit/snapshot.ts';
+
+/** A sample value for each field name that occurs in a message. */
+const SAMPLES: ErrorDetails = {
+  answer: 'ok',
+  argument: 'isolated',
+  base: 'GenServer',
+  bucket: 'sessions',
+  copies: '',
+  count: 31,
+  errno: 'ENOENT',
+  expected: 'true or false',
+  exported: 'render',
+  field: 'significant',
+  found: 'a symbol',
+  host: '10.0.0.1',
+  known: ['first', 'second'],
+  limit: 30,
+  module: './worker.js',
+  modules: './setup.js',
+  name: 'orders',
+  node: 'n1@10.0.0.1',
+  offset: 18,
+  operation: 'spawn',
+  option: 'cert',
+  other: 'thread',
+  owner: '#Pid<0.7.0>',
+  path: 'message.users[1]',
+  pid: '#Pid<0.42.0>',
+  port: 4369,
+  problem: 'a sample problem',
+  reason: 'refused',
+  received: '3',
+  receiver: 'an agent',
+  requires: 'threads: 0',
+  role: 'client',
+  server: 'Counter',
+  short: 'n1',
+  source: 'certs/node.pem',
+  subject: 'Child spec worker',
+  target: '#Pid<1.9.0>',
+  thread: 2,
+  timeoutMs: 5000,
+  variable: 'QUORATE_COOKIE',
+  waitingFor: 'the data directory',
+  why: 'a sample cause',
+};
+
+function renderAll(table: ErrorTable): string {
+  const lines = Object.entries(table).map(([condition, [, template]]) => {
+    for (const [, name = ''] of template.matchAll(/<(\w+)>/g))
+      assert.ok(name in SAMPLES, `${condition} has no sample for its field ${name}`);
+    const { code, message } = renderError(table, condition, SAMPLES);
+    return `${code} ${condition}: ${message}`;
+  });
+  return lines.join('\n');
+}
+
+test('the messages of all errors match the snapshot', () => {
+  assertSnapshot('error-messages', [RUNTIME_ERRORS, OTP_ERRORS, NODE_ERRORS].map(renderAll).join('\n\n'));
+});
+
+test('an entry without a sample is detected', () => {
+  assert.throws(() => renderAll({ fresh: ['badarg', 'It is <unheardOf>.'] }), /no sample for its field unheardOf/);
+});
+
+test('an error carries its code, its condition, its fields and its cause', () => {
+  const cause = new Error('cause');
+  const error = runtimeError('port_of_epmd', { port: 4369, host: 'db1' }, cause);
+  assert.ok(error instanceof BadArgumentError);
+  assert.deepEqual([error.code, error.cause], ['badarg', cause]);
+  assert.deepEqual(error.details, { condition: 'port_of_epmd', port: 4369, host: 'db1' });
+});
+
+test('field values are inserted literally', () => {
+  const table = { pair: ['badarg', '<left> and <right>'] } as const;
+  assert.equal(renderError(table, 'pair', { left: '<right> $&', right: [] }).message, '<right> $& and (none)');
+});
