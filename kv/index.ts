@@ -48,6 +48,7 @@ export type {
   WriteOptions,
 } from './operations/kv-options.ts';
 export type { Health } from './node/health.ts';
+export type { HealthReason } from './node/log-messages.ts';
 export type { HealthListen } from './node/health-server.ts';
 export type { BucketMetrics, Metrics, PeerMetrics } from './node/metrics.ts';
 export { PauseUntil } from './node/pause-until.ts';
@@ -97,7 +98,7 @@ export type { GapReason } from './bucket/learner/learner.ts';
 export { startQuorate } from './node/quorate.ts';
 export type { Quorate } from './node/quorate.ts';
 export type { NodeBucket, QuorateOptions } from './node/quorate-options.ts';
-export type { Logger, LogLevel, LogMethods } from '../runtime/log.ts';
+export type { LogFields, Logger, LogLevel, LogMethods } from '../runtime/log.ts';
 export type { Discovery } from './node/discovery.ts';
 export type { BucketStorage } from './bucket/partition.ts';
 export type { NodeName } from './paxos/messages.ts';

@@ -12,9 +12,10 @@
  * | `quorate:dist` | a connection was refused or closed for a reason of its own, or a thread was lost or does not end | `DistReport` |
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
-import { explainFault, stringOf } from './errors.ts';
+import { stackOf, stringOf } from './errors.ts';
 import { warnOrLose } from './log.ts';
-import { plainText } from './plain-text.ts';
+import { RUNTIME_LOG, type NodeReportFields } from './log-messages.ts';
+import { textOf, type EventOf } from './log-table.ts';
 import type { Atom } from './term/atom.ts';
 import type { Pid } from './term/pid.ts';
 import type { TupleOf } from './term/tuple.ts';
@@ -75,11 +76,12 @@ export interface TraceReport {
 
 export interface DistReport {
   readonly node: string;
-  /** The node that the other side says to be, else its address; this node if it is about all others; or a thread. */
+  /** The name that the other side gave, or else its address. In a report about the node itself, it equals `node`. */
   readonly peer: string;
-  /** Such as `bad_cookie`. */
+  /** Such as `bad_cookie`. docs/logging.md lists the codes and their further fields. */
   readonly code: string;
   readonly message: string;
+  readonly [field: string]: unknown;
 }
 
 export interface LongScheduleReport {
@@ -111,14 +113,19 @@ export function subscribe<T>(to: Channel<unknown, T>, onReport: (report: T) => v
     try {
       onReport(report as T);
     } catch (error) {
-      warnOrLose('QUORATE_REPORT_LOST', `a report on ${String(to.name)} was lost: ${plainText(stringOf(error))}`);
+      warnOrLose({ code: 'report_lost', channel: String(to.name), detail: stringOf(error) });
     }
   };
   to.subscribe(guarded);
   return () => to.unsubscribe(guarded);
 }
 
+/** Publishes a report about the node itself, as opposed to one of its connections. */
+export function reportOnNode(node: string, event: EventOf<NodeReportFields>): void {
+  distChannel.publish({ ...event, node, peer: node, message: textOf(RUNTIME_LOG, event) });
+}
+
 /** Of what went wrong with something that another node sent, although it was well formed. */
 export function reportFault(node: string, error: unknown): void {
-  distChannel.publish({ node, peer: node, code: 'internal_error', message: explainFault(error) });
+  reportOnNode(node, { code: 'signal_failed', stack: stackOf(error) });
 }

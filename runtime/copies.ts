@@ -20,7 +20,6 @@ const REQUIRED = /[\\/]dist[\\/]package[\\/]required\.cjs$/;
 const COMPILED = ' as CommonJS';
 /** What the threads of a bundled program run (node/bundled.ts). */
 const THREADS = 'quorate:threads';
-const WARNING = 'QUORATE_COPIES';
 
 /** Where each was loaded from, in that order; common to all of them. */
 const places = ((globalThis as { [COPIES]?: string[] })[COPIES] ??= []);
@@ -35,11 +34,7 @@ function register(path: string): void {
   const isTwice = !INSTALLED_IN.test(path) && !REQUIRED.test(path) && isTwiceInBundle();
   const isNew = isTwice || (places.length > 0 && !places.includes(place));
   places.push(place);
-  if (!isNew) return;
-  const about =
-    `quorate is loaded ${isTwice ? 'twice ' : ''}from ${listed()}. Their nodes, pids and tuples are not each other's: ` +
-    'self() finds no process and isDown() matches nothing of the other copy.';
-  warnOrLose(WARNING, `${about} ${remedy()}. If both are meant: --disable-warning=${WARNING}`);
+  if (isNew) warnOrLose({ code: 'copies', places: distinctPlaces(), remedy: remedy() });
 }
 
 /** Two copies in one file come here on different lines of it; one evaluated again on the same, or by a new URL. */
@@ -73,10 +68,10 @@ function remedy(): string {
 /** For the end of a message about something that another copy may have made; empty when there is none. */
 export function describeCopies(): string {
   if (places.length < 2) return '';
-  return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${listed()}. ${remedy()}`;
+  return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${distinctPlaces().join(' and from ')}. ${remedy()}`;
 }
 
 /** A bundle of CommonJS has no `import.meta`, and so no more than a scheme for a place. */
-function listed(): string {
-  return [...new Set(places)].map((place) => (place === 'quorate:' ? 'this bundle' : place)).join(' and from ');
+function distinctPlaces(): string[] {
+  return [...new Set(places)].map((place) => (place === 'quorate:' ? 'this bundle' : place));
 }

@@ -142,9 +142,8 @@ export function fromPlainError({ code, message, details }: PlainError): QuorateE
   return new QuorateError(code, message, { details });
 }
 
-/** For the log, of what nobody foresaw. */
-export function explainFault(error: unknown): string {
-  return `a fault of quorate, please report it: ${error instanceof Error ? error.stack : String(error)}`;
+export function stackOf(thrown: unknown): string {
+  return stringOf(thrown instanceof Error ? (thrown.stack ?? thrown) : thrown);
 }
 
 /** `String` for what a program has thrown, which may refuse to be a text: a failure has to be told all the same. */

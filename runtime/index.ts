@@ -9,7 +9,7 @@
  */
 export { LocalNode } from './node/local-node.ts';
 export type { NodeEvents } from './node/events.ts';
-export type { Logger, LogLevel, LogMethods } from './log.ts';
+export type { LogFields, Logger, LogLevel, LogMethods } from './log.ts';
 export type { NodeOptions } from './node/options.ts';
 export type { TlsOptions } from './transport/certificates.ts';
 export { createThreadEntry, type ThreadEntryOptions } from './node/thread-entry.ts';

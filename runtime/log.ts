@@ -1,47 +1,69 @@
-/** Where lines for people go, the same for everything in this package that says something: the option `logger`. */
+/** Writes log lines to the `logger` option, to stderr, or as process warnings. The texts are in the message tables. */
+import { realEnv, type Env } from './env.ts';
 import { stringOf } from './errors.ts';
 import { invalidType } from './invalid-argument.ts';
+import { RUNTIME_LOG, type RuntimeLogFields } from './log-messages.ts';
+import { textOf, type EventOf, type LogLevel, type LogTable } from './log-table.ts';
 import { plainLines } from './plain-text.ts';
 
-/** Of one line; most who log cut theirs shorter. */
-const LINE_CHARACTERS_MAX = 30_000;
+export type { LogLevel } from './log-table.ts';
 
-export type LogLevel = 'info' | 'warn' | 'error';
+const LINE_CHARACTERS_MAX = 20_000;
+
+/** The structured part of a log line. docs/logging.md lists the codes and their fields. */
+export interface LogFields {
+  readonly code: string;
+  /** The node that logs the line. */
+  readonly node: string;
+  readonly [field: string]: unknown;
+}
+
+export type LogLine = [level: LogLevel, text: string, fields: LogFields];
 
 /** Pino's methods, which `console` has too: fields first, then the text. */
 export interface LogMethods {
-  info(fields: object, text: string): void;
-  warn(fields: object, text: string): void;
-  error(fields: object, text: string): void;
+  info(fields: LogFields, text: string): void;
+  warn(fields: LogFields, text: string): void;
+  error(fields: LogFields, text: string): void;
 }
 
 /**
- * A function, or a logger as pino's. Where an option takes one, `false` is silence, and without it lines go to stderr.
- * Those are lost when its disk is full; `console.log` can end the program then, unless it listens for errors of stdout.
- * The text has no control characters; the fields are data, and can have any that a peer has sent.
+ * A function, or an object with pino's methods. Without a `logger` option, lines go to stderr as
+ * `<ISO time> <level> <code>: <text>`; `false` disables logging.
+ * Control characters are escaped in the text. The fields are data and can contain whatever a peer has sent.
  *
  * ```ts
- * await startQuorate({ name, cookie, logger: (level, text) => console.log(level, text) });
+ * await startQuorate({ name, cookie, logger: (level, text, { code }) => console.log(level, code, text) });
  * await startQuorate({ name, cookie, logger: pino() });
  * ```
  */
-export type Logger = ((level: LogLevel, text: string, fields: object) => void) | LogMethods;
+export type Logger = ((...line: LogLine) => void) | LogMethods;
 
-/**
- * Any text may have something of a peer in it: none leaves with control characters.
- * A logger that throws or rejects, as one whose file was closed, is told of by a warning of Node's, and ends nothing.
- */
-export function writeLog(logger: Logger | false, level: LogLevel, words: string, fields: object = {}): void {
+/** Looks up the level and text of an event. The text may quote a peer, so control characters are escaped. */
+export function logLine<Fields>(table: LogTable<Fields>, node: string, event: EventOf<Fields>): LogLine {
+  const text = plainLines(textOf(table, event), LINE_CHARACTERS_MAX);
+  return [table[event.code].level, text, { ...event, code: String(event.code), node }];
+}
+
+/** A logger that throws or rejects causes a process warning and nothing else. */
+export function writeLog(logger: Logger | false, [level, text, fields]: LogLine): void {
   if (logger === false) return;
-  const text = plainLines(words, LINE_CHARACTERS_MAX);
-  const warn = (error: unknown): void =>
-    warnOrLose('QUORATE_LOGGER', `the logger threw (${stringOf(error)}) when it got: ${text}`);
+  const warn = (error: unknown): void => warnOrLose({ code: 'logger_failed', detail: stringOf(error), line: text });
   try {
     const written: unknown = isMethods(logger) ? logger[level](fields, text) : logger(level, text, fields);
     Promise.resolve(written).catch(warn);
   } catch (error) {
     warn(error);
   }
+}
+
+export function formatLine(timeMs: number, [level, text, { code }]: LogLine): string {
+  return `${new Date(timeMs).toISOString()} ${level} ${code}: ${text}`;
+}
+
+/** The default logger. */
+export function stderrLogger(env: Env = realEnv): Logger {
+  return (...line) => writeOrLose(`${formatLine(env.systemTime(), line)}\n`);
 }
 
 /** What cannot be written, to a full disk or a closed pipe, is lost; unheard, its error would end the program. */
@@ -51,10 +73,13 @@ export function writeOrLose(text: string, stream: NodeJS.WritableStream = proces
   });
 }
 
-/** A warning of Node's. That is written later, and Node does not say when: from now on stderr may fail. */
-export function warnOrLose(code: string, text: string): void {
+/** Emits a process warning, for conditions that no logger can be told about. Its code is `QUORATE_<CODE>`. */
+export function warnOrLose(event: EventOf<RuntimeLogFields>): void {
+  // Node.js writes the warning at an unknown later time, so errors of stderr must be ignored from now on.
   process.stderr.off('error', ignore).on('error', ignore);
-  process.emitWarning(text, { code });
+  process.emitWarning(plainLines(textOf(RUNTIME_LOG, event), LINE_CHARACTERS_MAX), {
+    code: `QUORATE_${event.code.toUpperCase()}`,
+  });
 }
 
 const ignore = (): void => undefined;

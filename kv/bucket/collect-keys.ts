@@ -292,7 +292,7 @@ function partOrNone(at: Scheduler, bucket: string, member: NodeName, read: () =>
   try {
     return read();
   } catch (error) {
-    tellTrouble(at, `bucket ${bucket}: the keys of ${member} are left out: ${messageOf(error)}`);
+    tellTrouble(at, 'bucket_error', `bucket ${bucket}: the keys of ${member} are left out: ${messageOf(error)}`);
     return unlessUnreadable(error);
   }
 }

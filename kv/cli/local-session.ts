@@ -24,6 +24,8 @@ import { createInspection } from './inspect.ts';
 import type { NodeCommand } from './commands.ts';
 import type { Session, SessionEvents } from './session.ts';
 import { ShellProcess } from './shell-process.ts';
+import { logLine } from '../../runtime/log.ts';
+import { NODE_LOG, type Log } from '../node/log-messages.ts';
 
 const HOST = '127.0.0.1';
 const NUMBER_MAX = 999;
@@ -36,8 +38,6 @@ const UNREAD = ['NAME', 'CLUSTER_SIZE', 'JOIN', 'LISTEN', 'STATE_DIR', 'STORAGE'
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
   const folder = stateFolder(command.stateDir);
   await openStateFolder(folder);
-  const unread = UNREAD.filter((name) => process.env[name] || process.env[`${name}_FILE`]);
-  if (unread.length > 0) events.onNews(`this command goes by its arguments (see --help), not by ${unread.join(', ')}`);
   const cookie = givenCookie(command) ?? keepCookie(folder, realEnv);
   const quorate = await startFirstFree(command, folder, cookie, events);
   try {
@@ -54,7 +54,10 @@ export async function startLocalSession(command: NodeCommand, events: SessionEve
 
 async function openSession(quorate: Quorate, events: SessionEvents, historyFile: string): Promise<Session> {
   const name = quorate.node.name;
-  const shell = new ShellProcess(quorate.node, (reason) => events.onNews(`the shell process was replaced: ${reason}`));
+  const log: Log = (event) => events.onLog(...logLine(NODE_LOG, name, event));
+  const variables = UNREAD.filter((variable) => process.env[variable] || process.env[`${variable}_FILE`]);
+  if (variables.length > 0) log({ code: 'variables_ignored', variables });
+  const shell = new ShellProcess(quorate.node, (reason) => log({ code: 'shell_restarted', reason }));
   await shell.start();
   const { put, get, pid, keys } = kv.PaxosKV;
   const bindings = {
@@ -80,7 +83,7 @@ async function openSession(quorate: Quorate, events: SessionEvents, historyFile:
         return true;
       } catch (error) {
         if (!hasCode(error, 'timeout')) throw error;
-        events.onNews((error as Error).message);
+        log({ code: 'ready_timed_out', detail: (error as Error).message });
         return false;
       }
     },
@@ -169,7 +172,7 @@ function startNode(
     ...(command.founders === undefined ? {} : { founders: command.founders }),
     ...(command.hasEpmd ? {} : { epmd: false }),
     listen: { port: command.port, ...(command.listen === undefined ? {} : { host: command.listen }) },
-    logger: (_level, text) => events.onNews(`${name} ${text}`),
+    logger: events.onLog,
   });
 }
 

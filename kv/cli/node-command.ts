@@ -8,7 +8,7 @@ import { PassThrough, type Readable } from 'node:stream';
 import { realEnv } from '../../runtime/env.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
 import { stringOf } from '../../runtime/errors.ts';
-import { writeOrLose } from '../../runtime/log.ts';
+import { formatLine, logLine, writeOrLose, type LogLine } from '../../runtime/log.ts';
 import { plainLines } from '../../runtime/plain-text.ts';
 import { Evaluator, type Evaluation } from './evaluator.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
@@ -21,6 +21,7 @@ import { createJsonOutput, createTextOutput, runCode, runPiped } from './shell.t
 import type { Evaluate } from './shell.ts';
 import { runTerminal } from './terminal.ts';
 import type { OnShow } from './terminal.ts';
+import { NODE_LOG } from '../node/log-messages.ts';
 
 export type StartSession = (command: NodeCommand, events: SessionEvents) => Promise<Session>;
 
@@ -35,23 +36,28 @@ const LEFT_BEHIND_MS = 1000;
 export async function runNodeCommand(command: NodeCommand, startSession: StartSession): Promise<number> {
   const stopping = new AbortController();
   let show = (line: string): void => writeOrLose(`${line}\n`);
-  const tell = (event: string, fields: object, line: string): void => {
-    if (command.json) writeOrLose(jsonLine({ event, ...fields }), process.stdout);
-    else show(plainLines(line, Infinity));
+  const print = (event: string, line: LogLine): void => {
+    const [level, text, fields] = line;
+    const time = new Date(realEnv.systemTime());
+    if (command.json)
+      writeOrLose(jsonLine({ event, time: time.toISOString(), level, ...fields, text }), process.stdout);
+    else show(formatLine(time.getTime(), line));
   };
   const onSignal = (signal: NodeJS.Signals): void => stopping.abort(signal);
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
   const given = givenTo(command);
   let session: Session | null = null;
   try {
+    // The node can still be refused for its cookie after it has logged its start, so that line waits for the session.
+    const started: LogLine[] = [];
     session = await startSession(command, {
-      onNews: (text) => tell('news', { text }, text),
+      onLog: (...line) => void (line[2].code === 'node_started' ? started.push(line) : print('log', line)),
     });
-    const { name } = session;
-    tell('started', { name }, `${name} has started`);
-    // a rolling restart goes by this word
+    for (const line of started) print('started', line);
+    const node = session.name;
+    // A rolling restart waits for this line.
     session.ready().then(
-      () => tell('ready', { name }, `${name} is ready`),
+      () => print('ready', logLine(NODE_LOG, node, { code: 'node_ready', node })),
       () => undefined, // it was stopped before
     );
     return await serve({ ...command, given }, session, stopping.signal, (terminal) => (show = terminal));

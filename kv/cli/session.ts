@@ -2,9 +2,10 @@
  * What the command needs of a running node. The store and the runtime stand behind it; tests put something smaller
  * there.
  */
+import type { LogLine } from '../../runtime/log.ts';
+
 export interface SessionEvents {
-  /** A line for people: the quorum, nodes that come and go, what went wrong beside the code. */
-  onNews(line: string): void;
+  onLog(...line: LogLine): void;
 }
 
 export interface Session {

@@ -30,8 +30,8 @@ export interface TourNodeOptions extends NodePlace {
 }
 
 interface NodeLine {
-  readonly event: 'started' | 'ready' | 'news' | 'reply';
-  readonly name?: string;
+  readonly event: 'started' | 'ready' | 'log' | 'reply';
+  readonly node?: string;
   readonly text?: string;
   readonly kind?: Reply['kind'];
 }
@@ -110,7 +110,7 @@ export class TourNode {
 
   #onLine(line: NodeLine): void {
     if (line.event === 'started') this.#onStarted?.();
-    else if (line.event === 'news') this.#onNews(line.text ?? '');
+    else if (line.event === 'log') this.#onNews(`${line.node} ${line.text}`);
     else if (line.event === 'reply')
       this.#waiting.shift()?.resolve({ kind: line.kind ?? 'value', text: line.text ?? '' });
   }

@@ -8,12 +8,13 @@ import type { Keeping } from './record/record.ts';
 import type { RecordStorage } from './record/record-storage.ts';
 import type { ClusterStatus } from './status.ts';
 import type { BucketView } from './messages/view.ts';
+import type { ClusterLogEvent } from './status-line.ts';
 
 /** What watchers get, as casts. */
 export type ClusterNews =
   | { readonly kind: 'status'; readonly status: ClusterStatus }
   | { readonly kind: 'dataLost'; readonly bucket: string }
-  | { readonly kind: 'log'; readonly level: 'info' | 'error'; readonly text: string };
+  | { readonly kind: 'log'; readonly event: ClusterLogEvent };
 
 export type ClusterCall =
   | Call<

@@ -5,6 +5,7 @@ import type { NodeName } from '../paxos/messages.ts';
 import type { RunningBucket, Settings } from './messages/hello.ts';
 import type { CheckedClusterOptions } from './options.ts';
 import type { RecordStorage } from './record/record-storage.ts';
+import type { ClusterLogEvent } from './status-line.ts';
 
 export interface ClusterArgs {
   readonly options: CheckedClusterOptions;
@@ -16,7 +17,7 @@ export interface ClusterArgs {
   readonly keepsByDefault?: boolean | undefined;
   readonly storage: RecordStorage;
   readonly env: Env;
-  readonly log: (level: 'info' | 'error', text: string) => void;
+  readonly log: (event: ClusterLogEvent) => void;
   /**
    * Kept by whoever supervises this process: the buckets that run on the node do not end with it, and nobody may be
    * told that they did.

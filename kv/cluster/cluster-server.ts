@@ -23,7 +23,7 @@ import {
   type RequestOf,
 } from '../../supervisors/index.ts';
 import type { Incarnation, NodeName } from '../paxos/messages.ts';
-import { CLUSTER } from '../server/cast.ts';
+import { CLUSTER, type StoreLogCode } from '../server/cast.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { isClusterCall, isClusterCast } from './messages/call-shapes.ts';
@@ -42,7 +42,7 @@ import { RecordKeeper } from './record/record-keeper.ts';
 import { assertOwner } from './record/record-storage.ts';
 import { createRecord, isOwn, keeping, keptBoot, type BootRecord } from './record/record.ts';
 import { copyState, type ClusterEffect, type ClusterInput, type ClusterState } from './state.ts';
-import { sightOf, StatusLog, type Sight } from './status-line.ts';
+import { sightOf, StatusLog, type ClusterLogEvent, type Sight } from './status-line.ts';
 import { statusOf, type ClusterStatus } from './status.ts';
 import { isSystemTerm, readSystemTerm, systemTerm, type SystemMessage } from './messages/system-messages.ts';
 import { Tickets } from './messages/tickets.ts';
@@ -95,7 +95,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const name = this.self.node;
     const record = (await storage.load()) ?? (await this.#firstRecord(name));
     assertOwner(storage, record, name);
-    this.#keeper = new RecordKeeper(storage, record, env, (text) => this.#log('info', text));
+    this.#keeper = new RecordKeeper(storage, record, env, (text) => this.#log('cluster_info', text));
     this.#state = createCluster({
       record,
       running: new Map([...args.running].map(([name, { bucket }]) => [name, bucket])),
@@ -167,8 +167,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   }
 
   protected override async onCast(message: ClusterCast): Promise<CastResult<null>> {
-    if (message.kind === 'trouble') this.#logSparingly(message.text);
-    else if (message.kind === 'said') this.#log(message.level, message.text);
+    if (message.kind === 'trouble') this.#logSparingly(message.code, message.text);
+    else if (message.kind === 'said') this.#log(message.code, message.text);
     else if (message.kind === 'withdraw')
       await this.#withdraw(this.#askers.take(({ token }) => token === message.token));
     else await this.#step(message);
@@ -239,13 +239,13 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   async #probe(): Promise<void> {
     const why = this.#keeper.probe();
     if (why === null) return;
-    this.#log('error', why);
+    this.#log('cluster_error', why);
     await this.#step({ kind: 'unsaved', why });
   }
 
   async #saveAgain(): Promise<void> {
     if ((await this.#keeper.save(this.#state.record)) !== null) return;
-    this.#log('info', 'the boot record can be saved again: this node votes on');
+    this.#log('cluster_info', 'the boot record can be saved again: this node votes on');
     await this.#step({ kind: 'unsaved', why: null });
     const waiting = [...this.#unnumbered.values()];
     this.#unnumbered.clear();
@@ -288,7 +288,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     try {
       read = readSystemTerm(term);
     } catch (error) {
-      return this.#logSparingly((error as Error).message);
+      return this.#logSparingly('cluster_error', (error as Error).message);
     }
     const { from, message } = read;
     if (from === this.self.node || !this.#tickets.admits(from, message)) return;
@@ -313,13 +313,13 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     let effects = this.#next(input);
     const { record, unsaved } = this.#state;
     const isSaved = record === this.#keeper.saved;
-    for (const text of this.#waits.lines(this.#state, this.#args.env.now())) this.#log('info', text);
+    for (const text of this.#waits.lines(this.#state, this.#args.env.now())) this.#log('cluster_waiting', text);
     // most ticks find nothing to do: nobody needs to be told the same again
     if (input.kind === 'tick' && effects.length === 0 && isSaved && this.#sight !== null) return this.#logSight();
     if (unsaved === null && !isSaved) {
       const why = await this.#keeper.save(record);
       if (why !== null) {
-        this.#log('error', why);
+        this.#log('cluster_error', why);
         this.#state = before;
         effects = [...this.#next({ kind: 'unsaved', why }), ...this.#next(input)];
       }
@@ -342,7 +342,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         return this.self.send(tuple2(CLUSTER, nameAtom(effect.to)), systemTerm(this.self.pid, message));
       }
       case 'log':
-        return this.#log(effect.level, effect.text);
+        return this.#log(effect.code, effect.text);
       case 'dataLost':
         return this.#subscribers.tellNews({ kind: 'dataLost', bucket: effect.bucket });
       case 'answer':
@@ -356,7 +356,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     if (status === this.#status) return this.#logSight();
     this.#status = status;
     for (const text of [...(status.storageDiffers ?? []), ...explainOutOfHandles(this.#state)])
-      this.#logSparingly(text);
+      this.#logSparingly('cluster_error', text);
     this.#subscribers.tellViews(this.#state);
     const isNew = !equalTerms(status, this.#sight?.status);
     this.#sight = sightOf(this.#state);
@@ -368,19 +368,22 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #logSight(): void {
     if (this.#sight === null || this.#state.isStopping) return;
     const size = this.#statusLog.sizeLine(this.#sight);
-    if (size !== null) this.#log(...size);
+    if (size !== null) this.#publish(size);
     const line = this.#statusLog.line(this.#sight, this.#args.env.now());
-    if (line !== null) this.#log('info', line);
+    if (line !== null) this.#publish(line);
   }
 
-  #logSparingly(text: string): void {
-    if (this.#limit.admits(text)) this.#log('error', text);
+  #logSparingly(code: StoreLogCode, text: string): void {
+    if (this.#limit.admits(text)) this.#log(code, text);
   }
 
-  #log(level: 'info' | 'error', words: string): void {
-    const text = plainText(words, LINE_CHARACTERS_MAX);
-    this.#args.log(level, text);
-    this.#subscribers.tellNews({ kind: 'log', level, text });
+  #log(code: StoreLogCode, text: string): void {
+    this.#publish({ code, detail: plainText(text, LINE_CHARACTERS_MAX) });
+  }
+
+  #publish(event: ClusterLogEvent): void {
+    this.#args.log(event);
+    this.#subscribers.tellNews({ kind: 'log', event });
   }
 
   /** The next look comes no later than what there is to do now asks for. */

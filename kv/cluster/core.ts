@@ -178,7 +178,7 @@ function onHello(state: ClusterState, from: NodeName, hello: Hello, ask: boolean
   peer.seesTwin = hello.yourTwin === true;
   peer.refusal = helloRefusal(state.record, state.settings, hello);
   if (peer.refusal !== null && peer.refusal !== before)
-    effects.push({ kind: 'log', level: 'error', text: peer.refusal });
+    effects.push({ kind: 'log', code: 'cluster_error', text: peer.refusal });
   if (peer.refusal === null) {
     learn(state, CLUSTER_CHAIN, hello.configs, effects);
     state.record = changeBuckets(state.record, Object.keys(hello.buckets), (alone, bucket) => {
@@ -266,9 +266,13 @@ function learnOfBucket(
     const next = recordDecided(record, bucket, config);
     if (next === record) continue;
     record = next;
-    if (config.forced) effects.push({ kind: 'log', level: 'error', text: forcedText(config) });
+    if (config.forced) effects.push({ kind: 'log', code: 'data_lost', text: forcedText(config) });
     else if (config.fresh && known !== null)
-      effects.push({ kind: 'log', level: config.seats === 1 ? 'info' : 'error', text: freshText(state, config) });
+      effects.push({
+        kind: 'log',
+        code: config.seats === 1 ? 'memory_reset' : 'data_lost',
+        text: freshText(state, config),
+      });
     if ((config.forced || config.fresh) && known !== null) effects.push({ kind: 'dataLost', bucket, config });
   }
   return record;
@@ -342,7 +346,8 @@ function refuseStrangers(state: ClusterState, effects: ClusterEffect[]): void {
   for (const peer of state.peers.values()) {
     if (peer.hello === null) continue;
     const refusal = helloRefusal(state.record, state.settings, peer.hello);
-    if (refusal !== null && refusal !== peer.refusal) effects.push({ kind: 'log', level: 'error', text: refusal });
+    if (refusal !== null && refusal !== peer.refusal)
+      effects.push({ kind: 'log', code: 'cluster_error', text: refusal });
     peer.refusal = refusal;
   }
 }

@@ -25,7 +25,7 @@ export function noteLate(state: ClusterState, context: StepContext, effects: Clu
       state.late.set(bucket, { boot, since: context.now, merged, isOver: false });
     else if (!known.isOver && context.now - known.since >= PATIENCE_MS) {
       state.late.set(bucket, { ...known, isOver: true });
-      effects.push({ kind: 'log', level: 'info', text: lateText(bucket, state.record.name) });
+      effects.push({ kind: 'log', code: 'cluster_info', text: lateText(bucket, state.record.name) });
     }
   }
 }

@@ -105,7 +105,8 @@ export function settleRequests(state: ClusterState, context: StepContext, effect
     const answer = outcomeOf(state, open, context.now) ?? (context.now >= open.until ? tooLate(state, open) : null);
     if (answer === null) continue;
     state.requests.splice(state.requests.indexOf(open), 1);
-    for (const text of explainUnfinished(state, open, context.now)) effects.push({ kind: 'log', level: 'error', text });
+    for (const text of explainUnfinished(state, open, context.now))
+      effects.push({ kind: 'log', code: 'cluster_error', text });
     effects.push({ kind: 'answer', id: open.id, answer });
   }
 }

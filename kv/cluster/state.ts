@@ -9,6 +9,7 @@ import type { Hello, RunningBucket, Settings } from './messages/hello.ts';
 import type { BootRecord, ChainName, SystemSnapshot } from './record/record.ts';
 import type { SystemMessage } from './messages/system-messages.ts';
 import type { ClusterCast } from './messages/view.ts';
+import type { StoreLogCode } from '../server/cast.ts';
 
 export interface Peer {
   readonly name: NodeName;
@@ -233,7 +234,7 @@ export type ClusterInput =
 
 export type ClusterEffect =
   | { readonly kind: 'send'; readonly to: NodeName; readonly message: SystemMessage }
-  | { readonly kind: 'log'; readonly level: 'info' | 'error'; readonly text: string }
+  | { readonly kind: 'log'; readonly code: StoreLogCode; readonly text: string }
   | { readonly kind: 'answer'; readonly id: number; readonly answer: RequestAnswer }
   /** All state of the bucket was lost with its members; it begins anew, empty. */
   | { readonly kind: 'dataLost'; readonly bucket: string; readonly config: Config };

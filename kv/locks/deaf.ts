@@ -67,7 +67,11 @@ async function endIfDeaf(at: Scheduler, client: Pid, times: LockTimes): Promise<
     // a kill has a grace of its own, which may be longer than it is until the next holder
     if (at.outside.isAlive(client)) at.outside.enforceKill(client, (takeoverMs - leastTakeoverMs(times)) / 2);
     at.exit(nobodyOf(at), client, Exit.kill);
-    tellTrouble(at, `an isolated process is killed: its lock is lost, and its thread was busy for ${stopMs} ms`);
+    tellTrouble(
+      at,
+      'lock_error',
+      `an isolated process is killed: its lock is lost, and its thread was busy for ${stopMs} ms`,
+    );
   };
   const timer = at.env.setTimer(stopMs, kill, true);
   await at.processInfo(client);

@@ -115,7 +115,7 @@ export class Heartbeat {
     this.#arm(leftMs);
     if (sleptMs < leastLeftMs(this.#times)) return;
     const text = `this machine slept for ${Math.round(sleptMs)} ms, or its clock was set ahead: that can cost its locks`;
-    castTo(this.#self, CLUSTER, { kind: 'said', level: 'info', text });
+    castTo(this.#self, CLUSTER, { kind: 'said', code: 'lock_info', text });
   }
 
   /** What seemed a sleep may have been a clock that was set: so long holders count on what they were told before. */

@@ -36,6 +36,7 @@ import { START_WATCH, tellStep } from '../server/start-steps.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { watchStart } from './start-watch.ts';
 import { markInternal } from '../server/processes.ts';
+import type { Log } from './log-messages.ts';
 
 const CLUSTER_STARTED: Atom = nameAtom('$clusterStarted');
 const CLUSTER_FAILED: Atom = nameAtom('$clusterFailed');
@@ -72,7 +73,7 @@ export async function startClusterRoot(
   node: LocalNode,
   tree: TreeOptions,
   parts: LocalParts = {},
-  say?: (text: string) => void,
+  log?: Log,
 ): Promise<Pid> {
   const { systemThread, name } = node;
   const answer = await runProcess(node.scheduler, async (self) => {
@@ -84,7 +85,7 @@ export async function startClusterRoot(
         ? node.spawn((own) => runClusterRoot(own, starter, tree, parts))
         : await self.spawn(module, 'runClusterRoot', [starter, tree], { thread: systemThread });
     self.monitor(root);
-    const given = await watchStart(self, say);
+    const given = await watchStart(self, log);
     if (!(given instanceof QuorateError)) return given;
     await giveUp(self, root);
     throw given;
@@ -157,12 +158,8 @@ async function endTree(self: Self, supervisor: Pid): Promise<void> {
  * Ends the tree and releases the record; resolves when it is done, or takes too long: the node's end is the end of
  * both.
  */
-export async function stopClusterRoot(self: Self, root: Pid, say?: (text: string) => void): Promise<void> {
-  await leave(self, null).catch(() =>
-    say?.(
-      `${self.node} stops without a hand-over, as its store does not answer: does the disk of its state folder hang?`,
-    ),
-  );
+export async function stopClusterRoot(self: Self, root: Pid, log?: Log): Promise<void> {
+  await leave(self, null).catch(() => log?.({ code: 'handoff_skipped' }));
   const ref = self.monitor(root);
   self.send(root, tuple2(STOP, self.pid));
   const isOver = (message: unknown): message is unknown => message === STOPPED || isTagged(message, DOWN, 5);

@@ -5,7 +5,7 @@ import { QuorateError } from '../../runtime/errors.ts';
 import { nodeError, nodeStoreError } from './error-messages.ts';
 import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
 import { tellListeners } from '../../runtime/listeners.ts';
-import { writeOrLose } from '../../runtime/log.ts';
+import { logLine, stderrLogger, writeLog, type LogLine } from '../../runtime/log.ts';
 import { withScheduler } from '../../runtime/node/default.ts';
 import { silenceMsOf } from '../../runtime/node/network-options.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
@@ -38,6 +38,7 @@ import { asListener } from '../server/as-listener.ts';
 import { DOWN, GEN_CAST } from '../../runtime/process/message.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import { markInternal } from '../server/processes.ts';
+import { healthReason, NODE_LOG, type Log } from './log-messages.ts';
 
 /** How long a request of an operator is worked on, and how long its answer may be on the way. */
 const REQUEST_MS = 60_000;
@@ -59,7 +60,8 @@ export interface ClusterEvents {
    * at the first start of a bucket after a reset by force: the members that were given up may have had it.
    */
   dataLost: [bucket: string];
-  log: [level: 'info' | 'error', text: string];
+  /** The lines of the store, as a `logger` function receives them. */
+  log: LogLine;
 }
 
 export const CLUSTER_EVENTS: Record<keyof ClusterEvents, true> = {
@@ -90,10 +92,11 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
     if (status !== null) onStatus(status);
     while (status !== null) {
       const message = await self.receive();
-      if (isTagged(message, GEN_CAST, 2)) asListener(() => emitNews(events, message[1] as ClusterNews, onStatus));
+      if (isTagged(message, GEN_CAST, 2))
+        asListener(() => emitNews(self.node, events, message[1] as ClusterNews, onStatus));
       else if (isTagged(message, DOWN, 5)) {
         // as with its thread: this node is in no quorum until the next one says so
-        const waits = ['the store of this node has ended, and is not back yet: health() and the log say why'];
+        const waits = [healthReason({ code: 'store_down' }).message];
         if (!isCleanExit(message[4])) onStatus({ ...(last ?? status), hasQuorum: false, connected: 1, waits });
         break;
       }
@@ -112,14 +115,19 @@ async function watchCluster(self: Self, server: Pid): Promise<ClusterStatus | nu
   }
 }
 
-function emitNews(events: EventEmitter<ClusterEvents>, news: ClusterNews, onStatus: (s: ClusterStatus) => void): void {
+function emitNews(
+  node: string,
+  events: EventEmitter<ClusterEvents>,
+  news: ClusterNews,
+  onStatus: (s: ClusterStatus) => void,
+): void {
   switch (news.kind) {
     case 'status':
       return onStatus(news.status);
     case 'dataLost':
       return tellListeners(events, 'dataLost', news.bucket);
     case 'log':
-      return tellListeners(events, 'log', news.level, news.text);
+      return tellListeners(events, 'log', ...logLine(NODE_LOG, node, news.event));
   }
 }
 
@@ -281,7 +289,7 @@ export const Cluster: {
       start: async (self, ...extra) => {
         const checked = checkClusterOptions(self.node, options);
         const storage = await openOnce(self, checked);
-        const log = (_level: string, text: string): void => writeOrLose(`${self.node} ${text}\n`);
+        const log: Log = (event) => writeLog(stderrLogger(), logLine(NODE_LOG, self.node, event));
         // a process does not see the options of its node: the longer of the defaults
         const silenceMs = silenceMsOf({ threads: 0 });
         const { start } = clusterChild({ options: checked, silenceMs, storage, env: realEnv, log, ...kept });

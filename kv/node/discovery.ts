@@ -14,6 +14,7 @@ import { pause, RETRY_MS } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { markInternal, runApart } from '../server/processes.ts';
+import type { Log } from './log-messages.ts';
 
 /**
  * `dns:HOST`: a node at each address that the name has, of IPv6 if this node's name has one. `srv:NAME`: one at each
@@ -64,15 +65,15 @@ function isList(found: unknown): found is Iterable<string> {
   return typeof found === 'object' && found !== null && Symbol.iterator in found;
 }
 
-/** Tells the cluster's process of this node whom to look for. `onFailed` hears of the first of several failures. */
-export async function keepLooking(self: Self, env: Env, find: Finder, onFailed: (why: string) => void): Promise<void> {
+/** Tells the cluster's process of this node whom to look for. Only the first of consecutive failures is logged. */
+export async function keepLooking(self: Self, env: Env, find: Finder, log: Log): Promise<void> {
   markInternal(self);
   let names: readonly string[] = [];
   let failure: string | null = null;
   const fail = (error: unknown): void => {
-    const why = `nodes cannot be looked for: ${stringOf(error)}`;
-    if (failure === null) onFailed(why);
-    failure = why;
+    const detail = stringOf(error);
+    if (failure === null) log({ code: 'discovery_failed', detail });
+    failure = `nodes cannot be looked for: ${detail}`;
   };
   const tellAndPause = (by: Self): Promise<void> => {
     const nobody = names.every((name) => name === self.pid.node) ? 'the lookup of join finds no other node' : null;

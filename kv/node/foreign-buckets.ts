@@ -11,6 +11,7 @@ import { StartError } from '../../supervisors/index.ts';
 import { Bucket } from '../bucket/bucket.ts';
 import { localBucket } from '../bucket/local.ts';
 import type { NodeBucket } from './quorate-options.ts';
+import { healthReason, type HealthReason } from './log-messages.ts';
 
 /** Their supervisors. Rejects with `redis_settings`, and as `Bucket.startLink`. */
 export function startForeign(node: LocalNode, buckets: readonly NodeBucket[], env: Env | undefined): Promise<Pid[]> {
@@ -29,11 +30,11 @@ export function startForeign(node: LocalNode, buckets: readonly NodeBucket[], en
   return Promise.all(buckets.map((one) => runProcess(node.scheduler, (self) => start(self, one))));
 }
 
-/** What is awaited, in words, by those that cannot decide anything now. */
-export function explainForeign({ scheduler }: LocalNode, buckets: readonly NodeBucket[]): readonly string[] {
+/** A reason for each bucket that has no quorum of its servers. */
+export function explainForeign({ scheduler }: LocalNode, buckets: readonly NodeBucket[]): readonly HealthReason[] {
   return buckets.flatMap(({ bucket }) => {
     const { proposer, foreign } = localBucket(scheduler, bucket) ?? {};
-    const why = foreign?.waits ? `; it waits for ${foreign.waits}` : '';
-    return proposer?.hasQuorum() === true ? [] : [`bucket ${bucket}: too few of its Redis servers can be used${why}`];
+    if (proposer?.hasQuorum() === true) return [];
+    return healthReason({ code: 'redis_unavailable', bucket, waitsFor: foreign?.waits ?? null });
   });
 }

@@ -8,6 +8,7 @@ import { proposerName } from '../cluster/messages/view.ts';
 import type { BucketStatus, ClusterStatus, MemberStatus } from '../cluster/status.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import type { StoreKeeper } from './store-keeper.ts';
+import { healthReason, type HealthReason } from './log-messages.ts';
 
 export interface Health {
   /** The node's part of the store runs or starts, and its thread has not stood still for 30 s. Else restart it. */
@@ -19,11 +20,16 @@ export interface Health {
    * other merges either, so that the next node can be deployed. It stays so for three seconds while seats change.
    */
   readonly ready: boolean;
-  /** In words, what the cluster waits for; empty when all is well. */
-  readonly waits: readonly string[];
+  /** What the node is waiting for, as `{ code, message, ...fields }`. It is empty when all is well. */
+  readonly waits: readonly HealthReason[];
 }
 
-export const STARTING: Health = { live: true, started: false, ready: false, waits: ['the node is starting'] };
+export const STARTING: Health = {
+  live: true,
+  started: false,
+  ready: false,
+  waits: [healthReason({ code: 'node_starting' })],
+};
 
 /** Has it no seat, while one is free or about to be? The next node is not to be deployed before it has taken that. */
 function awaitsSeat({ node, clients, configuration, takesSeat }: ClusterStatus): boolean {
@@ -83,14 +89,15 @@ export function servingUntil(
 }
 
 /** Of the node's own buckets, those that are being started again, or stand still in part. */
-export function explainSilent(node: LocalNode, buckets: readonly BucketSpec[], store: StoreKeeper): string[] {
-  const explain = (bucket: string, partition: number): string | null => {
+export function explainSilent(node: LocalNode, buckets: readonly BucketSpec[], store: StoreKeeper): HealthReason[] {
+  const explain = (bucket: string, partition: number): HealthReason | null => {
     const proposer = node.whereis(proposerName(bucket, partition));
     if (proposer !== undefined) return store.explainStuck(bucket, proposer);
-    return `bucket ${bucket} does not run on this node, and is being started: if that lasts, see the log`;
+    return healthReason({ code: 'bucket_restarting', bucket });
   };
   const all = buckets.flatMap(({ bucket, partitions: length = 1 }) =>
     Array.from({ length }, (_, i) => explain(bucket, i)),
   );
-  return [...new Set(all)].filter((text) => text !== null);
+  const reasons = all.filter((reason) => reason !== null);
+  return [...new Map(reasons.map((reason) => [reason.message, reason])).values()];
 }

@@ -1,8 +1,7 @@
 /** The options of `startQuorate`, checked before anything starts. */
 import { nodeError } from './error-messages.ts';
 import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
-import type { Logger } from '../../runtime/log.ts';
-import { writeOrLose } from '../../runtime/log.ts';
+import { stderrLogger, type Logger } from '../../runtime/log.ts';
 import { assertHost, NODE_OPTIONS, type NodeOptions } from '../../runtime/node/options.ts';
 import { assertFlags, assertKnown } from '../../runtime/process/assert-options.ts';
 import { isAtom, type Atom } from '../../runtime/term/atom.ts';
@@ -17,6 +16,7 @@ import { isNodeName, type ClusterOptions } from '../cluster/options.ts';
 import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import type { Discovery } from './discovery.ts';
 import type { HealthListen } from './health-server.ts';
+import type { BucketsByStorage } from './log-messages.ts';
 
 /** `storage: redis([...])`: its members are those servers, and this node is a client of them. */
 export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'partitions' | 'storage'>;
@@ -145,7 +145,14 @@ export function nodeBuckets(
   return { own: all.filter(isOwn), foreign: all.filter((one) => !isOwn(one)) };
 }
 
-/** Where log lines go: to stderr, with the name of the node in front, unless a logger is given. */
-export function loggerOf({ name, logger }: NamedOptions): Logger | false {
-  return logger ?? ((level, text) => writeOrLose(`${name} ${level === 'info' ? '' : `${level}: `}${text}\n`));
+export function loggerOf({ logger, env }: NamedOptions): Logger | false {
+  return logger ?? stderrLogger(env);
+}
+
+export function bucketsByStorage(buckets: readonly NodeBucket[]): BucketsByStorage {
+  const storageOf = ({ storage = 'memory' }: NodeBucket): string =>
+    storage instanceof RedisStorage ? 'redis' : storage;
+  const namesIn = (place: string): string[] =>
+    buckets.filter((one) => storageOf(one) === place).map(({ bucket }) => bucket);
+  return { memory: namesIn('memory'), disk: namesIn('disk'), redis: namesIn('redis') };
 }

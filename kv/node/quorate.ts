@@ -17,7 +17,7 @@ import { nodeError } from './error-messages.ts';
 import { asSystemLimit } from '../../runtime/node/free-handles.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { knownEvent, tellListeners } from '../../runtime/listeners.ts';
-import { writeLog } from '../../runtime/log.ts';
+import { logLine, writeLog } from '../../runtime/log.ts';
 import { silenceMsOf } from '../../runtime/node/network-options.ts';
 import { assertNodeOptions } from '../../runtime/node/options.ts';
 import { assertKnown, assertOptions, assertTimeout } from '../../runtime/process/assert-options.ts';
@@ -35,6 +35,7 @@ import type { WaitOptions } from '../operations/kv-options.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import {
   assertQuorateOptions,
+  bucketsByStorage,
   lockTimes,
   loggerOf,
   nodeBuckets,
@@ -62,7 +63,7 @@ import { endOnSignals, forget, forgetAfter, guardStop, stopAtEnd } from './signa
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
-import { survivalLine } from './survival.ts';
+import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
 import { Versions } from '../keys/versions.ts';
 
 export interface Quorate {
@@ -131,8 +132,8 @@ export async function startQuorate(given: QuorateOptions = {}): Promise<Quorate>
   const options: QuorateOptions = withEnvironment(given, process.env);
   assertQuorateOptions(options);
   return startOnce(options, () => {
-    for (const text of [...explainUnknownVariables(process.env), ...explainCookie(options.cookie)])
-      writeLog(loggerOf(options), 'warn', text, { node: options.name });
+    for (const event of [...explainUnknownVariables(process.env), ...explainCookie(options.cookie)])
+      writeLog(loggerOf(options), logLine(NODE_LOG, options.name, event));
     return startNode(options);
   });
 }
@@ -170,7 +171,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   let running: RunningQuorate | null = null;
   const probed = {
     health: () => running?.health() ?? STARTING,
-    metricsText: () => running?.metricsText() ?? Promise.reject(new Error(STARTING.waits[0])),
+    metricsText: () => running?.metricsText() ?? Promise.reject(new Error(STARTING.waits[0]?.message)),
   };
   let probes: Server | null = null;
   // simulated nodes live in other worlds than this program's signals
@@ -182,6 +183,8 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
+    const stored = bucketsByStorage([...own, ...foreign]);
+    writeLog(loggerOf(options), logLine(NODE_LOG, node.name, { code: 'node_started', node: node.name, ...stored }));
     onStarted?.();
     if (options.env === undefined) stopAtEnd(running, takesSignals);
   } catch (error) {
@@ -218,6 +221,7 @@ class RunningQuorate implements Quorate {
   #servingUntilMs = -Infinity;
   #stopped: Promise<void> | null = null;
   readonly #stopping: Stopping;
+  readonly #log: Log = (event) => tellListeners(this.#events, 'log', ...logLine(NODE_LOG, this.node.name, event));
 
   constructor(
     node: LocalNode,
@@ -235,20 +239,13 @@ class RunningQuorate implements Quorate {
     this.#foreign = foreign;
     this.#hasGlobalNames = globalNames;
     this.#env = env;
-    this.#store = new StoreKeeper(
-      node,
-      tree,
-      { env, storage: recordStorage && inTurns(recordStorage) },
-      (level, text) => tellListeners(this.#events, 'log', level, text),
-    );
+    this.#store = new StoreKeeper(node, tree, { env, storage: recordStorage && inTurns(recordStorage) }, this.#log);
     this.#finder = finder;
     node.afterStop(() => probes?.close());
     node.afterStop(() => forget(this));
     // for who stops only the node; not awaited, as that stop waits for the node's
     node.afterStop(() => void this.stop().catch(() => undefined));
     this.#events.on('status', (status) => {
-      if (this.status?.configuration == null && status.configuration !== null)
-        writeLog(logger, 'info', survivalLine(tree, foreign, status), { node: node.name });
       this.status = status;
       this.#servingUntilMs = servingUntil(status, tree.buckets, this.#servingUntilMs, node.scheduler.env.now());
       this.#store.onStatus(status);
@@ -256,9 +253,9 @@ class RunningQuorate implements Quorate {
     });
     this.#meter = new Meter(node, this.#store);
     this.#observatory = new Observatory(node, () => this.#measure('page'));
-    this.#events.on('log', (level, text) => {
-      writeLog(logger, level, text, { node: node.name });
-      this.#observatory.onLog(level, text);
+    this.#events.on('log', (...line) => {
+      writeLog(logger, line);
+      this.#observatory.onLog(line);
     });
   }
 
@@ -308,8 +305,8 @@ class RunningQuorate implements Quorate {
         timer?.cancel();
         this.#events.off('status', onStatus);
         if (status !== null) return resolve(status);
-        const waits = this.health().waits.join('; ') || 'the cluster service has not answered';
-        reject(nodeError('quorum_timeout', { why: waits }));
+        const reasons = this.health().waits.map(({ message }) => message);
+        reject(nodeError('quorum_timeout', { why: reasons.join('; ') || 'the cluster service has not answered' }));
       };
       this.#events.on('status', onStatus);
     });
@@ -322,8 +319,7 @@ class RunningQuorate implements Quorate {
   }
 
   #look(find: Finder): void {
-    const onFailed = (why: string): void => tellListeners(this.#events, 'log', 'error', why);
-    this.node.spawn((self) => keepLooking(self, this.#env ?? realEnv, find, onFailed));
+    this.node.spawn((self) => keepLooking(self, this.#env ?? realEnv, find, this.#log));
   }
 
   #isServing(): boolean {
@@ -332,7 +328,7 @@ class RunningQuorate implements Quorate {
   }
 
   /** What no status tells. */
-  #explainBuckets(): string[] {
+  #explainBuckets(): HealthReason[] {
     const silent = this.#trouble === null ? explainSilent(this.node, this.#tree.buckets, this.#store) : [];
     return [...silent, ...explainForeign(this.node, this.#foreign)];
   }
@@ -342,13 +338,14 @@ class RunningQuorate implements Quorate {
     this.#wasReady ||= this.#isServing() && isSettled(this.status);
   }
 
-  get #trouble(): string | null {
-    return this.isStopping ? `${this.node.name} was told to stop` : this.#store.trouble;
+  get #trouble(): HealthReason | null {
+    return this.isStopping ? healthReason({ code: 'node_stopping' }) : this.#store.trouble;
   }
 
   health(): Health {
     this.#noteReady(); // no status tells of buckets that are not the cluster's
-    const waits = this.#trouble === null ? (this.status?.waits ?? STARTING.waits) : [this.#trouble];
+    const ofCluster = this.status?.waits.map((detail) => healthReason({ code: 'cluster_waiting', detail }));
+    const waits = this.#trouble === null ? (ofCluster ?? STARTING.waits) : [this.#trouble];
     return {
       live: this.#store.isLive,
       started: this.#wasReady,
@@ -368,8 +365,8 @@ class RunningQuorate implements Quorate {
       [...buckets, ...more].map(({ bucket }) => bucket),
     );
     // a store that is away tells of no change
-    const foreign = explainForeign(this.node, more);
-    const waits = this.#trouble === null ? [...(this.status?.waits ?? []), ...foreign] : [this.#trouble];
+    const foreign = explainForeign(this.node, more).map(({ message }) => message);
+    const waits = this.#trouble === null ? [...(this.status?.waits ?? []), ...foreign] : [this.#trouble.message];
     const away = this.#trouble === null && foreign.length === 0 ? {} : { hasQuorum: false, waits };
     return { cluster: this.status && { ...this.status, ...away }, ...measured };
   }
@@ -390,7 +387,7 @@ class RunningQuorate implements Quorate {
     this.#stopping.begin(endsProgram);
     if (endsProgram) leaveWaiting(this.node.scheduler);
     if (this.#stopped !== null) return this.#stopped;
-    const onExit = (): void => this.#stopping.tellCutShort((text) => tellListeners(this.#events, 'log', 'error', text));
+    const onExit = (): void => this.#stopping.tellCutShort(this.#log);
     const stopped = this.#env === undefined ? guardStop(this.#stop(), onExit) : this.#stop();
     return (this.#stopped = forgetAfter(this, stopped));
   }

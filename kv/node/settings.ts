@@ -10,6 +10,7 @@ import { showFileError } from '../../runtime/show-path.ts';
 import type { Discovery } from './discovery.ts';
 import { definedOf } from '../../runtime/process/assert-options.ts';
 import type { QuorateOptions } from './quorate-options.ts';
+import type { NodeLogEvent } from './log-messages.ts';
 
 type Settings = Partial<QuorateOptions>;
 
@@ -51,13 +52,13 @@ function optionOf(name: string): string {
 }
 
 /** A line for each variable that sets nothing, and was meant to. */
-export function explainUnknownVariables(environment: NodeJS.ProcessEnv): string[] {
+export function explainUnknownVariables(environment: NodeJS.ProcessEnv): NodeLogEvent[] {
   const names = Object.keys(environment).filter((name) => name.startsWith('QUORATE_') && !SET_BY_OTHERS.test(name));
-  return names.flatMap((variable) => {
+  return names.flatMap((variable): NodeLogEvent[] => {
     const name = variable.slice('QUORATE_'.length).replace(/_FILE$/, '');
     if (KNOWN.includes(name)) return [];
     const [nearest] = [...KNOWN].sort((one, other) => distance(name, one) - distance(name, other));
-    return [`there is no setting ${variable}: is QUORATE_${nearest} meant?`];
+    return [{ code: 'unknown_variable', variable, suggestion: `QUORATE_${nearest}` }];
   });
 }
 
@@ -76,13 +77,12 @@ function distance(one: string, other: string): number {
 }
 
 /** It is neither trimmed nor refused: nodes that run with it would be shut out. */
-export function explainCookie(cookie: unknown): readonly string[] {
+export function explainCookie(cookie: unknown): NodeLogEvent[] {
   if (typeof cookie !== 'string') return [];
-  const spaced =
-    'the cookie begins or ends with white space, which counts here, but not in a cookie file: who uses one is kept out';
-  const binary =
-    'the cookie has bytes that are no UTF-8; these all count as the same, so it is easier to guess: take one in base64';
-  return [...(cookie === cookie.trim() ? [] : [spaced]), ...(cookie.includes('\uFFFD') ? [binary] : [])];
+  const events: NodeLogEvent[] = [];
+  if (cookie !== cookie.trim()) events.push({ code: 'cookie_has_whitespace' });
+  if (cookie.includes('\uFFFD')) events.push({ code: 'cookie_not_utf8' });
+  return events;
 }
 
 export function tlsOf(environment: NodeJS.ProcessEnv): Pick<Settings, 'tls'> {

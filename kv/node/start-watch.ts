@@ -7,6 +7,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { LOOK_MS } from '../cluster/record/hang.ts';
 import type { QuorateError } from '../../runtime/errors.ts';
 import { nodeError } from './error-messages.ts';
+import type { Log } from './log-messages.ts';
 
 const STEP_MS = 60_000;
 const SAY_MS = 10_000;
@@ -22,8 +23,8 @@ function isNews(message: unknown): message is Answer | string {
   return isAnswer(message) || typeof message === 'string';
 }
 
-/** In the process that is called `START_WATCH`. Resolves with the answer, or with the error for a timeout. */
-export async function watchStart(self: Self, say?: (text: string) => void): Promise<Answer | QuorateError> {
+/** Runs in the process registered as `START_WATCH`. Resolves with the answer, or with the error for a timeout. */
+export async function watchStart(self: Self, log?: Log): Promise<Answer | QuorateError> {
   const { env } = innerOf(self).scheduler;
   const beganMs = env.now();
   let sayAtMs = beganMs + SAY_MS;
@@ -35,7 +36,7 @@ export async function watchStart(self: Self, say?: (text: string) => void): Prom
     what = news ?? what;
     looks = news === null ? looks + 1 : 0;
     if (env.now() < sayAtMs) continue;
-    say?.(`the store has been starting for ${Math.round((env.now() - beganMs) / 1000)} s, and waits for ${what}`);
+    log?.({ code: 'store_start_slow', elapsedMs: Math.round(env.now() - beganMs), step: what });
     sayAtMs = env.now() + SAY_MS;
   }
   return nodeError('store_start_timeout', { node: self.node, timeoutMs: STEP_MS, waitingFor: what });

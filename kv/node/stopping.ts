@@ -4,6 +4,7 @@ import type { QuorateError } from '../../runtime/errors.ts';
 import { nodeError } from './error-messages.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
+import type { Log } from './log-messages.ts';
 
 export class Stopping {
   readonly #controller: AbortController = new AbortController();
@@ -21,9 +22,9 @@ export class Stopping {
   }
 
   /** The program exits before the stop is over. A node without others has nothing to hand over. */
-  tellCutShort(tell: (text: string) => void): void {
+  tellCutShort(log: Log): void {
     if (this.#node.isStopping || this.#node.nodes().length === 0) return;
-    tell('the program exits during the hand-over, which is as if it were killed: await stop() before process.exit');
+    log({ code: 'handoff_interrupted' });
   }
 
   /** What is asked for, or `stopped` when the node is stopped before it is there. */

@@ -6,13 +6,13 @@ import { distChannel, subscribe, type DistReport } from '../../runtime/channels.
 import { realEnv, repeat, sleep } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
+import type { EventOf } from '../../runtime/log-table.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';
 import { runProcess } from '../../runtime/process/run.ts';
-import type { Say } from '../bucket/acceptor/kept-table.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import { defaultStateDir } from '../cluster/record/state-folder.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
@@ -24,6 +24,7 @@ import { leaveNames } from '../singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
 import { HeldFolder } from './held-folder.ts';
 import { markInternal } from '../server/processes.ts';
+import { healthReason, type Blocked, type HealthReason, type Log, type StoreFailureFields } from './log-messages.ts';
 
 const AGAIN_MS = 1000;
 /** A thread that stands still for so long answers no request; and for so long, it will hardly go on. */
@@ -34,11 +35,11 @@ const STOP_STUCK_MS = 10_000;
 
 export class StoreKeeper {
   /** Why there is no store now, after there was one. */
-  #ended: string | null = null;
+  #ended: HealthReason | null = null;
   readonly #node: LocalNode;
   readonly #tree: TreeOptions;
   readonly #parts: LocalParts;
-  readonly #say: Say;
+  readonly #log: Log;
   readonly #folder: HeldFolder | null;
   /** While they are there, callers and watchers wait for a bucket instead of taking it for stopped. */
   #standIns: Pid[] = [];
@@ -55,11 +56,11 @@ export class StoreKeeper {
   /** By thread: who holds it up, where that was reported. */
   readonly #stuck: Map<number, Pid | undefined> = new Map();
 
-  constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, say: Say) {
+  constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, log: Log) {
     this.#node = node;
     this.#tree = tree;
     this.#parts = parts;
-    this.#say = say;
+    this.#log = log;
     node.afterStop(() => void (this.#isStopped = true));
     const { stateDir } = tree.options;
     const hasNone = stateDir === null || parts.storage !== undefined;
@@ -87,14 +88,16 @@ export class StoreKeeper {
   }
 
   /** It is in the log already. */
-  readonly #onDist = ({ node, code, message }: DistReport): void => {
-    if (node === this.#node.name && code === 'restart_failed' && this.#ended !== null)
-      this.#ended = `the store of this node waits for its thread: ${message}`;
+  readonly #onDist = ({ node, code, detail }: DistReport): void => {
+    const isRestartFailure = code === 'thread_restart_failed' || code === 'network_restart_failed';
+    if (node === this.#node.name && isRestartFailure && this.#ended !== null)
+      this.#ended = healthReason({ code: 'store_thread_down', detail: String(detail) });
   };
 
   /** Why the store does not answer now, after it did. */
-  get trouble(): string | null {
-    return this.#ended ?? this.#stuckFor(UNREADY_MS);
+  get trouble(): HealthReason | null {
+    const blocked = this.#stuckFor(UNREADY_MS);
+    return this.#ended ?? (blocked && healthReason({ code: 'store_thread_blocked', ...blocked }));
   }
 
   get isLive(): boolean {
@@ -102,20 +105,17 @@ export class StoreKeeper {
   }
 
   /** Why this proposer does not answer now. */
-  explainStuck(bucket: string, proposer: Pid): string | null {
-    return this.#stuckFor(UNREADY_MS, pidThread(proposer), `a part of bucket ${bucket}`);
+  explainStuck(bucket: string, proposer: Pid): HealthReason | null {
+    const blocked = this.#stuckFor(UNREADY_MS, pidThread(proposer));
+    return blocked && healthReason({ code: 'bucket_thread_blocked', bucket, ...blocked });
   }
 
-  #stuckFor(ms: number, thread = this.#node.systemThread, has = 'the store and the connections'): string | null {
-    if (this.#node.silentMs(thread) < ms) return null;
-    const by = this.#stuck.get(thread);
-    const who = by === undefined ? '' : `; ${by.toString()} holds it up`;
-    return `thread ${thread}, which has ${has}, stands still${who}`;
+  #stuckFor(ms: number, thread = this.#node.systemThread): Blocked | null {
+    return this.#node.silentMs(thread) < ms ? null : { thread, blockedBy: this.#stuck.get(thread)?.toString() ?? null };
   }
 
   onStatus({ members, clients, clusterSize, waits }: ClusterStatus): void {
-    if (this.#isGettingOn && this.#ended !== null)
-      this.#ended = ['the store of this node is being started again', ...waits].join('; ');
+    if (this.#isGettingOn && this.#ended !== null) this.#ended = healthReason({ code: 'store_restarting', waits });
     this.#wasAlone &&= clusterSize === 1 && [...members, ...clients].every((name) => name === this.#node.name);
   }
 
@@ -127,8 +127,7 @@ export class StoreKeeper {
       const { reason } = await self.receive(isDown(self.monitor(part)));
       const comesBack = isRoot && mayBeThreadEnd(reason) && this.#node.systemThread !== 0;
       if (isRoot && !comesBack) for (const pid of this.#standIns) self.exit(pid, Exit.kill);
-      const remedy = comesBack ? 'it comes back with its thread' : 'stop the node and start it again';
-      this.#complain(`the store of this node ended: ${explainReason(reason).text}; ${remedy}`);
+      this.#complain({ code: 'store_exited', reason: explainReason(reason).text, willRestart: comesBack });
     });
   }
 
@@ -145,7 +144,7 @@ export class StoreKeeper {
         await Promise.all([leaveNames, drainLocks].map((leave) => runProcess(this.#node.scheduler, leave)));
         await runProcess(this.#node.scheduler, (self) => drainLocks(self, true));
       }
-      await runProcess(this.#node.scheduler, (self) => stopClusterRoot(self, root, (text) => this.#say('error', text)));
+      await runProcess(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#log));
     } catch (error) {
       // these processes end with a node that is stopped under them
       if (!this.#node.isStopping) throw error;
@@ -158,15 +157,13 @@ export class StoreKeeper {
   #endIfStuck(): void {
     const stuck = this.#stuckFor(STOP_STUCK_MS);
     if (stuck === null) return;
-    this.#say('error', `${stuck}: it is ended, and this node stops without a hand-over`);
+    this.#log({ code: 'store_thread_killed', ...stuck });
     this.#node.killThread(this.#node.systemThread);
   }
 
   async #startRoot(tree: TreeOptions): Promise<void> {
     const lockName = await this.#folder?.take();
-    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, (text) =>
-      this.#say('info', text),
-    );
+    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, this.#log);
     this.#ended = null;
     this.watch(this.#root);
   }
@@ -184,7 +181,7 @@ export class StoreKeeper {
       try {
         return await this.#startRoot({ ...this.#tree, options: { ...options, mayFound } });
       } catch (error) {
-        this.#complain(`the store of this node cannot start, and is tried again: ${(error as Error).message}`);
+        this.#complain({ code: 'store_restart_failed', detail: (error as Error).message });
         // Node never loads again in a thread what it could not load once, as for want of file handles
         isSpoilt = hasCode(error, 'module_failed');
       }
@@ -192,11 +189,12 @@ export class StoreKeeper {
     }
   }
 
-  #complain(text: string): void {
+  #complain(event: EventOf<StoreFailureFields>): void {
     if (this.#isStopping) return;
-    // names of files differ from one attempt to the next
-    if (text.split('(')[0] !== this.#ended?.split('(')[0]) this.#say('error', text);
-    this.#ended = text;
+    const reason = healthReason(event);
+    // File names, which follow in parentheses, differ from one attempt to the next.
+    if (reason.message.split('(')[0] !== this.#ended?.message.split('(')[0]) this.#log(event);
+    this.#ended = reason;
     this.#isGettingOn = false;
   }
 }

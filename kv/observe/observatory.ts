@@ -1,16 +1,13 @@
 /** The part that a node has in observing: its diary, the process that tells others how it is, and pages of its own. */
 import type { LocalNode } from '../../runtime/index.ts';
-import type { LogLevel } from '../../runtime/log.ts';
 import { runProcess } from '../../runtime/process/run.ts';
+import type { LogLine } from '../../runtime/log.ts';
 import type { NodeFigures } from './answers.ts';
 import { Diary } from './diary.ts';
 import { nodeFigures, type Measured } from './figures.ts';
 import { serveObserver, type ObserverPage } from './observe.ts';
 import type { ObserveOptions } from './options.ts';
 import { startReporter, type ReporterArgs } from './reporter.ts';
-
-/** How many nodes are here the page shows itself. */
-const COUNTS = '[quorum:';
 
 export class Observatory {
   readonly #node: LocalNode;
@@ -37,8 +34,9 @@ export class Observatory {
   }
 
   /** What the log of the node says is told to others too. */
-  onLog(level: LogLevel, text: string): void {
-    if (!text.includes(COUNTS)) this.#diary.add({ kind: 'said', subject: '', text, isBad: level === 'error' });
+  onLog([level, text, fields]: LogLine): void {
+    // The dashboard shows the quorum by itself.
+    if (!('hasQuorum' in fields)) this.#diary.add({ kind: 'said', subject: '', text, isBad: level === 'error' });
   }
 
   async serve(options: ObserveOptions): Promise<ObserverPage> {

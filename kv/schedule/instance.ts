@@ -143,7 +143,11 @@ export class Instance {
         unlessOfStore(error);
         const why = BARRED.find(([code]) => hasCode(error, code))?.[1];
         if (why !== undefined && !isTold) {
-          castTo(own, CLUSTER, { kind: 'said', level: 'error', text: `schedule ${name} cannot run, since ${why}` });
+          castTo(own, CLUSTER, {
+            kind: 'said',
+            code: 'schedule_error',
+            text: `schedule ${name} cannot run, since ${why}`,
+          });
           isTold = true;
         }
       }
@@ -225,7 +229,7 @@ export class Instance {
     const text =
       `schedule ${name} was started elsewhere with ${differences.join(', ')}: ` +
       'that holds for all, also when that instance is gone, until one with other settings is started';
-    castTo(this.#self, CLUSTER, { kind: 'said', level: 'info', text });
+    castTo(this.#self, CLUSTER, { kind: 'said', code: 'schedule_info', text });
   }
 
   /** Nobody knows which clock is right: to go back by this one could run ticks twice. */
@@ -233,7 +237,11 @@ export class Instance {
     const aheadMs = decidedMs - this.#at.env.systemTime();
     if (aheadMs <= LATE_MS) return;
     const why = `its ticks of the next ${Math.round(aheadMs / 60_000)} minutes were given out: a clock is or was wrong`;
-    tellTrouble(this.#at, `schedule ${name} waits, since ${why}; to go on now, remove it and start it again`);
+    tellTrouble(
+      this.#at,
+      'schedule_error',
+      `schedule ${name} waits, since ${why}; to go on now, remove it and start it again`,
+    );
   }
 
   #runOfLost(ref: Ref): Run | undefined {
@@ -309,6 +317,7 @@ export class Instance {
       if (hasCode(error, 'invalid_value'))
         tellTrouble(
           this.#at,
+          'schedule_error',
           `schedule ${name} has stopped, as its record is too large: remove it, and start it again`,
         );
     } finally {

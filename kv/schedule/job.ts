@@ -139,7 +139,7 @@ async function copied(self: Self, record: ScheduleRecord, { id }: Run): Promise<
   const kept = await keepCopy(self, record);
   if (!(kept instanceof StoreError)) return kept ?? record;
   const text = `${id} waits, since this node cannot write where it is kept: ${kept.message}`;
-  castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
+  castTo(self, CLUSTER, { kind: 'said', code: 'schedule_error', text });
   await pause(env, Math.max(0, againMs - env.now()), self.signal);
   return null;
 }

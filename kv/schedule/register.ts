@@ -59,7 +59,7 @@ export async function changeRecord(self: Self, name: string, step: Step): Promis
   const options = { bucket: LOCK_BUCKET, noQuorum: 'retry', signal: self.signal } as const;
   const record = await untilKnown(() => Register.change<ScheduleRecord>(recordKeyOf(name), change, options));
   const lines = [...(wasDamaged ? [damagedLine(name)] : []), ...news];
-  for (const { level, text } of lines) castTo(self, CLUSTER, { kind: 'said', level, text });
+  for (const { level, text } of lines) castTo(self, CLUSTER, { kind: 'said', code: `schedule_${level}`, text });
   return record;
 }
 

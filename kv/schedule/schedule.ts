@@ -117,7 +117,7 @@ function replaceFormer(at: Scheduler, name: string, next: Started): void {
   if (former === undefined || former.stop.aborted) return;
   former.abort();
   const text = `schedule ${name} was started again in this program: from now on it has the newer job`;
-  at.spawn((self) => castTo(self, CLUSTER, { kind: 'said', level: 'error', text }));
+  at.spawn((self) => castTo(self, CLUSTER, { kind: 'said', code: 'schedule_error', text }));
 }
 
 /**
@@ -188,7 +188,7 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
       `${of}: ${name} runs again when this run, which asked for it, has ended`,
     );
   const over = new AbortController();
-  void tellIfUntaken(at, name, over.signal, (why) => tellTrouble(at, `Schedule.run waits: ${why}`));
+  void tellIfUntaken(at, name, over.signal, (why) => tellTrouble(at, 'schedule_error', `Schedule.run waits: ${why}`));
   return endOf(name, id, options).finally(() => over.abort());
 }
 

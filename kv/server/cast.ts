@@ -12,6 +12,24 @@ export const CLUSTER: Atom = nameAtom('$cluster.Acceptor');
 /** Registered when the node begins to stop: all threads see it at once. */
 export const STOPPING = 'Paxtor.Stopping';
 
+/** The store writes its own messages, and logs them under a code for the subsystem and the severity. */
+export const STORE_LOG_CODES = [
+  'bucket_error',
+  'bucket_info',
+  'cluster_error',
+  'cluster_info',
+  'cluster_waiting',
+  'data_lost',
+  'lock_error',
+  'lock_info',
+  'memory_reset',
+  'schedule_error',
+  'schedule_info',
+  'singleton_error',
+  'watch_error',
+] as const;
+export type StoreLogCode = (typeof STORE_LOG_CODES)[number];
+
 /**
  * Takes a message from another node. One that is malformed, or of another version of the protocol, is dropped and said
  * so once: it must not end a process that holds votes.
@@ -21,7 +39,11 @@ export function takeOrDrop(self: Self, bucket: string, take: () => void): void {
     take();
   } catch (error) {
     if (!hasCode(error, 'bad_frame')) throw error;
-    castTo(self, CLUSTER, { kind: 'trouble', text: `bucket ${bucket}: ${(error as Error).message}` });
+    castTo(self, CLUSTER, {
+      kind: 'trouble',
+      code: 'bucket_error',
+      text: `bucket ${bucket}: ${(error as Error).message}`,
+    });
   }
 }
 
@@ -37,7 +59,7 @@ export function castTo(self: Self, name: Atom, message: unknown): void {
 }
 
 /** For the log of the node, sparingly, from code without a process. */
-export function tellTrouble(at: Scheduler, text: string): void {
+export function tellTrouble(at: Scheduler, code: StoreLogCode, text: string): void {
   const to = at.whereis(CLUSTER);
-  if (to !== undefined) at.send(nobodyOf(at), to, castTerm({ kind: 'trouble', text }));
+  if (to !== undefined) at.send(nobodyOf(at), to, castTerm({ kind: 'trouble', code, text }));
 }

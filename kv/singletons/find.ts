@@ -85,7 +85,7 @@ export function castSurely(at: Scheduler, named: Named, message: unknown, send: 
 export function tellLost(at: Scheduler, { key }: Named, error: Error): void {
   if (told.has(error)) return;
   told.add(error);
-  tellTrouble(at, `casts to ${describeValue(key)} are lost: ${error.message}`);
+  tellTrouble(at, 'singleton_error', `casts to ${describeValue(key)} are lost: ${error.message}`);
 }
 
 function knownFor(at: Scheduler, named: Named, gone?: Pid): Known {

@@ -69,13 +69,13 @@ export async function kindOf(self: Self, pid: Pid): Promise<ProcessInfo['kind']>
 export function tellIfKilled(self: Self, key: unknown, reason: unknown): void {
   if (reason !== Exit.killed) return;
   const text = `${describeValue(key)} did not end within its shutdown time, and was killed: see its handOver and terminate, and what it did before`;
-  castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
+  castTo(self, CLUSTER, { kind: 'said', code: 'singleton_error', text });
 }
 
 /** Never rejects: what cannot be kept is lost, and the log says so. */
 export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOver | null): Promise<void> {
   if (left === null || (left.handed === undefined && left.casts.length === 0)) return;
-  const say = (text: string): void => castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
+  const say = (text: string): void => castTo(self, CLUSTER, { kind: 'said', code: 'singleton_error', text });
   try {
     const casts = left.casts.filter(fitsBeside(left.handed));
     const lost = left.casts.length - casts.length;

@@ -143,7 +143,7 @@ class NamesServer extends StoreServer<null, NamesRequest, NamesCast, null> {
     if (size === 0 || this.#leaving === null) return;
     if (this.#waitedMs <= LEAVE_MS) return void this.self.sendAfter(MORE_MS, this.self.pid, MORE);
     const text = `${size} of the singletons here did not end within ${LEAVE_MS} ms: what they would hand over is lost`;
-    castTo(this.self, CLUSTER, { kind: 'said', level: 'error', text });
+    castTo(this.self, CLUSTER, { kind: 'said', code: 'singleton_error', text });
     replyTo(this.self, this.#leaving, null);
   }
 

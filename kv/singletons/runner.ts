@@ -173,6 +173,7 @@ export class Runner {
       if (self.signal.aborted) return;
       tellTrouble(
         at,
+        'singleton_error',
         `${nameFor(at, key)} has been starting for ${START_MS / 1000} s, and answers nobody: see its init`,
       );
     };
@@ -239,8 +240,9 @@ export class Runner {
     this.#tree.kill();
     const at = innerOf(this.#self).scheduler;
     if (reason !== 'stolen')
-      tellTrouble(at, 'singletons of this node have lost their locks, and end without handing over');
-    else tellTrouble(at, `${nameFor(at, this.#job.key)} was taken away, and ends without handing over`);
+      tellTrouble(at, 'singleton_error', 'singletons of this node have lost their locks, and end without handing over');
+    else
+      tellTrouble(at, 'singleton_error', `${nameFor(at, this.#job.key)} was taken away, and ends without handing over`);
     innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
   }
 }

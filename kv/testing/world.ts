@@ -139,10 +139,10 @@ export abstract class SimulatedWorld {
       recordStorage: life.storage,
       transport: this.network.transport(life),
       resolve: (name) => ({ host: name.split('@')[0] as string, port: 1 }),
-      logger: (level, text) => {
-        if (!life.isOver) this.note(site.place, level, text);
+      logger: (level, text, { code }) => {
+        if (!life.isOver) this.note(site.place, level, `${code}: ${text}`);
         // a real node gets over it, and a test must not
-        if (text.startsWith('internal_error: ')) this.fail(new Error(`${site.name}: ${text}`));
+        if (code === 'internal_error' || code === 'signal_failed') this.fail(new Error(`${site.name}: ${text}`));
       },
       ...this.optionsOf(site),
     });

@@ -1,6 +1,7 @@
 /** The number by which the lives of a node's name are told apart. */
 import type { Env } from '../env.ts';
-import { QuorateError } from '../errors.ts';
+import type { QuorateError } from '../errors.ts';
+import { connectionError } from '../transport/transport.ts';
 import { ByteFields } from './byte-fields.ts';
 import type { Established } from './established.ts';
 
@@ -22,10 +23,7 @@ export class Twins {
     if (this.#ousted.size >= OUSTED_MAX) this.#ousted.clear();
     this.#ousted.add(`${node} ${standing.info.creation}`);
     if (!this.#ousted.has(`${node} ${coming.info.creation}`)) return null;
-    const [remote, other] = [coming, standing].map(({ socket }) => socket.connection?.remote ?? '?');
-    const found = `two nodes run as ${node}, at ${remote} and at ${other}, and end each other's connections`;
-    return new QuorateError('name_twice', `${found}: stop one, and give each node a name of its own`, {
-      details: { node, remote },
-    });
+    const remoteOf = ({ socket }: Established): string => socket.connection?.remote ?? '?';
+    return connectionError({ code: 'name_twice', otherRemote: remoteOf(standing) }, remoteOf(coming), node);
   }
 }

@@ -101,7 +101,7 @@ export interface Distribution {
   /** Ends the connection to a node after sending what waits, which it has a second to read; false if there is none. */
   disconnect(node: Atom): boolean;
   /** Ends a connection because of what came over it, as `bad_frame` in the distribution itself would. */
-  refuse(connectionId: number, error: QuorateError): void;
+  refuse(connectionId: number, detail: string): void;
   /** The cookie for handshakes with that node, either way; null: the common one. */
   setCookie(node: Atom, cookie: string | null): void;
   /**

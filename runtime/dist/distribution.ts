@@ -172,11 +172,11 @@ class DistributionShell implements Distribution, SocketOwner {
     return isUp;
   }
 
-  refuse(connectionId: number, error: QuorateError): void {
+  refuse(connectionId: number, detail: string): void {
     const socket = this.#sockets.get(connectionId);
     if (!(socket?.user instanceof Established)) return;
     socket.user.outbox.drop();
-    socket.refuse(error);
+    socket.fail({ code: 'bad_frame', detail });
   }
 
   setCookie(node: Atom, cookie: string | null): void {
@@ -331,7 +331,7 @@ class DistributionShell implements Distribution, SocketOwner {
     this.#sockets.set(id, socket);
     const address = await findAddress(this.#options.directory, nameAtom(node));
     if (socket.ended) return;
-    if (typeof address === 'string') return socket.fail(address, null);
+    if (typeof address === 'string') return socket.close(address);
     if (socket.dial(this.#transport, address)) this.#open.add(socket);
   }
 
@@ -377,14 +377,14 @@ class DistributionShell implements Distribution, SocketOwner {
   #dropOldestHandshake(): void {
     const silent = [...this.#handshakes].filter(({ node }) => node === null);
     const [oldest] = 2 * silent.length > this.#handshakes.size ? silent : this.#handshakes;
-    oldest?.fail('too_many_handshakes', null);
+    oldest?.close('too_many_handshakes');
   }
 
   readonly #look = (nowMs: number, intervalMs: number): void => {
     for (const { established } of this.#routes.values()) {
       if (established?.check(nowMs, intervalMs) !== 'silent') continue;
       established.outbox.drop();
-      established.socket.fail('net_tick_timeout', null);
+      established.socket.close('net_tick_timeout');
     }
   };
 

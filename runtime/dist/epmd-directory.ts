@@ -5,7 +5,7 @@
  * once, then every two seconds as OTP does. Whoever comes first serves. The creation that the node got first stays its
  * own. A lookup asks the EPMD of the node's own host, which is the part of its name behind `@`.
  */
-import { distChannel } from '../channels.ts';
+import { reportOnNode } from '../channels.ts';
 import { QuorateError, runtimeError } from '../errors.ts';
 import { askNames, askPort, askRegister, unreachableError } from './epmd-client.ts';
 import type { EpmdAsk, EpmdRegistered } from './epmd-client.ts';
@@ -125,12 +125,10 @@ function keepRegistered(
 }
 
 function reportRefused({ address }: EpmdKeeper, name: string, isFree: boolean): void {
-  const epmd = `the new EPMD on ${address.host}:${address.port}`;
-  const message = isFree
-    ? `nobody can dial ${name}: ${epmd} ${NO_ROOM}`
-    : `another program took the name of ${name} at ${epmd}, and is dialled in its place: ` +
-      "end that program, and use tls where it may be a stranger's";
-  distChannel.publish({ node: name, peer: name, code: 'out_of_reach', message });
+  reportOnNode(name, {
+    code: isFree ? 'epmd_name_refused' : 'epmd_name_taken',
+    epmd: `${address.host}:${address.port}`,
+  });
 }
 
 /** The one EPMD server that this directory may run. */
@@ -186,10 +184,6 @@ class EpmdKeeper {
     }
   }
 }
-
-const NO_ROOM =
-  'refuses the name, which nobody has: end the program that holds hundreds of names there, ' +
-  'or give all nodes another ERL_EPMD_PORT';
 
 function refusedError(keeper: EpmdKeeper, name: string, isFree: boolean): QuorateError {
   const { host, port } = keeper.address;

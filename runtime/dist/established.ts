@@ -52,7 +52,7 @@ export class Established implements SocketUser {
       highWaterBytes: limits.highWaterBytes,
       frameBytesMax: limits.frameBytesMax,
       backlogBytesMax: limits.backlogBytesMax,
-      onOverload: () => env.yieldTurn(() => socket.fail('overload', null)),
+      onOverload: () => env.yieldTurn(() => socket.close('overload')),
     };
     const onAnswer = (signal: Signal): void =>
       env.defer(() => {

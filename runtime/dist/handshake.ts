@@ -36,6 +36,7 @@ import {
   sameDigest,
 } from './handshake-messages.ts';
 import type { HandshakeStatus, NodeClaim } from './handshake-messages.ts';
+import type { ConnectionFailure } from '../transport/transport.ts';
 
 /** A node started without a name asks for one with this flag. We give none. */
 const NAME_ME = flagBit('NAME_ME');
@@ -52,21 +53,6 @@ export interface HandshakeLocal extends NodeClaim {
 /** The other side, after it proved the cookie. `flags` are those that both have. */
 export type HandshakePeer = NodeClaim;
 
-/**
- * `closed` after the cookie's proof was sent means that the other side did not like it: that is what a wrong cookie
- * looks like to the dialler.
- */
-export type HandshakeFailure =
-  | 'bad_cookie'
-  | 'bad_handshake'
-  | 'bad_name'
-  | 'not_allowed'
-  | 'missing_flags'
-  | 'other_version'
-  | 'refused_by_peer'
-  | 'reserved_name'
-  | 'reflected_challenge';
-
 export type HandshakeEffect =
   | { readonly kind: 'send'; readonly body: Uint8Array }
   /** Acceptor only: somebody says to be `claim`; answer with `decideAcceptor`. */
@@ -76,8 +62,8 @@ export type HandshakeEffect =
   | { readonly kind: 'proved'; readonly peer: HandshakePeer }
   /** Close, after what is to be sent: another connection between the two takes precedence. Nothing is wrong. */
   | { readonly kind: 'outdone' }
-  /** Close, after what is to be sent. `message` says what was found. */
-  | { readonly kind: 'failed'; readonly failure: HandshakeFailure; readonly message: string };
+  /** Close, after what is to be sent. */
+  | { readonly kind: 'failed'; readonly failure: ConnectionFailure };
 
 export type DiallerState =
   | { readonly phase: 'status' | 'challenge' }
@@ -94,8 +80,6 @@ export interface HandshakeStep<State> {
   readonly effects: readonly HandshakeEffect[];
 }
 
-const OWN_NAME =
-  'another has it too, or this one has dialled itself; without EPMD run one node per host, or give resolve';
 const DONE = { phase: 'done' } as const;
 
 /** The dialler speaks first. */
@@ -118,21 +102,20 @@ export function stepDialler(
 ): HandshakeStep<DiallerState> {
   switch (state.phase) {
     case 'status':
-      return takeStatus(body, dialled);
+      return takeStatus(body);
     case 'challenge':
       return takeChallenge(body, local, dialled, challenge);
     case 'ack': {
       const digest = parseAck(body);
-      if (digest === null)
-        return failed('bad_handshake', `${dialled} sent something else than its proof of the cookie`);
+      if (digest === null) return failed({ code: 'bad_handshake', expected: 'proof' });
       if (!sameDigest(state.digest, digest)) {
-        return failed('bad_cookie', `${dialled} does not know our cookie`);
+        return failed({ code: 'bad_cookie', rejectedBy: 'us' });
       }
-      if (local.isReserved(dialled, 'isDialled') && !isOurKind(state.peer)) return reservedName(dialled);
+      if (local.isReserved(dialled, 'isDialled') && !isOurKind(state.peer)) return failed({ code: 'reserved_name' });
       return { state: DONE, effects: [{ kind: 'proved', peer: state.peer }] };
     }
     case 'done':
-      return failed('bad_handshake', `${dialled} sent a handshake message after the handshake`);
+      return failed({ code: 'bad_handshake', expected: 'no message' });
   }
 }
 
@@ -157,7 +140,7 @@ export function stepAcceptor(
       return takeReply(body, state.claim, local, challenge);
     case 'verdict':
     case 'done':
-      return failed('bad_handshake', 'a handshake message came out of turn');
+      return failed({ code: 'bad_handshake', expected: 'no message' });
   }
 }
 
@@ -168,7 +151,7 @@ export function decideAcceptor(
   local: HandshakeLocal,
   challenge: number,
 ): HandshakeStep<AcceptorState> {
-  if (state.phase !== 'verdict') return failed('bad_handshake', 'a verdict came out of turn');
+  if (state.phase !== 'verdict') return failed({ code: 'bad_handshake', expected: 'no message' });
   const effects: readonly HandshakeEffect[] = [{ kind: 'send', body: encodeStatus(status) }];
   const { claim } = state;
   switch (status) {
@@ -178,11 +161,11 @@ export function decideAcceptor(
     case 'alive':
       return { state: { phase: 'stillAlive', claim }, effects };
     case 'not_allowed':
-      return failed('not_allowed', `${claim.name} is this node's own name: ${OWN_NAME}`, effects);
+      return failed({ code: 'not_allowed', cause: 'own_name' }, effects);
   }
 }
 
-function takeStatus(body: Uint8Array, dialled: string): HandshakeStep<DiallerState> {
+function takeStatus(body: Uint8Array): HandshakeStep<DiallerState> {
   const status = parseStatus(body);
   switch (status) {
     case 'ok':
@@ -194,9 +177,9 @@ function takeStatus(body: Uint8Array, dialled: string): HandshakeStep<DiallerSta
     case 'nok':
       return { state: DONE, effects: [{ kind: 'yield' }] };
     case 'not_allowed':
-      return failed('refused_by_peer', `what answers for ${dialled} does not allow this node to connect`);
+      return failed({ code: 'refused_by_peer' });
     default:
-      return failed('bad_handshake', `${dialled} answered with no status that we know`);
+      return failed({ code: 'bad_handshake', expected: 'status' });
   }
 }
 
@@ -207,13 +190,14 @@ function takeChallenge(
   challenge: number,
 ): HandshakeStep<DiallerState> {
   const claim = parseChallenge(body);
-  if (claim === null) return failed('bad_handshake', `${dialled} sent something else than its challenge`);
-  if (claim.name !== dialled) return failed('bad_name', `the node at the address of ${dialled} is ${claim.name}`);
+  if (claim === null) return failed({ code: 'bad_handshake', expected: 'challenge' });
+  if (claim.name !== dialled) return failed({ code: 'bad_name', actual: claim.name });
   const missing = local.missingFlags(claim.flags);
-  if (missing.length > 0) return failed('missing_flags', `${dialled} lacks ${missing.join(', ')}`);
-  if (isOtherVersion(claim)) return otherVersion(dialled);
-  if (local.isReserved(dialled, 'isDialled') && !isOurKind(claim)) return reservedName(dialled);
-  if (!isOurKind(claim) && opensOurKind(local.cookieOf(dialled), claim.challenge)) return reflected(dialled);
+  if (missing.length > 0) return failed({ code: 'missing_flags', flags: missing });
+  if (isOtherVersion(claim)) return failed({ code: 'other_version' });
+  if (local.isReserved(dialled, 'isDialled') && !isOurKind(claim)) return failed({ code: 'reserved_name' });
+  if (!isOurKind(claim) && opensOurKind(local.cookieOf(dialled), claim.challenge))
+    return failed({ code: 'reflected_challenge' });
   const digests = digestsOf(local, claim, {
     dialler: local.name,
     acceptor: dialled,
@@ -231,14 +215,14 @@ function takeChallenge(
 
 function takeName(body: Uint8Array, local: HandshakeLocal): HandshakeStep<AcceptorState> {
   const claim = parseName(body);
-  if (claim === null) return failed('bad_handshake', 'what came is no handshake of version 6');
+  if (claim === null) return failed({ code: 'bad_handshake', expected: 'name' });
   const refuse: readonly HandshakeEffect[] = [{ kind: 'send', body: encodeStatus('not_allowed') }];
-  if ((claim.flags & NAME_ME) !== 0n) return failed('not_allowed', `a node on ${claim.name} asks for a name`, refuse);
-  if (!claim.validName) return failed('bad_name', 'the name that it gives is no proper node name');
+  if ((claim.flags & NAME_ME) !== 0n) return failed({ code: 'not_allowed', cause: 'no_name' }, refuse);
+  if (!claim.validName) return failed({ code: 'bad_name', actual: null });
   const missing = local.missingFlags(claim.flags);
-  if (missing.length > 0) return failed('missing_flags', `${claim.name} lacks ${missing.join(', ')}`, refuse);
-  if (isOtherVersion(claim)) return otherVersion(claim.name, refuse);
-  if (local.isReserved(claim.name, 'dials') && !isOurKind(claim)) return reservedName(claim.name, refuse);
+  if (missing.length > 0) return failed({ code: 'missing_flags', flags: missing }, refuse);
+  if (isOtherVersion(claim)) return failed({ code: 'other_version' }, refuse);
+  if (local.isReserved(claim.name, 'dials') && !isOurKind(claim)) return failed({ code: 'reserved_name' }, refuse);
   return { state: { phase: 'verdict', claim }, effects: [{ kind: 'claimed', claim }] };
 }
 
@@ -248,9 +232,9 @@ function takeReply(
   local: HandshakeLocal,
   challenge: number,
 ): HandshakeStep<AcceptorState> {
-  if (local.isReserved(claim.name, 'dials') && !isOurKind(claim)) return reservedName(claim.name);
+  if (local.isReserved(claim.name, 'dials') && !isOurKind(claim)) return failed({ code: 'reserved_name' });
   const reply = parseReply(body);
-  if (reply === null) return failed('bad_handshake', `${claim.name} sent something else than its proof of the cookie`);
+  if (reply === null) return failed({ code: 'bad_handshake', expected: 'proof' });
   const digests = digestsOf(local, claim, {
     dialler: claim.name,
     acceptor: local.name,
@@ -260,7 +244,7 @@ function takeReply(
     acceptorHello: local.hello,
   });
   if (!sameDigest(digests.dialler, reply.digest)) {
-    return failed('bad_cookie', `${claim.name} does not know our cookie`);
+    return failed({ code: 'bad_cookie', rejectedBy: 'us' });
   }
   return {
     state: DONE,
@@ -309,36 +293,8 @@ function agreed(claim: NodeClaim, local: HandshakeLocal): HandshakePeer {
 }
 
 function failed(
-  failure: HandshakeFailure,
-  message: string,
+  failure: ConnectionFailure,
   before: readonly HandshakeEffect[] = [],
 ): HandshakeStep<{ readonly phase: 'done' }> {
-  return { state: DONE, effects: [...before, { kind: 'failed', failure, message }] };
-}
-
-function reservedName(
-  name: string,
-  before: readonly HandshakeEffect[] = [],
-): HandshakeStep<{ readonly phase: 'done' }> {
-  const found = `${name} is the name of a quorate node, and who uses it is none`;
-  return failed(
-    'reserved_name',
-    `${found}; give an Erlang node another name, or take it out of founders and join`,
-    before,
-  );
-}
-
-function otherVersion(
-  name: string,
-  before: readonly HandshakeEffect[] = [],
-): HandshakeStep<{ readonly phase: 'done' }> {
-  const found = `${name} has the handshake of another version of quorate`;
-  return failed('other_version', `${found}; run the same version on all nodes`, before);
-}
-
-function reflected(name: string): HandshakeStep<{ readonly phase: 'done' }> {
-  return failed(
-    'reflected_challenge',
-    `${name} sent what looks like the challenge of a quorate node, as one would who does not know the cookie`,
-  );
+  return { state: DONE, effects: [...before, { kind: 'failed', failure }] };
 }

@@ -6,8 +6,7 @@
  * `net_setuptime`). Whatever is wrong ends this socket and nothing else.
  */
 import { FrameParser } from '../codec/frame.ts';
-import { explainFault, QuorateError } from '../errors.ts';
-import { plainText } from '../plain-text.ts';
+import { messageOf, QuorateError, stackOf } from '../errors.ts';
 import { joinBytes, withLength } from './byte-fields.ts';
 import { decideAcceptor, startAcceptor, startDialler, stepAcceptor, stepDialler } from './handshake.ts';
 import type { AcceptorState, DiallerState, HandshakeEffect, HandshakeLocal, HandshakePeer } from './handshake.ts';
@@ -15,6 +14,7 @@ import { NONCE_BYTES } from './handshake-messages.ts';
 import { INBOUND_PATIENCE_MS, type Verdict } from './node-set.ts';
 import { setPatience, type Env, type TimerHandle } from '../env.ts';
 import { describeValue } from '../term/describe-value.ts';
+import { connectionError, type ConnectionFailure } from '../transport/transport.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from '../transport/transport.ts';
 
 export const SETUP_TIMEOUT_MS = 7_000;
@@ -114,8 +114,7 @@ export class NodeSocket implements ConnectionEvents {
       this.attach(transport.dial(address, this));
       return true;
     } catch (error) {
-      const text = `it cannot be dialled at ${describeValue(address)}: ${(error as Error).message}`;
-      this.fail('bad_address', this.#error('bad_address', text));
+      this.fail({ code: 'bad_address', detail: `${describeValue(address)}: ${messageOf(error)}` });
       return false;
     }
   }
@@ -147,9 +146,8 @@ export class NodeSocket implements ConnectionEvents {
       }
     } catch (error) {
       const isTls = this.receivedBytes === bytes.length && bytes[0] === TLS_HANDSHAKE && bytes[1] === TLS_VERSION;
-      this.refuse(
-        isTls ? new QuorateError('bad_frame', 'it speaks TLS: give tls to both nodes, or to neither') : error,
-      );
+      if (isTls) this.fail({ code: 'tls_unexpected' });
+      else this.refuse(error);
     }
   }
 
@@ -159,10 +157,7 @@ export class NodeSocket implements ConnectionEvents {
 
   onClose(reason: CloseReason, error: QuorateError | null = null): void {
     if (this.#awaitsAck && reason !== 'timeout' && error === null) {
-      this.fail(
-        'bad_cookie',
-        this.#error('bad_cookie', 'it does not take our proof of the cookie, unless it ended just then'),
-      );
+      this.fail({ code: 'bad_cookie', rejectedBy: 'peer' });
     } else this.#end(reason, error);
     this.#owner.onGone(this);
   }
@@ -175,20 +170,22 @@ export class NodeSocket implements ConnectionEvents {
     this.#perform(step.effects);
   }
 
-  /** Ends the socket because of what came over it. What is to be sent is still sent. */
-  fail(reason: string, error: QuorateError | null): void {
+  /** Ends the socket after a frame threw. An unforeseen error must not escape: this thread also runs the acceptors. */
+  refuse(error: unknown): void {
+    if (error instanceof QuorateError) this.fail({ code: 'bad_frame', detail: error.message });
+    else this.fail({ code: 'internal_error', stack: stackOf(error) });
+  }
+
+  /** Ends the socket and reports why. Queued data is still sent. */
+  fail(failure: ConnectionFailure): void {
+    this.close(failure.code, connectionError(failure, this.#connection?.remote ?? '?', this.node));
+  }
+
+  /** Ends the socket. Queued data is still sent. */
+  close(reason: string, error: QuorateError | null = null): void {
     if (this.#ended) return;
     this.#close();
     this.#end(reason, error);
-  }
-
-  /**
-   * Ends the socket because a frame is wrong. What nobody foresaw costs no more: on this thread are the other
-   * connections, and what holds votes.
-   */
-  refuse(error: unknown): void {
-    if (error instanceof QuorateError) return this.fail('bad_frame', this.#error(error.code, error.message, error));
-    this.fail('internal_error', this.#error('internal_error', explainFault(error)));
   }
 
   /** Ends the socket without calling the owner. What is to be sent is still sent. */
@@ -217,7 +214,7 @@ export class NodeSocket implements ConnectionEvents {
     this.#hasWaited = true;
     this.#timer?.cancel();
     this.#timer = setPatience(this.#owner.env, INBOUND_PATIENCE_MS, () => {
-      if (own.proved) this.fail('outdone', null);
+      if (own.proved) this.close('outdone');
       else this.onBytes(withLength(proof, this.#owner.handshakeLengthBytes));
     });
     return true;
@@ -258,10 +255,10 @@ export class NodeSocket implements ConnectionEvents {
           this.#owner.onProved(this, effect.peer);
           break;
         case 'failed':
-          this.fail(effect.failure, this.#error(effect.failure, effect.message));
+          this.fail(effect.failure);
           break;
         case 'outdone':
-          this.fail('outdone', null);
+          this.close('outdone');
           break;
       }
     }
@@ -281,17 +278,6 @@ export class NodeSocket implements ConnectionEvents {
     this.#ended = true;
     this.#timer?.cancel();
     this.#owner.onEnded(this, reason, error);
-  }
-
-  /** What is wrong may be said in the peer's own words. */
-  #error(code: string, found: string, cause?: QuorateError): QuorateError {
-    const remote = this.#connection?.remote ?? '?';
-    const node = this.node === null ? null : plainText(this.node);
-    const peer = node === null ? remote : `${node} at ${remote}`;
-    const remedy = code === 'bad_cookie' ? '; start all nodes with the same cookie' : '';
-    const message = plainText(`connection with ${peer} ended: ${found}${remedy}`);
-    const details = { ...cause?.details, remote, ...(node === null ? {} : { node }) };
-    return new QuorateError(code, message, { ...(cause === undefined ? {} : { cause }), details });
   }
 
   #close(lingerMs = 0): void {

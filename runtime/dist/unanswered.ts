@@ -2,7 +2,8 @@
  * Handshakes that others began and left without a proof. One is nothing: two nodes dialled each other, or one was
  * stopped just then. Many are somebody who waits for a challenge that he has the proof for.
  */
-import { QuorateError } from '../errors.ts';
+import type { QuorateError } from '../errors.ts';
+import { connectionError } from '../transport/transport.ts';
 import type { NodeSocket } from './node-socket.ts';
 
 const PERIOD_MS = 60_000;
@@ -18,11 +19,6 @@ export class Unanswered {
     if (dialled || proved || (node === null && reason !== 'too_many_handshakes')) return null;
     if (nowMs - this.#sinceMs >= PERIOD_MS) [this.#sinceMs, this.#count] = [nowMs, 0];
     if (++this.#count !== USUAL_MAX) return null;
-    const remote = connection?.remote ?? '?';
-    const found = `${USUAL_MAX} handshakes within a minute were left without a proof of the cookie`;
-    const remedy = 'none got in; if that is no node of yours, keep it from this port, or use TLS';
-    return new QuorateError('no_proof', `${found}, the last by ${node ?? 'somebody'} at ${remote}: ${remedy}`, {
-      details: { remote, node },
-    });
+    return connectionError({ code: 'no_proof', count: USUAL_MAX }, connection?.remote ?? '?', node);
   }
 }

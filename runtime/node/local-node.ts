@@ -8,7 +8,7 @@ import { describeCopies } from '../copies.ts';
 import { realEnv, type Env } from '../env.ts';
 import { fromPlainError, hasCode } from '../errors.ts';
 import { invalidArgument, invalidType } from '../invalid-argument.ts';
-import { writeOrLose } from '../log.ts';
+import { stderrLogger } from '../log.ts';
 import { Networking } from './networking.ts';
 import { offloadFrom, type OffloadOptions } from './offload.ts';
 import { runProcess } from '../process/run.ts';
@@ -37,7 +37,7 @@ import { longScheduleChannel, type LongScheduleReport } from '../channels.ts';
 import { asSystemLimit } from './free-handles.ts';
 import { createModuleLoader, defaultResolveFrom } from './load-module.ts';
 import { createHost, Offloading } from './offloading.ts';
-import { createTextLogger, logReports } from './logger.ts';
+import { logReports } from './logger.ts';
 import { NODE_EVENTS, type NodeEvents } from './events.ts';
 import { assertNodeOptions, type NodeOptions } from './options.ts';
 import { startRex, withRpc } from './rpc.ts';
@@ -102,7 +102,7 @@ export class LocalNode {
       resolveFrom: this.#resolveFrom,
       ...(options.offloadThreads === undefined ? {} : { threads: options.offloadThreads }),
     });
-    const logger = options.logger ?? createTextLogger(writeOrLose, () => env.systemTime());
+    const logger = options.logger ?? stderrLogger(env);
     this.#stopLogging = logger === false ? () => undefined : logReports(name, creation, logger, () => env.now());
     env.atEnd?.(this.#stopLogging);
     this.#threads = open === null ? null : this.#createThreads(threads, implicitSelf, open);

@@ -1,8 +1,4 @@
-/**
- * The node's log: what the diagnostics channels say about processes of this node, as lines for people. With the report
- * as a field; by default to stderr.
- */
-import { inspect } from 'node:util';
+/** Turns the reports on the diagnostics channels that concern one node into log lines. */
 import {
   crashChannel,
   distChannel,
@@ -16,14 +12,14 @@ import {
   type SupervisorReport,
   type TraceReport,
 } from '../channels.ts';
-import { writeLog, type Logger, type LogLevel } from '../log.ts';
-import { plainLines, plainText } from '../plain-text.ts';
-
+import { logLine, writeLog, type Logger } from '../log.ts';
+import { RUNTIME_LOG, type RuntimeLogFields } from '../log-messages.ts';
+import type { EventOf } from '../log-table.ts';
+import { plainText } from '../plain-text.ts';
 import type { Atom } from '../term/atom.ts';
 import { describeValue } from '../term/describe-value.ts';
 import { explainReason, isThrown, nameOf } from '../term/explain.ts';
 import { pidThread, type Pid } from '../term/pid.ts';
-import { showAs } from '../term/show.ts';
 import { isTagged } from '../term/tuple.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { LogLimit } from './log-limit.ts';
@@ -31,51 +27,39 @@ import { GEN_CALL, isCast } from '../process/message.ts';
 
 const TERM_CHARACTERS_MAX = 1000;
 const KNOWN_MAX = 100;
-/** Ten messages and what stands around them. */
-const LINE_CHARACTERS_MAX = 12_000;
+const REASON_CHARACTERS_MAX = 12_000;
 
-/** Writes lines with time and level to `write`. */
-export function createTextLogger(write: (text: string) => void, now: () => number): Logger {
-  return (level, text) => write(`${new Date(now()).toISOString()} ${level} ${text}\n`);
-}
-
-/** `console` prints these too, and of an atom or an error whatever a peer has put into it. */
-function fieldsOf(report: object): object {
-  const fields = { report };
-  showAs(fields, () => plainLines(inspect({ report })));
-  return fields;
-}
+type RuntimeEvent = EventOf<RuntimeLogFields>;
 
 /** Logs what concerns processes and connections of that node until the returned function is called. */
 export function logReports(node: Atom, creation: number, logger: Logger, now: () => number): () => void {
   // a flood of one code hides no other
   const [lines, codes] = [new LogLimit(now), new LogLimit(now)];
   const crashes = new KnownCrashes();
-  const log = (level: LogLevel, report: object, text: string): void =>
-    writeLog(logger, level, plainLines(text, LINE_CHARACTERS_MAX), fieldsOf(report));
+  const log = (event: RuntimeEvent): void => writeLog(logger, logLine(RUNTIME_LOG, node.name, event));
   const isOurs = (pid: Pid): boolean => pid.nodeAtom === node && pid.creation === creation;
   const onCrash = (report: CrashReport): void => {
     if (!isOurs(report.pid)) return;
     crashes.add(report);
-    log('error', report, describeCrash(report));
+    log(crashEvent(report));
   };
   const onSupervisor = (report: SupervisorReport): void => {
     if (!isOurs(report.supervisor) || crashes.isOf(report)) return;
-    log(isPlanned(report) ? 'info' : 'warn', report, describeSupervisorReport(report));
+    log(supervisorEvent(report));
   };
   const onTrace = (report: TraceReport): void => {
-    if (isOurs(report.pid)) log('info', report, describeTrace(report));
+    if (isOurs(report.pid)) log(traceEvent(report));
   };
   const onLongSchedule = (report: LongScheduleReport): void => {
-    if (report.node === node.name) log('warn', report, describeLongSchedule(report));
+    if (report.node === node.name) log(longScheduleEvent(report));
   };
-  const onDist = (report: DistReport): void => {
+  const onDist = ({ message, ...report }: DistReport): void => {
     const { code, peer } = report;
     if (report.node !== node.name) return;
-    // The port of who dials is another one each time. Each fault of the node's own certificates is told only once.
-    const about = peer === node.name && code.startsWith('tls_') ? report.message : peer.replace(/:\d+$/, '');
+    // A peer connects from a new port each time, so the port does not make a report new.
+    const about = peer === node.name ? message : peer.replace(/:\d+$/, '');
     const isNew = lines.admits(`${code} ${about}`);
-    if (codes.admits(code) || isNew) log('warn', report, `${code}: ${report.message}`);
+    if (codes.admits(code) || isNew) log(report as unknown as RuntimeEvent);
   };
   const stops = [
     subscribe(crashChannel, onCrash),
@@ -120,24 +104,24 @@ function isPlanned({ context, reason }: SupervisorReport): boolean {
   return context === 'child_terminated' && isTagged(reason, Exit.shutdown, 2) && typeof reason[1] === 'string';
 }
 
-/** Several lines: what and why, then what it was doing, then where. */
-export function describeCrash(report: CrashReport): string {
-  const { server, stack } = report;
-  const lines = [
-    `${describeWho(report.pid, report.registeredName)} (${report.initialCall}) crashed: ${describeWhy(report)}`,
-  ];
-  if (server !== undefined) {
-    lines.push(`    last message: ${server.lastMessage === undefined ? 'none' : showMessage(server.lastMessage)}`);
-    lines.push(`    state: ${show(server.state)}`);
-  }
-  if (report.messageQueueLen > 0) {
-    const more = report.messageQueueLen > report.messages.length ? ', ...' : '';
-    lines.push(`    ${report.messageQueueLen} messages in its mailbox: ${report.messages.map(show).join(', ')}${more}`);
-  }
-  if (report.links.length > 0) lines.push(`    linked to: ${report.links.map(String).join(', ')}`);
-  if (report.monitors.length > 0) lines.push(`    monitoring: ${report.monitors.map(show).join(', ')}`);
-  if (report.monitoredBy.length > 0) lines.push(`    monitored by: ${report.monitoredBy.map(String).join(', ')}`);
-  return [...lines, ...stack.map((line) => `    ${line}`)].join('\n');
+function crashEvent(report: CrashReport): RuntimeEvent {
+  const { server } = report;
+  return {
+    code: 'process_crashed',
+    process: describeWho(report.pid, report.registeredName),
+    initialCall: report.initialCall,
+    reason: describeWhy(report),
+    ...(server && {
+      lastMessage: server.lastMessage === undefined ? 'none' : showMessage(server.lastMessage),
+      state: show(server.state),
+    }),
+    mailboxSize: report.messageQueueLen,
+    mailbox: report.messages.map(show),
+    links: report.links.map(String),
+    monitors: report.monitors.map(show),
+    monitoredBy: report.monitoredBy.map(String),
+    stack: report.stack,
+  };
 }
 
 /** Of an Error its name too; its stack is shown below. */
@@ -149,7 +133,7 @@ function describeWhy({ error, reason }: CrashReport): string {
 /** Only the message of an Error may have several lines, as that of an assertion has. */
 function showReason(reason: unknown): string {
   const { text, error } = explainReason(reason);
-  return error === undefined ? plainText(text, LINE_CHARACTERS_MAX) : text;
+  return error === undefined ? plainText(text, REASON_CHARACTERS_MAX) : text;
 }
 
 /** What a server handled, without what it came in. */
@@ -158,39 +142,34 @@ function showMessage(message: unknown): string {
   return isCast(message) ? `cast ${show(message[1])}` : show(message);
 }
 
-export function describeSupervisorReport({
-  supervisor,
-  registeredName,
-  context,
-  reason,
-  child,
-}: SupervisorReport): string {
-  const who = `supervisor ${describeWho(supervisor, registeredName)}`;
-  const which = `${nameOf(child.id)}${child.pid === undefined ? '' : ` ${child.pid.toString()}`}`;
-  const why = showReason(reason);
-  switch (context) {
-    case 'child_terminated':
-      return `${who}: child ${which} terminated: ${why}`;
-    case 'start_error':
-      return `${who}: child ${which} did not start: ${why}`;
-    case 'shutdown_error':
-      return `${who}: child ${which} did not shut down as told: ${why}`;
-    case 'shutdown':
-      return `${who} gives up: child ${which}: ${why}`;
-  }
+const SUPERVISOR_CODES = {
+  child_terminated: 'child_exited',
+  start_error: 'child_start_failed',
+  shutdown_error: 'child_shutdown_failed',
+  shutdown: 'restart_limit_reached',
+} as const;
+
+function supervisorEvent(report: SupervisorReport): RuntimeEvent {
+  const { id, pid } = report.child;
+  return {
+    code: isPlanned(report) ? 'child_stopped' : SUPERVISOR_CODES[report.context],
+    supervisor: describeWho(report.supervisor, report.registeredName),
+    child: pid === undefined ? nameOf(id) : `${nameOf(id)} ${pid.toString()}`,
+    reason: showReason(report.reason),
+  };
 }
 
-export function describeTrace({ pid, registeredName, event, message, to, state }: TraceReport): string {
-  const who = `*DBG* ${describeWho(pid, registeredName)}`;
-  if (event === 'in') return `${who} got ${showMessage(message)}`;
-  if (event === 'noreply') return `${who} new state ${show(state)}`;
-  return `${who} sent ${show(message)} to ${String(to)}, new state ${show(state)}`;
+function traceEvent({ pid, registeredName, event, message, to, state }: TraceReport): RuntimeEvent {
+  const process = describeWho(pid, registeredName);
+  if (event === 'in') return { code: 'trace_in', process, term: showMessage(message) };
+  if (event === 'noreply') return { code: 'trace_state', process, state: show(state) };
+  return { code: 'trace_out', process, term: show(message), to: String(to), state: show(state) };
 }
 
-export function describeLongSchedule({ thread, durationMs, ended, pid }: LongScheduleReport): string {
-  const took = `thread ${thread} has not got to its event loop for ${Math.round(durationMs)} ms`;
-  if (ended) return `thread ${thread} goes on after ${Math.round(durationMs)} ms`;
-  return pid === undefined ? took : `${took}; ${pid.toString()} holds it up`;
+function longScheduleEvent({ thread, ended, pid, ...report }: LongScheduleReport): RuntimeEvent {
+  const durationMs = Math.round(report.durationMs);
+  if (ended) return { code: 'event_loop_resumed', thread, durationMs };
+  return { code: 'event_loop_blocked', thread, durationMs, blockedBy: pid?.toString() ?? null };
 }
 
 function describeWho(pid: Pid, name: Atom | undefined): string {

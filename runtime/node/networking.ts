@@ -1,7 +1,7 @@
 /** The network of a node, as the thread that started the node sees it: started, and again on a new system thread. */
 import { MessageChannel } from 'node:worker_threads';
 import { sleep, type TimerHandle } from '../env.ts';
-import { distChannel } from '../channels.ts';
+import { reportOnNode } from '../channels.ts';
 import { createAdmission, noteCookie, type Admission } from '../admission.ts';
 import { createResolveDirectory } from '../dist/node-directory.ts';
 import { fromPlainError } from '../errors.ts';
@@ -67,7 +67,7 @@ export class Networking {
 
   /** Under the same name and creation, until it works; then it dials. False: it is not wanted any more. */
   async restart(dial: () => Promise<unknown>): Promise<boolean> {
-    const { env, spawner } = this.#node.thread.scheduler;
+    const { env, spawner, nodeName } = this.#node.thread.scheduler;
     for (const turn = ++this.#turn; turn === this.#turn;) {
       try {
         await this.start();
@@ -75,7 +75,7 @@ export class Networking {
         // dials end with their thread, before its loss is told
         return turn === this.#turn && !spawner.isAway(this.#node.systemThread);
       } catch (error) {
-        this.#report({ code: 'restart_failed', message: `network not restarted: ${String(error)}` });
+        reportOnNode(nodeName.name, { code: 'network_restart_failed', detail: String(error) });
         await sleep(env, AGAIN_MS, true);
       }
     }
@@ -94,11 +94,6 @@ export class Networking {
     this.#renewals?.cancel();
     this.#renewals = null;
     await this.#own?.stop();
-  }
-
-  #report(what: { readonly code: string; readonly message: string }): void {
-    const { name } = this.#node.thread.scheduler.nodeName;
-    distChannel.publish({ node: name, peer: name, ...what });
   }
 
   async #startThere(threads: Threads, options: NetworkOptions): Promise<number> {

@@ -1,7 +1,7 @@
 /** How other hosts reach a node: where it listens, and where the EPMD of its machine has to answer them. */
 import { isIP } from 'node:net';
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
-import { distChannel } from '../channels.ts';
+import { reportOnNode } from '../channels.ts';
 import { parseNodeName } from '../dist/node-name.ts';
 import type { NodeDirectory } from '../dist/node-directory.ts';
 import { nameAtom } from '../term/atom.ts';
@@ -58,17 +58,14 @@ export async function reportUnreachable(
 ): Promise<boolean> {
   const host = hostOf(name);
   if (isLoopback(host)) return false;
-  const say = (why: string): true => {
-    const message = `other hosts cannot reach ${name}: ${why}`;
-    distChannel.publish({ node: name, peer: name, code: 'out_of_reach', message });
+  if (isLoopback(listenHost)) {
+    reportOnNode(name, { code: 'listening_on_loopback', listenHost });
     return true;
-  };
-  if (isLoopback(listenHost)) return say(`it listens on ${listenHost} only; give listen: { host: '0.0.0.0' }`);
+  }
   const found = await directory.lookup(nameAtom(name));
   if (typeof found !== 'string' && found.port === port) return false;
-  return say(
-    `the EPMD at ${host}:${epmdPort} does not know it; see whether that is an address of this machine, and what answers there`,
-  );
+  reportOnNode(name, { code: 'epmd_unreachable', epmd: `${host}:${epmdPort}` });
+  return true;
 }
 
 function hostOf(name: string): string {

@@ -3,7 +3,7 @@
  * for, and what the threads send to the connection it goes to.
  */
 import { flagBit } from '../codec/flags.ts';
-import { distChannel } from '../channels.ts';
+import { distChannel, reportOnNode } from '../channels.ts';
 import { readForeign, type PendingSignal } from '../codec/control.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
 import { TermReader } from '../codec/term-reader.ts';
@@ -12,7 +12,7 @@ import { startDistribution } from '../dist/distribution.ts';
 import type { NodeDirectory } from '../dist/node-directory.ts';
 import { isOurKind } from '../dist/handshake-messages.ts';
 import type { Env } from '../env.ts';
-import { QuorateError, toPlainError } from '../errors.ts';
+import { toPlainError } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import { ELSEWHERE, GONE } from '../process/place.ts';
 import type { Atom } from '../term/atom.ts';
@@ -54,15 +54,13 @@ export async function startNetwork(
   const decodes = new Map<number, DecodeOptions>();
   const absences = new Absences(env);
   const { name } = scheduler.nodeName;
-  const report = (code: string, message: string): void =>
-    distChannel.publish({ node: name, peer: name, code, message });
   const dist = await startDistribution({
     ...options,
     ...limits,
     directory,
     env,
     name: scheduler.nodeName,
-    transport: tls === null ? transport : createTlsTransport(tls, report),
+    transport: tls === null ? transport : createTlsTransport(tls, (event) => reportOnNode(name, event)),
     onSignal: (peer, pending, payload) =>
       onSignal(thread, decodes.get(peer.connectionId) as DecodeOptions, peer, pending, payload),
     onUp(peer) {
@@ -86,9 +84,9 @@ export async function startNetwork(
     },
     onError(error) {
       const { code, message, details } = error;
-      const peer = String(details['node'] ?? details['remote'] ?? '');
+      const peer = String(details['peer']);
       absences.onError(peer, code);
-      distChannel.publish({ node: name, peer, code, message });
+      distChannel.publish({ ...details, node: name, peer, code, message });
       events.refused(toPlainError(error));
     },
   }).catch(async (error: unknown) => {
@@ -120,7 +118,7 @@ function createNetwork(dist: Distribution, absences: Absences, events: NetworkEv
     watch: (node) => void dist.connect(node),
     connect: (node) => dist.connect(node),
     disconnect: (node) => dist.disconnect(node),
-    refuse: (connectionId, why) => dist.refuse(connectionId, new QuorateError('bad_frame', why)),
+    refuse: (connectionId, why) => dist.refuse(connectionId, why),
     setCookie: (node, cookie) => dist.setCookie(node, cookie),
     connecting: () => dist.connecting(),
     queuedBytes: () => dist.queuedBytes(),

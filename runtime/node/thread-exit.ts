@@ -1,5 +1,6 @@
 /** A worker thread that exits must not depend on the program's listeners for that, nor on their order. */
-import { writeOrLose } from '../log.ts';
+import { logLine, stderrLogger, writeLog } from '../log.ts';
+import { RUNTIME_LOG } from '../log-messages.ts';
 import { describeValue } from '../term/describe-value.ts';
 
 type Emit = (event: string, ...args: unknown[]) => boolean;
@@ -29,7 +30,10 @@ function guarded(emit: Emit): Emit {
     try {
       return emit.call(process, event, ...args);
     } catch (error) {
-      writeOrLose(`quorate: an exit listener of a worker thread has thrown ${describeValue(error)}\n`);
+      writeLog(
+        stderrLogger(),
+        logLine(RUNTIME_LOG, '', { code: 'exit_listener_failed', detail: describeValue(error) }),
+      );
       return true; // the exit is the cause of the end
     } finally {
       for (const duty of duties) duty();

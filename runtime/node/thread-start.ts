@@ -23,10 +23,15 @@ export async function readyInTime(
   kill: () => void,
 ): Promise<void> {
   const modules = [entry, ...preload].join(', ');
-  const slow = realEnv.setTimer(SLOW_START_MS, () => {
-    const text = `thread ${thread} of ${nodeName.name} has not started within ${SLOW_START_MS} ms`;
-    warnOrLose('QUORATE_SLOW_START', `${text}: it still loads its modules: ${modules}`);
-  });
+  const slow = realEnv.setTimer(SLOW_START_MS, () =>
+    warnOrLose({
+      code: 'slow_start',
+      node: nodeName.name,
+      thread,
+      elapsedMs: SLOW_START_MS,
+      modules: [entry, ...preload],
+    }),
+  );
   let isLate = false;
   const timer = realEnv.setTimer(START_MS, () => {
     isLate = true;

@@ -4,7 +4,7 @@
  * isolated processes come on top, with numbers of their own; they end with their processes and are not replaced.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { distChannel } from '../channels.ts';
+import { reportOnNode } from '../channels.ts';
 import { createSharedTable, clearSharedTable, findRunning } from '../process/table.ts';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { isDoneWithin, realEnv, sleep } from '../env.ts';
@@ -65,7 +65,6 @@ const PATIENCE_MS = 2000;
 const LIST_MS = 15_000;
 /** Nothing ends a thread for which the system has not finished a call, as on a disk that hangs. */
 const END_MS = 10_000;
-const WAITS_FOR_SYSTEM = 'it waits for the system, as on a disk that hangs, and the program cannot end before it';
 /** How long a process that was sent `kill` has to end by itself, before its thread is terminated. */
 const KILL_GRACE_MS = 50;
 /**
@@ -83,8 +82,7 @@ const BEAT_MS_MAX = 250;
 /** For threads that were told to end. Gives up on them after a while, and the log of that node says so. */
 export async function awaitThreadEnd(node: string, ended: Promise<unknown>): Promise<void> {
   if (await isDoneWithin(realEnv, ended, END_MS)) return;
-  const message = `a thread has not ended in ${END_MS / 1000} s: ${WAITS_FOR_SYSTEM}`;
-  distChannel.publish({ node, peer: 'threads', code: 'thread_stuck', message });
+  reportOnNode(node, { code: 'thread_stuck', timeoutMs: END_MS });
 }
 
 export class Threads {
@@ -248,18 +246,10 @@ export class Threads {
     if (isTagged(reason, THREAD_EXIT, 2)) {
       // of an exit, and of a full heap, the stack is that of who was told
       const isThrown = error instanceof Error && !/^worker (exited|terminated)/i.test(messageOf(error));
-      const why = isThrown && typeof error.stack === 'string' ? error.stack : String(reason[1]);
-      this.#say(
-        `thread ${thread}`,
-        'thread_ended',
-        `thread ${thread} has ended, and all its processes with it: ${why}`,
-      );
+      const detail = isThrown && typeof error.stack === 'string' ? error.stack : String(reason[1]);
+      reportOnNode(this.#options.nodeName.name, { code: 'thread_ended', thread, detail });
     }
     this.#options.onLost(thread, reason, error);
-  }
-
-  #say(peer: string, code: string, message: string): void {
-    distChannel.publish({ node: this.#options.nodeName.name, peer, code, message });
   }
 
   #poolOf(thread: number): ThreadPool {
@@ -362,8 +352,7 @@ export class Threads {
       await this.#launchWorker(thread);
     } catch (failed) {
       const node = this.#options.nodeName.name;
-      const message = `thread ${thread} is not replaced yet, and tried again: ${String(failed)}`;
-      if (!this.#stopping) distChannel.publish({ node, peer: node, code: 'restart_failed', message });
+      if (!this.#stopping) reportOnNode(node, { code: 'thread_restart_failed', thread, detail: String(failed) });
       return this.kill(thread); // its loss leads here again
     }
     this.#unready.delete(thread);

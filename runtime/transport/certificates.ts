@@ -3,8 +3,11 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import { isDeepStrictEqual } from 'node:util';
 import { realEnv, repeat, type TimerHandle } from '../env.ts';
 import { messageOf, runtimeError } from '../errors.ts';
+import type { NodeReportFields } from '../log-messages.ts';
+import type { EventOf } from '../log-table.ts';
 import { showPath } from '../show-path.ts';
 import { explainDistrust, rehearse } from './rehearsal.ts';
 
@@ -29,8 +32,8 @@ type Part = (typeof PARTS)[number];
 /** With texts in the place of paths. */
 export type Pems = TlsOptions & Readonly<Record<Part, string>> & { readonly files: Partial<Record<Part, string>> };
 
-type ReportCode = 'tls_unreadable' | 'tls_expires' | 'tls_expired';
-export type Report = (code: ReportCode, message: string) => void;
+type CertificateEvent = EventOf<Pick<NodeReportFields, 'tls_unreadable' | 'tls_expires' | 'tls_expired'>>;
+export type Report = (event: CertificateEvent) => void;
 
 const PEM = '-----BEGIN ';
 /** Each up to the next, whole or not. */
@@ -146,15 +149,15 @@ function endsSoon({ validFrom, validTo }: X509Certificate): boolean {
 }
 
 /** Connections outlive their certificates: without a word it would show only when the next one is needed. */
-function expiryOf(chain: readonly X509Certificate[], { files }: Pems): Parameters<Report> | null {
+function expiryOf(chain: readonly X509Certificate[], { files }: Pems): CertificateEvent | null {
   const [first] = chain.filter(endsSoon).sort(byEnd);
   if (first === undefined) return null;
-  const which = nameIn(chain, first, 'the certificate of this node');
-  const ofOwn = files.cert === undefined ? 'start this node with a new one' : `renew ${files.cert}`;
-  const remedy = first === chain[0] ? ofOwn : 'renew it in tls.cert or tls.ca, on all nodes';
-  return Date.parse(first.validTo) > realEnv.systemTime()
-    ? ['tls_expires', `${which} expires on ${first.validTo}: ${remedy}`]
-    : ['tls_expired', `${which} expired on ${first.validTo}, no connection can be made: ${remedy}`];
+  return {
+    code: Date.parse(first.validTo) > realEnv.systemTime() ? 'tls_expires' : 'tls_expired',
+    validTo: first.validTo,
+    ca: first === chain[0] ? null : String(first.subject).replaceAll('\n', ', '),
+    file: files.cert ?? null,
+  };
 }
 
 /** Until it is cancelled. Files that cannot be used change nothing. */
@@ -163,11 +166,11 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
   let chain = chainOf(first);
   let failure = { why: '', count: 0 };
   let isReading = false;
-  let told: string | undefined;
+  let reported: CertificateEvent | null = null;
   const tellExpiry = (): void => {
     const expiry = expiryOf(chain, pems);
-    if (expiry !== null && expiry[1] !== told) report(...expiry);
-    told = expiry?.[1];
+    if (expiry !== null && !isDeepStrictEqual(expiry, reported)) report(expiry);
+    reported = expiry;
   };
   const look = async (): Promise<void> => {
     isReading = true;
@@ -184,7 +187,7 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
       const why = messageOf(error);
       if (why !== failure.why) failure = { why, count: 0 };
       // once it may be a renewal that is half done
-      if (++failure.count === 2) report('tls_unreadable', `the certificates that were read before are used: ${why}`);
+      if (++failure.count === 2) report({ code: 'tls_unreadable', detail: why });
     }
     isReading = false;
     tellExpiry();

@@ -12,15 +12,14 @@ import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { connect, createServer } from 'node:tls';
 import type { SecureContextOptions, Server, TLSSocket } from 'node:tls';
-import { QuorateError } from '../errors.ts';
+import type { QuorateError } from '../errors.ts';
 import { contextOf, watchPems, type Pems, type Report } from './certificates.ts';
 import { addressOf } from './loopback.ts';
-import { explainDistrust } from './rehearsal.ts';
 import { closeReason, listenOn, SocketConnection } from './tcp.ts';
+import { connectionError, type ConnectionFailure } from './transport.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from './transport.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 7_000;
-const NO_PEER_CERTIFICATE = 'tls_no_certificate';
 
 /** While it listens, renewed files are taken up. */
 export function createTlsTransport(first: Pems, report: Report): Transport {
@@ -110,12 +109,12 @@ class AcceptedConnection implements Connection {
       });
       return;
     }
-    this.#refuse(wrong.reason, wrong.message);
+    this.#refuse(wrong);
     socket.destroy();
   }
 
   onFailure(error: Error): void {
-    this.#refuse('tls_failed', explainFailed(error));
+    this.#refuse({ code: 'tls_failed', detail: lastLine(error) });
   }
 
   write(bytes: Uint8Array, onWritten?: () => void): boolean {
@@ -132,26 +131,16 @@ class AcceptedConnection implements Connection {
     else this.#secure.destroy();
   }
 
-  #refuse(reason: CloseReason, message: string): void {
-    this.#reason = reason;
-    this.#error = new QuorateError(reason, `connection from ${this.remote} refused: ${message}`, {
-      details: { remote: this.remote },
-    });
+  #refuse(failure: ConnectionFailure): void {
+    this.#reason = failure.code;
+    this.#error = connectionError(failure, this.remote);
   }
 }
 
-function whatIsWrong(socket: TLSSocket): { readonly reason: CloseReason; readonly message: string } | null {
+function whatIsWrong(socket: TLSSocket): ConnectionFailure | null {
   // Asked first: of a resumed session Node says `authorized` also when there was no certificate.
-  if (Object.keys(socket.getPeerCertificate()).length === 0) {
-    const message = 'it showed no certificate; give its node tls options with a certificate that our ca signed';
-    return { reason: NO_PEER_CERTIFICATE, message };
-  }
-  if (socket.authorized) return null;
-  const { authorizationError } = socket;
-  return {
-    reason: 'tls_bad_certificate',
-    message: explainDistrust(String(authorizationError)),
-  };
+  if (Object.keys(socket.getPeerCertificate()).length === 0) return { code: 'tls_no_certificate' };
+  return socket.authorized ? null : { code: 'tls_bad_certificate', verifyError: String(socket.authorizationError) };
 }
 
 function dialTls(
@@ -188,8 +177,7 @@ function dialTls(
     onClose(reason) {
       const tls = dialFailure(failure, seen.secure, seen.bytes, Boolean(socket.authorizationError));
       if (tls === null) return events.onClose(reason);
-      const message = `connection to ${remote} failed: ${tls.message}`;
-      events.onClose(tls.reason, new QuorateError(tls.reason, message, { details: { remote } }));
+      events.onClose(tls.code, connectionError(tls, remote));
     },
   });
 }
@@ -200,32 +188,14 @@ function dialFailure(
   secured: boolean,
   answered: boolean,
   distrusted: boolean,
-): { readonly reason: CloseReason; readonly message: string } | null {
+): ConnectionFailure | null {
   const code = failure === null ? '' : String((failure as { code?: unknown }).code);
-  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
-    return {
-      reason: 'tls_wrong_host',
-      message: 'its certificate is for other hosts; make one for this, or set verifyHost to false',
-    };
-  }
-  if (code.includes('ALERT') || (secured && !answered)) {
-    const alert =
-      failure === null
-        ? 'it closed the connection right after the TLS handshake, as it also does when too many connect at once'
-        : lastLine(failure);
-    return { reason: 'tls_refused', message: `the other side does not take our certificate (${alert})` };
-  }
-  if (code.startsWith('ERR_SSL') || (code === 'ECONNRESET' && !secured)) {
-    return { reason: 'tls_failed', message: explainFailed(failure as Error) };
-  }
-  if (distrusted) {
-    return { reason: 'tls_bad_certificate', message: explainDistrust(code) };
-  }
-  return null;
-}
-
-function explainFailed(error: Error): string {
-  return `the TLS handshake failed: ${lastLine(error)}; do both nodes use TLS?`;
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return { code: 'tls_wrong_host' };
+  if (code.includes('ALERT') || (secured && !answered))
+    return { code: 'tls_refused', alert: failure && lastLine(failure) };
+  if (code.startsWith('ERR_SSL') || (code === 'ECONNRESET' && !secured))
+    return { code: 'tls_failed', detail: lastLine(failure as Error) };
+  return distrusted ? { code: 'tls_bad_certificate', verifyError: code } : null;
 }
 
 /** OpenSSL's messages are long lists with colons; the reason is the last part. */

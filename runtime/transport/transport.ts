@@ -8,7 +8,10 @@
  *   `close` or `destroy` by our own side;
  * - reasons are stable lower-case words (see `CloseReason`), never a platform's message.
  */
-import type { QuorateError } from '../errors.ts';
+import { QuorateError } from '../errors.ts';
+import { RUNTIME_LOG, type ConnectionFields } from '../log-messages.ts';
+import { textOf, type EventOf } from '../log-table.ts';
+import { plainText } from '../plain-text.ts';
 
 export interface Address {
   readonly host: string;
@@ -22,6 +25,16 @@ export interface Address {
  * `tls_failed`.
  */
 export type CloseReason = string;
+
+export type ConnectionFailure = EventOf<ConnectionFields>;
+
+/** The error for the `refused` event and for `distChannel`. `node` is the name that the peer gave, if any. */
+export function connectionError(failure: ConnectionFailure, remote: string, node: string | null = null): QuorateError {
+  const peer = plainText(node ?? remote);
+  const { code, ...fields } = failure;
+  const message = plainText(textOf(RUNTIME_LOG, { ...failure, peer, remote }));
+  return new QuorateError(code, message, { details: { ...fields, peer, remote } });
+}
 
 /** A dial that fails so says nothing of the other side. */
 export function isOutOfHandles(reason: CloseReason): boolean {

@@ -24,7 +24,8 @@
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { constants } from 'node:os';
 import { sleep } from '../../runtime/env.ts';
-import { writeLog, writeOrLose, type Logger, type LogLevel } from '../../runtime/log.ts';
+import { logLine, stderrLogger, writeLog, type Logger } from '../../runtime/log.ts';
+import type { EventOf } from '../../runtime/log-table.ts';
 import { withScheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { innerOf } from '../../runtime/process/inner.ts';
@@ -34,6 +35,7 @@ import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import { ApplicationTrees, type ApplicationSpec, type StopReport } from './application-trees.ts';
 import { afterEcho, holdErrors, lastStops } from './ending.ts';
+import { APPLICATION_LOG, type ApplicationLogFields } from '../log-messages.ts';
 
 export interface ApplicationOptions {
   /** Which signals drain and end the program. Default SIGTERM and SIGINT; an empty list for none. */
@@ -181,14 +183,14 @@ export class Application {
   #signal(signal: NodeJS.Signals): void {
     if (this.#echo !== null) return;
     if (this.#signalled) {
-      this.#log('warn', `${signal} again: ending at once`);
+      this.#log({ code: 'shutdown_forced', signal });
       this.#exit(SIGNAL_BASE + constants.signals[signal]);
       return;
     }
     this.#signalled = true;
     this.#echo = new Promise<void>(afterEcho).then(() => void (this.#echo = null));
     draining.add(this);
-    this.#log('info', `${signal}: stopping`);
+    this.#log({ code: 'shutdown_requested', signal });
     this.#tellToStop({ cause: 'signal', reason: signal });
   }
 
@@ -203,7 +205,7 @@ export class Application {
     if (ended !== STOP) {
       const { name, reason } = this.#trees.readEnd(ended);
       this.#cause ??= { cause: 'tree', reason };
-      this.#log('error', `the tree ${name} ended by itself: ${explainReason(reason).text}; stopping the others`);
+      this.#log({ code: 'tree_exited', tree: name, reason: explainReason(reason).text });
     }
     // calls to the trees fail from here on, and the node has still to hand over
     if (lastStops.size > 0) this.#holdErrors();
@@ -239,8 +241,8 @@ export class Application {
     } catch (error) {
       failures.push(error);
     }
-    for (const failure of failures) this.#log('error', `on the way down: ${String(failure)}`);
-    if (killed.length > 0) this.#log('warn', `killed, because they took too long to stop: ${killed.join(', ')}`);
+    for (const failure of failures) this.#log({ code: 'shutdown_step_failed', detail: String(failure) });
+    if (killed.length > 0) this.#log({ code: 'shutdown_timed_out', killed });
     return this.#finish(killed, failures);
   }
 
@@ -284,9 +286,9 @@ export class Application {
     });
   }
 
-  #log(level: LogLevel, line: string): void {
-    const { logger = (_level, text) => writeOrLose(`${text}\n`) } = this.#options;
-    writeLog(logger, level, line);
+  #log(event: EventOf<ApplicationLogFields>): void {
+    const { env, nodeName } = this.#scheduler;
+    writeLog(this.#options.logger ?? stderrLogger(env), logLine(APPLICATION_LOG, nodeName.name, event));
   }
 
   #exit(code: number): void {

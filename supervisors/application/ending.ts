@@ -3,8 +3,8 @@ import { inspect } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
 import { realEnv } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
-import { writeOrLose } from '../../runtime/log.ts';
-import { plainLines } from '../../runtime/plain-text.ts';
+import { logLine, stderrLogger, writeLog } from '../../runtime/log.ts';
+import { APPLICATION_LOG } from '../log-messages.ts';
 
 const ECHO_MS = 1000;
 const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
@@ -62,7 +62,8 @@ function hold(error: unknown): void {
 
 /** What the stop has not caused is shown at once: the program may end without an error, as by the signal. */
 export function outlive(error: unknown): void {
-  if (!isOfStop(error)) writeOrLose(`${plainLines(inspect(error))}\n`);
+  if (isOfStop(error)) return;
+  writeLog(stderrLogger(), logLine(APPLICATION_LOG, '', { code: 'uncaught_during_shutdown', detail: inspect(error) }));
 }
 
 function isOfStop(error: unknown): boolean {

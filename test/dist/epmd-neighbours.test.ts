@@ -54,7 +54,7 @@ test('where there is no room, a node does not say that somebody else has its nam
   const ask = { env, transport: new MemoryNetwork({ env }).transport(), address: { host, port: 4369 } };
   const directory = createEpmdDirectory({ ...ask, port: 4369, serve: false });
   const reports: string[] = [];
-  t.after(subscribe(distChannel, ({ message }: DistReport) => void reports.push(message)));
+  t.after(subscribe(distChannel, ({ code, node }: DistReport) => void reports.push(`${code} ${node}`)));
   const first = await startEpmdServer(ask.transport, env, ask.address);
   await Promise.all([directory.register(`early@${host}`, 1, true), env.advance(100)]);
   await Promise.all([first.close(), env.advance(500)]);
@@ -65,7 +65,7 @@ test('where there is no room, a node does not say that somebody else has its nam
     assert.rejects(directory.register(`idle0@${host}`, 1, true), errorWith('name_taken', { short: 'idle0' })),
     env.advance(6000),
   ]);
-  assert.match(reports.join(), /^nobody can dial early@.* refuses the name, which nobody has/);
+  assert.match(reports.join(), /^epmd_name_refused early@/);
 });
 
 test('while there is room nobody waits for the table of sockets; who goes on sending loses his name', async (t) => {

@@ -309,7 +309,7 @@ test('a node whose name somebody else took at the next EPMD says so', async (t) 
   t.after(() => next.close());
   registered(await askRegister(ask, 'n1', 2, true));
   await until(async () => (await env.advance(50), onReport.mock.callCount() > 0));
-  assert.match(JSON.stringify(onReport.mock.calls[0]?.arguments), /out_of_reach.*took the name of n1@127/);
+  assert.match(JSON.stringify(onReport.mock.calls[0]?.arguments), /"code":"epmd_name_taken".*"node":"n1@127/);
 });
 
 test('a taken-over EPMD over TCP serves again within a few seconds', async () => {

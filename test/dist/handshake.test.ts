@@ -49,7 +49,7 @@ function sent(effects: readonly HandshakeEffect[]): readonly Uint8Array[] {
 }
 
 function failureOf(effects: readonly HandshakeEffect[]): string | undefined {
-  return effects.map((effect) => (effect.kind === 'failed' ? effect.failure : undefined)).find(Boolean);
+  return effects.map((effect) => (effect.kind === 'failed' ? effect.failure.code : undefined)).find(Boolean);
 }
 
 /** Runs both sides to the end; gives all effects of both. */

@@ -157,7 +157,9 @@ test('nodes are looked for again after a look that never ends', () =>
     const seen: string[] = [];
     const find = (): Promise<never> => new Promise(() => seen.push('look'));
     await cluster.nodes[0].run((self) =>
-      self.spawn((own) => keepLooking(own, innerOf(own).scheduler.env, find, (why) => seen.push(why))),
+      self.spawn((own) =>
+        keepLooking(own, innerOf(own).scheduler.env, find, (event) => seen.push(JSON.stringify(event))),
+      ),
     );
     await cluster.advance(70_000);
     assert.match(seen.join(), /^look,.*no list of names.*,look$/);

@@ -83,7 +83,9 @@ test('nodes are looked for again after a task of the lookup has failed, which is
     const seen: string[] = [];
     const find = (): Promise<never> => (seen.push('look'), failInTask());
     await cluster.nodes[0].run((self) =>
-      self.spawn((own) => keepLooking(own, innerOf(own).scheduler.env, find, (why) => seen.push(why))),
+      self.spawn((own) =>
+        keepLooking(own, innerOf(own).scheduler.env, find, (event) => seen.push(JSON.stringify(event))),
+      ),
     );
     await cluster.advance(12_000);
     assert.match(seen.join(), /^look,[^]*in a task[^]*,look,look$/);
@@ -95,7 +97,7 @@ test('who calls the lookup ends with who keeps looking', () =>
     const find = async (): Promise<string[]> => ((looks += 1), []);
     const [n1] = cluster.nodes;
     const keeper = await n1.run((self) =>
-      self.spawn((own) => keepLooking(own, innerOf(own).scheduler.env, find, assert.fail)),
+      self.spawn((own) => keepLooking(own, innerOf(own).scheduler.env, find, ({ code }) => assert.fail(code))),
     );
     await cluster.advance(1000);
     await n1.run((self) => self.exit(keeper, Exit.kill));

@@ -47,7 +47,10 @@ test('a node with a partition that stands still is not ready, says why, and has 
   t.after(goOn);
   await node.spawn(RACING, 'holdThread', [path], { thread: 2 });
   await until(() => !quorate.health().ready);
-  assert.match(quorate.health().waits.join(), /thread 2, which has a part of bucket PaxosKV, stands still/);
+  assert.deepEqual(
+    quorate.health().waits.map((reason) => reason.code === 'bucket_thread_blocked' && [reason.bucket, reason.thread]),
+    [['PaxosKV', 2]],
+  );
   const sinceMs = performance.now();
   assert.ok((await quorate.metrics()).buckets.some(({ bucket }) => bucket === 'PaxosKV'));
   assert.ok(performance.now() - sinceMs < 4900, 'the figures waited for the timeout of a call');

@@ -9,6 +9,7 @@ import { Supervisor } from '../../supervisors/index.ts';
 import { eventually, settled, withInside, type InsideCluster } from './kit/cluster-inside.ts';
 import { assertAnswer } from '../kit/answers.ts';
 import { badarg } from '../kit/errors.ts';
+import { reasonMessages } from '../kit/log.ts';
 
 const NO_QUORUM = { ok: false, error: 'no_quorum' };
 const KEYS = Array.from({ length: 120 }, (_, i) => `key ${i}`);
@@ -172,24 +173,23 @@ test('founders that run a bucket with different partitions say so, and that ther
     const start = (partitions: number): Promise<Quorate> =>
       cluster.start(partitions, { buckets: [{ bucket: 'PaxosKV', partitions }] });
     const [a] = await Promise.all([start(1), start(2)]);
-    await eventually(() => /partitions is 1 here, 2 on n2/.test(a.health().waits.join()));
+    await eventually(() => /partitions is 1 here, 2 on n2/.test(reasonMessages(a)));
     await eventually(() => cluster.log.findLast((line) => line.includes('[quorum:'))?.includes('quorum:no') === true);
   }));
 
 test('a bucket that too few of those who are left run is no quorum:yes', () =>
   withInside(async (cluster) => {
-    const lines: string[] = [];
     const buckets = ['PaxosKV', 'jobs'];
     const [a, b, c] = await Promise.all([
-      cluster.start(1, { buckets, logger: (_level, text) => void lines.push(text) }),
+      cluster.start(1, { buckets }),
       cluster.start(2, { buckets }),
       cluster.start(3),
     ]);
     await Promise.all([a.ready(), b.ready(), c.ready()]);
     await eventually(() => a.status?.connected === 3);
     await cluster.crash(b);
-    await eventually(() => lines.some((line) => line.endsWith(' left')));
-    assert.match(lines.find((line) => line.endsWith(' left')) ?? '', /\[quorum:no\] \[cluster:2\/3\]/);
+    const lost = { node: cluster.name(1), left: [cluster.name(2)], connected: 2 };
+    await eventually(() => cluster.logged.has('quorum_lost', lost), cluster.logged.describe);
   }));
 
 test('a member that is back with another cookie is not advised to reset by force', () =>

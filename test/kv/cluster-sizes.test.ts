@@ -5,6 +5,7 @@ import { hasCode } from '../../runtime/errors.ts';
 import { eventually, settled, withInside } from './kit/cluster-inside.ts';
 import { assertAnswer } from '../kit/answers.ts';
 import { badarg } from '../kit/errors.ts';
+import { reasonMessages } from '../kit/log.ts';
 
 const NO_QUORUM = { ok: false, error: 'no_quorum' };
 
@@ -150,7 +151,7 @@ test('nodes that are to join others of another name found no cluster of their ow
     await assert.rejects(web.waitForQuorum({ timeoutMs: 1000 }), /connected to none of n1@127.0.0.1 yet/);
     const first = await cluster.start(1);
     await eventually(() =>
-      /connected to n1@127.0.0.1, where none is founded.*that is for its founders/.test(web.health().waits.join()),
+      /connected to n1@127.0.0.1, where none is founded.*that is for its founders/.test(reasonMessages(web)),
     );
     await (await cluster.start(2)).waitForQuorum();
     await first.waitForQuorum();
@@ -175,7 +176,7 @@ test('one that others take for a founder is told that it is none by its own opti
   withInside(async (cluster) => {
     await cluster.start(1, { founders: [cluster.name(1), 'web1@127.0.0.1', 'web2@127.0.0.1'] });
     const web = await cluster.start(11, { name: 'web1@127.0.0.1', join: [cluster.name(1)] });
-    await eventually(() => web.health().waits.join().includes('waits for a cluster that it fits; refused: '));
+    await eventually(() => reasonMessages(web).includes('waits for a cluster that it fits; refused: '));
     await eventually(() => cluster.log.join().includes('web1@127.0.0.1 was started with other founders'));
   }));
 

@@ -25,7 +25,7 @@ test('an empty host is not all addresses, and ~ is no folder', () =>
 test('a cookie with a line end, and founders that were guessed wrongly, are named', () =>
   withInside(async (nodes) => {
     const web = await nodes.start(1, { name: 'web01@127.0.0.1', cookie: 'secret\n' });
-    assert.match(nodes.log.join(), /white space/);
+    assert.ok(nodes.logged.has('cookie_has_whitespace'));
     await assert.rejects(web.waitForQuorum({ timeoutMs: 1000 }), /none of web1@.* as founders/);
   }));
 

@@ -6,6 +6,7 @@ import { finderOf, isDiscovery, type Resolvers } from '../../kv/node/discovery.t
 import { withInside } from './kit/cluster-inside.ts';
 import { until } from '../kit/wait.ts';
 import { badarg } from '../kit/errors.ts';
+import { reasonMessages } from '../kit/log.ts';
 
 const resolvers: Resolvers = {
   addressesOf: async (host, family) => [`${host} ${family}a`, `${host} ${family}b`],
@@ -50,7 +51,7 @@ test('a node without a cluster says that its lookup fails, or gives no names of 
     ] as const;
     for (const [i, [join, words]] of lookups.entries()) {
       const quorate = await cluster.start(i + 1, { bootstrap: 'join', join });
-      await until(() => words.test(quorate.health().waits.join()));
+      await until(() => words.test(reasonMessages(quorate)));
       await quorate.stop(); // or the next one would find it
     }
   }));

@@ -31,6 +31,7 @@ import { mountDisk, skipWithoutMounts } from '../kit/machine.ts';
 import { until } from '../kit/wait.ts';
 import { InsideCluster } from './kit/cluster-inside.ts';
 import { failAfterRename } from './kit/failing-save.ts';
+import { reasonMessages } from '../kit/log.ts';
 
 test('a real log that has grown ahead of its batches is read to the last of them, and damage in it is seen', async (t) => {
   const place = await mkdtemp(join(tmpdir(), 'quorate-log-'));
@@ -262,7 +263,7 @@ test('a member whose folder is removed stops to vote, and says why', async (t) =
   await rm(stateDir, { recursive: true, maxRetries: 3 });
   let key = 0;
   await until(async () => !(await quorate.kv.put(key++, 1, { timeoutMs: 2000 })).ok);
-  await until(() => quorate.health().waits.some((text) => text.includes(`cannot write to ${stateDir}`)));
+  await until(() => reasonMessages(quorate).includes(`cannot write to ${stateDir}`));
   assert.equal(existsSync(stateDir), false);
 });
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, Cluster, once, PaxosKV } from '../../kv/index.ts';
 import { simulate, type TestCluster, type TestNode } from '../../kv/testing/index.ts';
+import { reasonMessages } from '../kit/log.ts';
 
 const JOBS = { bucket: 'jobs' };
 
@@ -45,11 +46,11 @@ test('after a reset a bucket waits for a survivor that has it on its disk, and s
     await cluster.advance(5000);
     await startJobs(n2);
     await cluster.advance(5000);
-    const { waits } = n2.quorate.health();
+    const waits = reasonMessages(n2.quorate);
     await startJobs(n1);
     await cluster.advance(5000);
     assert.deepEqual(await n1.run(() => PaxosKV.put('key', 'second', JOBS)), { ok: true, value: 'first' });
-    assert.match(waits.join(), /bucket jobs waits after the reset for n1@/);
+    assert.match(waits, /bucket jobs waits after the reset for n1@/);
   }));
 
 test('a reset without that survivor is refused', () =>

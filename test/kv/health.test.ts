@@ -16,6 +16,7 @@ import { assertAnswer } from '../kit/answers.ts';
 import { settled, withInside } from './kit/cluster-inside.ts';
 import { World } from './kit/cluster-world.ts';
 import { withDisks } from './kit/disks.ts';
+import { reasonMessages } from '../kit/log.ts';
 
 test('a node without a quorum is live and not ready; with one it is ready, and was started from then on', () =>
   withInside(async (cluster) => {
@@ -67,7 +68,7 @@ test('a new client that is not ready names the member that it misses', () =>
     const [third] = await cluster.startSettled(3, 1, 2);
     await cluster.crash(third as Quorate);
     const client = await cluster.start(4);
-    await until(() => String(client.health().waits).includes(`does not reach ${cluster.name(3)}: if it is not ready`));
+    await until(() => reasonMessages(client).includes(`does not reach ${cluster.name(3)}: if it is not ready`));
     assert.equal(client.health().ready, false);
   }));
 
@@ -109,7 +110,7 @@ test('a node whose disk is full says what it cannot write, how much that needs a
     for (const disk of disks.values()) disk.freeBytes = disk.bytes;
     assertAnswer(await others[0]?.kv.put('k', 'v'), { ok: true, value: 'v' });
     const says = (node: Quorate | undefined, pattern: RegExp) => (): boolean =>
-      node?.health().waits.some((text) => pattern.test(text)) === true;
+      node?.health().waits.some(({ message }) => pattern.test(message)) === true;
     const name = cluster.name(1);
     await until(
       says(

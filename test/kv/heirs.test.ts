@@ -10,6 +10,7 @@ import { Cluster, createMemoryStorage, PaxosKV, Register, type QuorateOptions } 
 import { simulate, type TestCluster, type TestNode } from '../../kv/testing/index.ts';
 import { isThorough, unlessThorough } from '../kit/thorough.ts';
 import { eventually, withInside } from './kit/cluster-inside.ts';
+import { reasonMessages } from '../kit/log.ts';
 
 const ALONE = { clusterSize: 1, founders: ['n1@127.0.0.1'] } satisfies Partial<QuorateOptions>;
 
@@ -95,7 +96,7 @@ test('the others name a member that cannot save its record', () =>
       cluster.start(3, { recordStorage: { ...kept, save } }),
     ]);
     await Promise.all(nodes.map((node) => node.ready()));
-    const isNamed = (): boolean => /n3\S* cannot write to the state folder/.test(nodes[0].health().waits.join());
+    const isNamed = (): boolean => /n3\S* cannot write to the state folder/.test(reasonMessages(nodes[0]));
     isFull = true;
     await cluster.crash(nodes[1]);
     const back = await cluster.start(2);
@@ -107,7 +108,7 @@ test('the others name a member that cannot save its record', () =>
 
 test('one that was killed before that is named when it is waited for, though it has no seat', () =>
   withHeir(async (cluster, waits) => {
-    const said = (): string => cluster.node('n3').quorate.health().waits.join();
+    const said = (): string => reasonMessages(cluster.node('n3').quorate);
     const nameOf = (node: string): string => cluster.node(node).quorate.node.name;
     void cluster.node('n4').run(() => Cluster.replaceMember(nameOf('n1'), nameOf('n4')).catch(() => undefined));
     await cluster.until(() => [...waits].some((one) => /n4\S* \([1-9]\d %\)/.test(one)));
@@ -233,9 +234,9 @@ test('a node whose disk hangs stops without a hand-over, and says so', { skip: u
     const save: typeof kept.save = (record) => hanging.then(() => kept.save(record));
     const old = await cluster.start(1, { ...ALONE, recordStorage: { ...kept, save } });
     await Promise.all([old.ready(), (await cluster.start(2, ALONE)).ready()]);
-    hanging = new Promise((resolve) => old.on('log', (_, text) => text.includes('without a hand-over') && resolve()));
+    hanging = new Promise((resolve) => old.on('log', (_, _text, { code }) => code === 'handoff_skipped' && resolve()));
     await old.stop();
-    assert.match(cluster.log.join('\n'), /stops without a hand-over/);
+    assert.ok(cluster.logged.has('handoff_skipped'));
   }),
 );
 

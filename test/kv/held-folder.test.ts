@@ -11,6 +11,7 @@ import { Supervisor } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { runWithFewHandles } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
+import { reasonCodes } from '../kit/log.ts';
 
 const ALONE = { name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, clusterSize: 1 } as const;
 const bucket = 'B';
@@ -67,7 +68,7 @@ for (const thread of [1, 2]) {
     await quorate.ready({ timeoutMs: 20_000 });
     assert.deepEqual(await putAll('second'), first);
     await quorate.stop();
-    assert.doesNotMatch(quorate.health().waits.join(), /is being started/);
+    assert.ok(!reasonCodes(quorate).includes('bucket_restarting'));
   });
 }
 
@@ -95,7 +96,7 @@ const SHORT_OF_HANDLES = `
   import { startQuorate } from '${new URL('../../kv/index.js', import.meta.url).href}';
   const stateDir = mkdtempSync('${join(tmpdir(), 'quorate-held-')}');
   let logger;
-  const said = new Promise((resolve) => (logger = (_, text) => /did not start.*EMFILE/.test(text) && resolve()));
+  const said = new Promise((resolve) => (logger = (_, text, { code }) => code === 'child_start_failed' && text.includes('EMFILE') && resolve()));
   const buckets = [{ bucket: 'B', partitions: 2, storage: 'disk' }];
   const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, stateDir, threads: 2, buckets, logger });
   await quorate.ready();
@@ -110,7 +111,7 @@ const SHORT_OF_HANDLES = `
   clearInterval(taking);
   handles.forEach((handle) => closeSync(handle));
   await quorate.ready({ timeoutMs: 20_000 });
-  console.log(live, ready, /bucket B does not run/.test(waits), (await quorate.kv.get('key')).value);
+  console.log(live, ready, waits.some(({ code, bucket }) => code === 'bucket_restarting' && bucket === 'B'), (await quorate.kv.get('key')).value);
   await quorate.stop();
   rmSync(stateDir, { recursive: true });
 `;

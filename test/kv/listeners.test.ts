@@ -46,7 +46,7 @@ async function testWith(logger: string): Promise<void> {
     ended: [],
     ready: true,
   });
-  assert.match(stderr, /\[QUORATE_LOGGER\] Warning: the logger threw \(Error: logger\) when it got: /);
+  assert.match(stderr, /\[QUORATE_LOGGER_FAILED\] Warning: .*Error: logger/);
 }
 
 test('listeners and loggers that throw end nothing', () => testWith("fail('logger')"));

@@ -42,7 +42,7 @@ test(
       threads: 1,
       storage: 'disk',
       buckets: ['PaxosKV', 'jobs'],
-      logger: (_, text) => log.push(text),
+      logger: (_, _text, { code, step }) => log.push(`${code} ${step}`),
     });
     await quorate.ready();
     const open = layPipe(join(options.stateDir, 'buckets', 'jobs', '0', 'checkpoint-99'));
@@ -53,8 +53,8 @@ test(
       for (let i = 0; i < 200; i++) await PaxosKV.put(i, 'x'.repeat(30_000));
       assert.equal(quorate.health().live, true);
       log.length = 0;
-      await until(() => log.some((line) => line.includes('has been starting')), 'a line', PATIENCE_MS);
-      assert.match(log.join('\n'), /waits for the values in \S+jobs.0$/m);
+      await until(() => log.some((line) => line.startsWith('store_start_slow')), 'a line', PATIENCE_MS);
+      assert.match(log.join('\n'), /^store_start_slow the values in \S+jobs.0$/m);
     } finally {
       open();
       await quorate.stop();

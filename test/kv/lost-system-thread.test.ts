@@ -21,6 +21,7 @@ import { freePort } from '../kit/ports.ts';
 import { hasErlang, runWithFewHandles, startErlang } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { errorWith } from '../kit/errors.ts';
+import { LogRecorder, reasonCodes, reasonMessages } from '../kit/log.ts';
 
 const PLACED = new URL('../fixtures/placed.js', import.meta.url).href;
 const NODE = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
@@ -57,7 +58,7 @@ test('a node that cannot save its record meanwhile names the file, before that s
   const inTheWay = join(stateDir, 'record.json.new');
   mkdirSync(join(inTheWay, 'below'), { recursive: true });
   a.node.killThread(a.node.systemThread);
-  await until(() => /being started again.*record\.json/.test(a.health().waits.join()));
+  await until(() => reasonCodes(a).includes('store_restarting') && reasonMessages(a).includes('record.json'));
   rmSync(inTheWay, { recursive: true });
   await until(() => a.health().ready);
 });
@@ -70,7 +71,7 @@ test('a node whose port was taken meanwhile says what it waits for', async (t) =
   t.after(() => thief.close());
   await loseThread(a);
   await until(() => once(thief.listen(port, '127.0.0.1'), 'listening').then(Boolean, () => false));
-  await until(() => new RegExp(`waits for its thread.*${port}`).test(a.health().waits.join()));
+  await until(() => reasonCodes(a).includes('store_thread_down') && reasonMessages(a).includes(String(port)));
   thief.close();
   await until(() => a.health().ready);
 });
@@ -100,7 +101,7 @@ test('the store waits for a folder that cannot be used just then, says so, and i
   renameSync(stateDir, aside);
   writeFileSync(stateDir, '');
   await loseThread(a);
-  await until(() => a.health().waits.some((text) => text.includes(`${stateDir} is gone`)));
+  await until(() => reasonMessages(a).includes(`${stateDir} is gone`));
   rmSync(stateDir);
   renameSync(aside, stateDir);
   await a.ready();
@@ -133,7 +134,10 @@ test('while it stands still the node is not ready, and then not live', async (t)
   const { systemThread: thread } = a.node;
   await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread }));
   await until(() => !a.health().ready);
-  assert.match(a.health().waits.join(), /^thread 1, which has the store and the connections, stands still/);
+  assert.deepEqual(
+    a.health().waits.map((reason) => reason.code === 'store_thread_blocked' && reason.thread),
+    [1],
+  );
   assert.equal(a.health().live, true);
   const later = t.mock.method(realEnv, 'now', () => performance.now() + 30_000);
   assert.equal(a.health().live, false);
@@ -143,14 +147,14 @@ test('while it stands still the node is not ready, and then not live', async (t)
 });
 
 test('a stop does not wait for it for long, and says why', async (t) => {
-  const log: string[] = [];
-  const a = await start(t, { logger: (_level, text) => log.push(text) });
+  const log = new LogRecorder();
+  const a = await start(t, { logger: log.logger });
   await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread: a.node.systemThread }));
-  await until(() => a.health().waits.some((text) => text.includes('stands still')));
+  await until(() => reasonCodes(a).includes('store_thread_blocked'));
   t.mock.method(realEnv, 'now', () => performance.now() + 10_000);
   const beganMs = performance.now();
   await a.stop();
-  assert.match(log.join('\n'), /stands still.*it is ended/);
+  assert.ok(log.has('store_thread_killed', { thread: 1 }));
   assert.ok(performance.now() - beganMs < 20_000);
 });
 
@@ -159,7 +163,7 @@ const WITHOUT_HANDLES = `
   import { startQuorate } from '${new URL('../../kv/index.js', import.meta.url).href}';
   import { offload } from '${new URL('../../runtime/index.js', import.meta.url).href}';
   let logger;
-  const said = new Promise((resolve) => (logger = (_, text) => text.includes('is not replaced yet') && resolve(text)));
+  const said = new Promise((resolve) => (logger = (_, text, { code }) => code === 'thread_restart_failed' && resolve(text)));
   const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, logger });
   await quorate.ready();
   const handles = [];
@@ -184,8 +188,8 @@ const SPOILT = `
   import { closeSync, openSync } from 'node:fs';
   import { startQuorate } from '${new URL('../../kv/index.js', import.meta.url).href}';
   const handles = [];
-  const logger = (_, text) => {
-    if (!/cannot start.*failed to load.*EMFILE/.test(text)) return;
+  const logger = (_, text, { code }) => {
+    if (code !== 'store_restart_failed' || !text.includes('EMFILE')) return;
     console.log('not loaded');
     handles.splice(0).forEach((handle) => closeSync(handle));
   };

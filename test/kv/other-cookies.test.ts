@@ -25,7 +25,8 @@ interface Started {
 async function start(t: TestContext, name: string, cookie: string, port: number, threads: number): Promise<Started> {
   const lines: string[] = [];
   const record = { stateDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2 } as const;
-  const logger = (_level: string, text: string): void => void lines.push(text);
+  const logger = (_level: string, text: string, { code }: { code: string }): void =>
+    void lines.push(`${code}: ${text}`);
   const quorate = await startQuorate({ name, cookie, epmd: { port }, threads, logger, globalNames: false, ...record });
   t.after(() => quorate.stop());
   return { quorate, lines };
@@ -52,7 +53,7 @@ for (const threads of [0, 1]) {
       const about = (): string[] => node.lines.filter((line) => line.includes('bad_cookie'));
       await until(() => about().length > 0, 'the line in the log', PATIENCE_MS);
       assert.equal(about().length, 1, about().join('\n'));
-      assert.match(about()[0] ?? '', new RegExp(`${other}.* start all nodes with the same cookie`));
+      assert.match(about()[0] ?? '', new RegExp(`^bad_cookie: .*${other}`));
     }
   });
 }

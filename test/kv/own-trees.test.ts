@@ -5,6 +5,7 @@ import { Bucket, createMemoryStorage, PaxosKV, Register, type Quorate } from '..
 import { simulate, type TestCluster } from '../../kv/testing/index.ts';
 import { Supervisor } from '../../supervisors/index.ts';
 import { eventually, settled, withInside } from './kit/cluster-inside.ts';
+import { reasonMessages } from '../kit/log.ts';
 
 const JOBS = { bucket: 'jobs' } as const;
 const VALUE = 'x'.repeat(100_000);
@@ -195,7 +196,7 @@ test('nor for a member that cannot save its record, and so gets no seat', () =>
     await settled(...nodes);
     savesLeft = 1; // the number of its boot
     await start(nodes[2]);
-    await eventually(() => /n3\S* cannot write to the state folder/.test(nodes[0].health().waits.join()));
+    await eventually(() => /n3\S* cannot write to the state folder/.test(reasonMessages(nodes[0])));
     await nodes[0].node.run(() => Supervisor.stop('jobs', undefined, { timeoutMs: 10_000 }));
     savesLeft = Infinity;
   }));

@@ -238,7 +238,9 @@ test('a node of a cluster has such a bucket beside its own, and all its threads 
   await until(() => /bucket Foreign waits for .*server 3: /.test(log));
   assert.equal(quorate.health().ready, false);
   assert.match(await quorate.metricsText(), /^quorate_quorum 0$/m);
-  assert.match(quorate.health().waits.join(), /bucket Foreign: too few of its Redis servers.*server 3: /);
+  const reason = quorate.health().waits.find((one) => one.code === 'redis_unavailable');
+  assert.equal(reason?.bucket, 'Foreign');
+  assert.match(reason.waitsFor ?? '', /server 3: /);
   await assert.rejects(quorate.ready({ timeoutMs: 100 }), /bucket Foreign was not up in time: .*2 of 3 cannot be used/);
   assert.equal((await PaxosKV.put('other', 1, { bucket: 'Own' })).ok, true);
   for (const server of servers.slice(1)) await server.begin();

@@ -310,7 +310,8 @@ test('a node that finishes the founding of its former run says that the size is 
   alone.start('n1');
   alone.run(5000);
   const told = new StatusLog().sizeLine(sightOf(first.state ?? assert.fail()));
-  assert.match(String(told), /started with clusterSize 1, but .* agreed on 3/);
+  assert.ok(told?.code === 'cluster_size_differs');
+  assert.deepEqual([told.configuredSize, told.clusterSize], [1, 3]);
 });
 
 test('a stranger who dials as a node to join does not make a founder stop waiting for that one', () => {

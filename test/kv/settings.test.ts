@@ -64,7 +64,11 @@ test('a variable is read from the file that its name with _FILE says', () => {
     const unread = { QUORATE_COOKIE_FILE: devNull, QUORATE_STATE_DIR_FILE: devNull, QUORATE_TLS_CA_FILE: devNull };
     assert.deepEqual(withEnvironment(given, unread), given);
     writeFileSync(file, Uint8Array.of(0xff, 0x80));
-    assert.match(String(explainCookie(withEnvironment({}, { QUORATE_COOKIE_FILE: file }).cookie)), /no UTF-8/);
+    assert.ok(
+      explainCookie(withEnvironment({}, { QUORATE_COOKIE_FILE: file }).cookie).some(
+        ({ code }) => code === 'cookie_not_utf8',
+      ),
+    );
     chmodSync(file, 0o666);
     assert.throws(
       () => withEnvironment({}, { QUORATE_COOKIE_FILE: file }),
@@ -79,9 +83,9 @@ test('a variable that sets nothing is named, with the one that may be meant', ()
   const meant = { QUORATE_CLUSTERSIZE: '5', QUORATE_COOKY_FILE: 'x', QUORATE_TLS_CRT: 'y' };
   const others = { QUORATE_COOKIE_FILE: 'x', QUORATE_LOCK_TOKEN: 'y', QUORATE_PORT_4369_TCP_ADDR: 'z', HOME: '/' };
   assert.deepEqual(explainUnknownVariables({ ...others, ...meant, QUORATE_PORT: 'tcp://10.0.0.1:4369' }), [
-    'there is no setting QUORATE_CLUSTERSIZE: is QUORATE_CLUSTER_SIZE meant?',
-    'there is no setting QUORATE_COOKY_FILE: is QUORATE_COOKIE meant?',
-    'there is no setting QUORATE_TLS_CRT: is QUORATE_TLS_CERT meant?',
+    { code: 'unknown_variable', variable: 'QUORATE_CLUSTERSIZE', suggestion: 'QUORATE_CLUSTER_SIZE' },
+    { code: 'unknown_variable', variable: 'QUORATE_COOKY_FILE', suggestion: 'QUORATE_COOKIE' },
+    { code: 'unknown_variable', variable: 'QUORATE_TLS_CRT', suggestion: 'QUORATE_TLS_CERT' },
   ]);
 });
 

@@ -87,7 +87,7 @@ test('a signal waits for the stop that the program has begun itself', async (t) 
     void quorate.stop();
     process.kill(process.pid, 'SIGTERM');
     await Paxtor.query();
-    console.log(quorate.health().waits.join());
+    console.log(quorate.health().waits.map(({ code }) => code).join());
   });
   await new Promise(() => setInterval(() => undefined, 1000));`;
   const running = startProgram(t, process.execPath, [
@@ -95,7 +95,7 @@ test('a signal waits for the stop that the program has begun itself', async (t) 
     '--eval',
     program(await freePort(), stops),
   ]);
-  assert.deepEqual([await running.ended(), running.output()], ['SIGTERM', 'n1@127.0.0.1 was told to stop\n']);
+  assert.deepEqual([await running.ended(), running.output()], ['SIGTERM', 'node_stopping\n']);
 });
 
 test('a program that stops its node at a signal, and raises that again, ends by it', async (t) => {
@@ -146,9 +146,9 @@ test('an exit during the stop of a node that has others is logged', async (t) =>
     const other = await LocalNode.start({ name: 'other@127.0.0.1', cookie: 'secret', threads: 0, resolve });
     await other.connect(quorate.node.name);
     while (quorate.node.nodes().length === 0) await new Promise(setImmediate);
-    quorate.on('log', (_level, text) => console.log(text));
+    quorate.on('log', (_level, _text, { code }) => console.log(code));
     process.on('SIGTERM', () => (quorate.stop(), process.exit(0)));`;
-  assert.match((await end(t, exits)).join(), /^0,.*exits during the hand-over/s);
+  assert.match((await end(t, exits)).join(), /^0,.*handoff_interrupted/s);
 });
 
 const application = (spec: string, options = ''): string => `

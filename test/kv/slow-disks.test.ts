@@ -45,14 +45,14 @@ test('a start that goes on may take minutes, the first and the next, and says wh
     clusterSize: 1,
     storage: 'disk',
     buckets,
-    logger: (_, text) => log.push(text),
+    logger: (_, _text, { code, step }) => log.push(`${code} ${step}`),
   });
   t.after(() => world.end());
   for (const site of [...world.sites, ...world.sites]) {
     world.start(site);
     const tookMs = await world.untilReady(900_000);
     assert.ok(site.quorate && tookMs > 120_000 && tookMs < Infinity, `${tookMs} ms`);
-    assert.match(log.splice(0).join('\n'), /has been starting for \d+ s, and waits for the values in disk$/m);
+    assert.match(log.splice(0).join('\n'), /^store_start_slow the values in disk$/m);
     world.crash(site, true);
   }
 });
@@ -83,7 +83,11 @@ test('attempts get longer by a quorum that is late, not by silence or by one mem
 
 test('a member that stops with a full disk, beside another, does not start its buckets anew meanwhile', async (t) => {
   const log: string[] = [];
-  const world = new SlowWorld(1, 1, 5, { clusterSize: 3, storage: 'disk', logger: (_, text) => log.push(text) });
+  const world = new SlowWorld(1, 1, 5, {
+    clusterSize: 3,
+    storage: 'disk',
+    logger: (_, _text, { code }) => log.push(code),
+  });
   t.after(() => world.end());
   await world.slowDownTo(20);
   const [, full, other] = world.sites;
@@ -91,5 +95,5 @@ test('a member that stops with a full disk, beside another, does not start its b
   full.fullDisk = 1;
   for (const disk of full.folders.values()) disk.freeBytes = 0;
   await world.settled(Promise.all([world.stop(full), world.stop(other)]));
-  assert.doesNotMatch(log.join('\n'), /acceptor did not start/);
+  assert.doesNotMatch(log.join('\n'), /child_start_failed/);
 });

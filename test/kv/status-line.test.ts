@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StatusLog, type Sight } from '../../kv/cluster/status-line.ts';
+import { STARTUP_MS, StatusLog, type Sight } from '../../kv/cluster/status-line.ts';
 import { isAnswered } from '../../kv/cluster/status.ts';
 import { Cluster, createMemoryStorage } from '../../kv/index.ts';
 import type { BucketStatus, ClusterStatus, MemberStatus, Quorate } from '../../kv/index.ts';
@@ -26,23 +26,49 @@ function sight(others: readonly number[], clients: readonly string[] = [], isStu
     buckets: [],
     resets: [],
   };
-  return { status, works: status.hasQuorum && !isStuck, peers: [...others.map((number) => `n${number}`), ...clients] };
+  return {
+    status,
+    works: status.hasQuorum && !isStuck,
+    peers: [...others.map((number) => `n${number}`), ...clients],
+    configuredSize: 3,
+  };
 }
 
-/** The lines for these sights, which follow each other by 600 ms. */
-function linesOf(...sights: Sight[]): (string | null)[] {
+/** The code, counts and changes of each line for these sights, which follow each other by 600 ms. */
+function linesFrom(startMs: number, sights: readonly Sight[]): (string | null)[] {
   const log = new StatusLog();
-  return sights.map((one, i) => log.line(one, 600 * i));
+  log.line(sight([]), 0);
+  return sights.map((one, i) => {
+    const event = log.line(one, startMs + 600 * i);
+    if (event === null) return null;
+    assert.ok('hasQuorum' in event);
+    const changes = Object.entries(event).filter(([, value]) => Array.isArray(value) && value.length > 0);
+    return [event.code, `${event.connected}/${event.clusterSize}`, ...changes.map((change) => change.join('='))].join(
+      ' ',
+    );
+  });
 }
 
-test('the line says who came and who left', () => {
+const linesOf = (...sights: Sight[]): (string | null)[] => linesFrom(STARTUP_MS, sights);
+
+test('the line names the nodes that joined and left', () => {
   assert.deepEqual(linesOf(sight([]), sight([2, 3]), sight([2]), sight([3]), sight([3]), sight([3], ['n7'])), [
-    '[quorum:no] [cluster:1/3]',
-    'Quorum reached. [quorum:yes] [cluster:3/3] n2 and n3 came',
-    '[quorum:yes] [cluster:2/3] n3 left',
-    '[quorum:yes] [cluster:2/3] n3 came, n2 left',
+    'cluster_changed 1/3',
+    'quorum_reached 3/3 joined=n2,n3',
+    'cluster_changed 2/3 left=n3',
+    'cluster_changed 2/3 joined=n3 left=n2',
     null,
-    '[quorum:yes] [cluster:2/3] n7 came',
+    'cluster_changed 2/3 joined=n7',
+  ]);
+});
+
+test('during startup the steps towards a full cluster are not logged, but a lost quorum is', () => {
+  assert.deepEqual(linesFrom(0, [sight([]), sight([2]), sight([2], ['n3']), sight([2, 3]), sight([])]), [
+    null,
+    'quorum_reached 2/3 joined=n2',
+    null,
+    'cluster_changed 3/3 joined=n3',
+    'quorum_lost 1/3 left=n2,n3',
   ]);
 });
 
@@ -50,18 +76,18 @@ test('and who took a seat or lost one, and a new size', () => {
   const before = sight([2, 3], ['n4']);
   const after = (changes: Partial<ClusterStatus>): unknown =>
     linesOf(before, { ...before, status: { ...before.status, ...changes } })[1];
-  assert.equal(after({ members: ['n1', 'n3', 'n4'] }), '[quorum:yes] [cluster:3/3] n4 took a seat, n2 lost a seat');
-  assert.equal(after({ clusterSize: 5 }), '[quorum:yes] [cluster:3/5]');
+  assert.equal(after({ members: ['n1', 'n3', 'n4'] }), 'cluster_changed 3/3 promoted=n4 demoted=n2');
+  assert.equal(after({ clusterSize: 5 }), 'cluster_changed 3/5');
 });
 
 test('a count that changes at the founding, or with a seat that is taken again, has its name too', () => {
   const all = sight([2, 3]);
   const seen = (changes: Partial<ClusterStatus>): Sight => ({ ...all, status: { ...all.status, ...changes } });
   const [unfounded, founded] = [seen({ configuration: null }), seen({ connected: 2, clients: ['n3'] })];
-  assert.equal(linesOf(unfounded, founded)[1], '[quorum:yes] [cluster:2/3] n3 without a seat so far');
+  assert.equal(linesOf(unfounded, founded)[1], 'cluster_changed 2/3 demoted=n3');
   const members = [{ name: 'n3', state: 'restarted' }] as const;
   const blank = seen({ connected: 2, configuration: { epoch: 1, seats: 3, quorum: 2, members } });
-  assert.equal(linesOf(blank, all)[1], '[quorum:yes] [cluster:3/3] n3 took a seat');
+  assert.equal(linesOf(blank, all)[1], 'cluster_changed 3/3 promoted=n3');
 });
 
 test('a node without a folder that meets another size is told where a reset belongs', () =>
@@ -77,21 +103,22 @@ test('a node without a folder that meets another size is told where a reset belo
 
 test('also before the founding, and it counts the founders that are here', () =>
   withInside(async (cluster) => {
-    const logged = (line: string): Promise<unknown> => eventually(() => cluster.log.includes(line));
+    const logged = (fields: object): Promise<unknown> =>
+      eventually(() => cluster.logged.has('cluster_changed', { node: cluster.name(1), clusterSize: 5, ...fields }));
     await cluster.start(1, { clusterSize: 5 });
     const second = await cluster.start(2, { clusterSize: 5 });
-    await logged('1: [quorum:no] [cluster:2/5] n2@127.0.0.1 came');
+    await logged({ connected: 2, joined: [cluster.name(2)] });
     await cluster.crash(second);
-    await logged('1: [quorum:no] [cluster:1/5] n2@127.0.0.1 left');
+    await logged({ connected: 1, left: [cluster.name(2)] });
   }));
 
 test('that connected members do not answer is told when it lasts', () => {
   const [well, stuck] = [sight([2]), sight([2], [], true)];
   assert.deepEqual(linesOf(well, stuck, stuck, well).slice(1), [null, null, null]);
   assert.deepEqual(linesOf(well, stuck, stuck, stuck, stuck, well).slice(3), [
-    '[quorum:no] [cluster:2/3]',
+    'quorum_lost 2/3',
     null,
-    'Quorum reached. [quorum:yes] [cluster:2/3]',
+    'quorum_reached 2/3',
   ]);
 });
 
@@ -125,9 +152,9 @@ test('nor does a node that runs a bucket with other partitions than its founders
     assert.doesNotMatch(cluster.log.join('\n'), /^3: .*quorum:yes/m);
   }));
 
-for (const [clusterSize, words] of [
-  [3, /^3: this node was started with clusterSize 3, but .* agreed on 4/m],
-  [4, /^3: the cluster was resized meanwhile: clusterSize 4 is right/m],
+for (const [clusterSize, code, fields] of [
+  [3, 'cluster_size_differs', { configuredSize: 3, clusterSize: 4 }],
+  [4, 'cluster_size_matches', { clusterSize: 4 }],
 ] as const)
   test(`a node that has missed a resize to 4 is told whether clusterSize ${clusterSize} is right`, () =>
     withInside(async (cluster) => {
@@ -136,7 +163,7 @@ for (const [clusterSize, words] of [
       await cluster.crash(third);
       await first.node.run(() => Cluster.resizeCluster(4));
       await cluster.start(3, { clusterSize });
-      await eventually(() => words.test(cluster.log.join('\n')));
+      await eventually(() => cluster.logged.has(code, { node: cluster.name(3), ...fields }));
     }));
 
 test('a member starts with the size that it is told to, although its founders are too few for that', () =>
@@ -160,9 +187,14 @@ test('where there is no cluster such founders found none, and say why', () =>
 test('so is a new node that first hears of the old size', () => {
   const [log, { status, peers }] = [new StatusLog(), sight([2])];
   const lineOf = (changes: Partial<ClusterStatus>, works: boolean): unknown =>
-    log.sizeLine({ status: { ...status, ...changes }, works, peers });
+    log.sizeLine({ status: { ...status, ...changes }, works, peers, configuredSize: 4 });
   assert.deepEqual([lineOf({ configuration: null }, false), lineOf({}, false)], [null, null]);
-  assert.deepEqual(lineOf({ sizeDiffers: 'words' }, true), ['error', 'words']);
+  assert.deepEqual(lineOf({ sizeDiffers: 'words' }, true), {
+    code: 'cluster_size_differs',
+    configuredSize: 4,
+    clusterSize: 3,
+    detail: 'words',
+  });
   assert.equal(lineOf({ sizeDiffers: 'other words' }, true), null, 'a resize that it sees is no surprise');
 });
 
@@ -175,7 +207,7 @@ test('a reset by force that leaves fewer seats than the node was started with sa
       Cluster.forceReset({ cluster: first.status?.cluster ?? '', members: [cluster.name(1)] }),
     );
     await eventually(() => /yes\] \[cluster:1\/1/.test(cluster.log.join()));
-    assert.equal(cluster.log.filter((line) => /has agreed on 1.*quorate resize 3/.test(line)).length, 1);
+    assert.equal(cluster.logged.all('cluster_size_differs', { configuredSize: 3, clusterSize: 1 }).length, 1);
   }));
 
 test('the restart of an only member is no loss while its locks are waited for', () =>

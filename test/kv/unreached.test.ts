@@ -9,6 +9,7 @@ import type { Transport } from '../../runtime/transport/transport.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
 import { World } from './kit/cluster-world.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 const COMMON = { name: 'n1@127.0.0.1', cookie: 'secret', stateDir: null, bootstrap: 'new', threads: 0 } as const;
 
@@ -44,14 +45,15 @@ for (const [reason, hasEpmd, words] of [
 }
 
 test('one that has dialled itself says so', async (t) => {
-  const log: string[] = [];
-  const logger = (_level: string, text: string): void => void log.push(text);
-  const quorate = await startQuorate({ ...COMMON, epmd: false, listen: { port: await freePort() }, logger });
+  const log = new LogRecorder();
+  const quorate = await startQuorate({
+    ...COMMON,
+    epmd: false,
+    listen: { port: await freePort() },
+    logger: log.logger,
+  });
   t.after(() => quorate.stop());
-  await until(
-    () => log.join().includes('has dialled itself'),
-    () => log.join('\n'),
-  );
+  await until(() => log.has('not_allowed', { cause: 'own_name' }), log.describe);
 });
 
 test('one that reaches both says that a member cannot merge as it is cut off from another', () =>

@@ -11,6 +11,7 @@ import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
 import { withInside } from '../kv/kit/cluster-inside.ts';
 import { createTestNode } from '../supervisors/kit.ts';
+import { reasonCodes, reasonMessages } from '../kit/log.ts';
 
 const ALONE = { clusterSize: 1, join: () => [] };
 const RACING = new URL('../fixtures/racing.js', import.meta.url).href;
@@ -46,7 +47,8 @@ test('a thread that stands still keeps nobody waiting, and that of the store is 
   quorate.node.run((self) => self.spawn(RACING, 'holdFor', [Infinity], { thread })).catch(() => undefined);
   await until(() => !quorate.health().ready, undefined, 30_000);
   assert.match(await quorate.metricsText(), /^quorate_quorum 0$/m);
-  assert.match((await figuresOf(quorate)).status?.waits.join() ?? '', /stands still/);
+  assert.deepEqual(reasonCodes(quorate), ['store_thread_blocked']);
+  assert.ok((await figuresOf(quorate)).status?.waits.includes(reasonMessages(quorate)));
   quorate.node.killThread(thread);
 });
 

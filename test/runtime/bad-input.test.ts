@@ -9,6 +9,7 @@ import * as quorate from '../../runtime/index.ts';
 import { atom, isAtom, LocalNode, tuple, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 import { explainReason } from '../../runtime/term/explain.ts';
 import { freePort } from '../kit/ports.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 /** Whatever a program in JavaScript can call, with whatever it has at hand. */
 type Loose = Readonly<Record<keyof Self | keyof typeof quorate | keyof LocalNode, (...args: unknown[]) => unknown>>;
@@ -358,8 +359,8 @@ test('without a node the free functions say what is missing', async () => {
 });
 
 test('a process that throws what cannot be read has crashed as any other', async () => {
-  const log: string[] = [];
-  const node = await LocalNode.start({ threads: 0, logger: (_level, text) => void log.push(text) });
+  const log = new LogRecorder();
+  const node = await LocalNode.start({ threads: 0, logger: log.logger });
   const refuse = (): never => {
     throw new Error('not to be read');
   };
@@ -385,7 +386,7 @@ test('a process that throws what cannot be read has crashed as any other', async
         assert.match(explainReason(down.reason).text, i === 1 ? /of a function/ : /cannot be shown/);
       }
     }
-    assert.equal(log.filter((line) => line.includes(' crashed: ')).length, 2 * thrown.length);
+    assert.equal(log.all('process_crashed').length, 2 * thrown.length);
   } finally {
     await node.stop();
   }

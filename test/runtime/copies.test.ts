@@ -37,7 +37,7 @@ test('a second copy is warned of once, with both places and what to do', async (
   const [program, [one, two]] = run(t, '');
   assert.equal(await program.ended(), 0);
   assert.equal(countOf(program.output(), '[QUORATE_COPIES] Warning'), 1, program.output());
-  assert.ok(program.output().includes(`quorate is loaded from ${one} and from ${two}.`), program.output());
+  assert.ok(program.output().includes(`${one} and from ${two}`), program.output());
   assert.match(program.output(), /Install one for all: `npm ls quorate`/);
 });
 

@@ -178,7 +178,7 @@ test('a node behind a translated address is called by that address', { skip }, a
   start(2, names[1], '--no-repl');
   const third = start(3, names[2], '--eval', "while (!(await get('apple')).ok); await get('apple')");
   await third.printed(/^\{ ok: true, value: 1 \}$/m, PATIENCE_MS);
-  assert.doesNotMatch(behind.output(), /out_of_reach/);
+  assert.doesNotMatch(behind.output(), /listening_on_loopback|epmd_unreachable/);
 });
 
 test('hosts whose names have only addresses of IPv6 form a cluster', { skip: skipWithoutMounts() }, async (t) => {
@@ -261,19 +261,13 @@ test('a node that others cannot reach says so, and why', { skip }, async (t) => 
   const hosts = await openHosts(t, [1]);
   const [own, foreign] = [`n1@${hosts.address(1)}`, 'n2@10.77.9.9'];
   const inward = hosts.start(1, ...EVAL, ONE_NODE, own, '127.0.0.1');
-  await inward.printed(
-    /warn out_of_reach: other hosts cannot reach n1@.*: it listens on 127\.0\.0\.1 only; give listen/,
-    PATIENCE_MS,
-  );
+  await inward.printed(/warn listening_on_loopback: .*127\.0\.0\.1/, PATIENCE_MS);
   const member = ['node', '1', '--name', `m1@${hosts.address(1)}`, '--listen', '127.0.0.1', '--no-repl'];
   await hosts.start(1, COMMAND, ...member).printed(/start m2@.*; other hosts could not reach m1@/, PATIENCE_MS);
   const elsewhere = hosts.start(1, ...EVAL, ONE_NODE, foreign);
   await elsewhere.printed(/code: 'bad_address'/, PATIENCE_MS);
   const behind = hosts.start(1, ...EVAL, ONE_NODE, foreign, '0.0.0.0');
-  await behind.printed(
-    /warn out_of_reach: other hosts cannot reach n2@10\.77\.9\.9: the EPMD at 10\.77\.9\.9:4369/,
-    PATIENCE_MS,
-  );
+  await behind.printed(/warn epmd_unreachable: .*10\.77\.9\.9:4369/, PATIENCE_MS);
 });
 
 test(

@@ -9,6 +9,7 @@ import {
   type LongScheduleReport,
   type Self,
 } from '../../runtime/index.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 60_000 };
@@ -43,10 +44,8 @@ function collect(node: LocalNode): {
 }
 
 test('a thread that is held up is reported while it is, with the process and how long, and again when it goes on', async (t) => {
-  const logged: string[] = [];
-  const take = (_fields: object, text: string): void => void logged.push(text);
-  const logger = { info: take, warn: take, error: take };
-  const node = await LocalNode.start({ threads: 2, longScheduleMs: 400, logger });
+  const log = new LogRecorder();
+  const node = await LocalNode.start({ threads: 2, longScheduleMs: 400, logger: log.logger });
   t.after(() => node.stop());
   const published: unknown[] = [];
   const onReport = (report: unknown): void => void published.push(report);
@@ -66,9 +65,9 @@ test('a thread that is held up is reported while it is, with the process and how
     assert.deepEqual(reports.filter((report) => report.thread === 2).length, 2);
     assert.deepEqual(published, reports);
     assert.equal(ended.node, 'nonode@nohost');
-    const lines = logged.filter((line) => line.startsWith('thread 2 '));
-    const about = `has not got to its event loop for ${Math.round(begun.durationMs)} ms; ${pid.toString()} holds it up`;
-    assert.deepEqual(lines, [`thread 2 ${about}`, `thread 2 goes on after ${Math.round(ended.durationMs)} ms`]);
+    const blocked = { thread: 2, durationMs: Math.round(begun.durationMs), blockedBy: pid.toString() };
+    assert.equal(log.all('event_loop_blocked', blocked).length, 1, log.describe());
+    assert.equal(log.all('event_loop_resumed', { thread: 2, durationMs: Math.round(ended.durationMs) }).length, 1);
   });
 });
 

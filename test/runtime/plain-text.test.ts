@@ -5,9 +5,10 @@ import { LocalNode } from '../../runtime/index.ts';
 import { GenServer } from '../../supervisors/index.ts';
 import { LogLimit } from '../../runtime/node/log-limit.ts';
 import { logReports } from '../../runtime/node/logger.ts';
-import { distChannel } from '../../runtime/channels.ts';
+import { distChannel, reportOnNode } from '../../runtime/channels.ts';
 import { atom } from '../../runtime/term/atom.ts';
 import { plainLines, plainText } from '../../runtime/plain-text.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 test('characters that a terminal obeys are shown by their number, others as they are', () => {
   assert.equal(plainText('a\u001b[2J\r\nb\u0085\u2028\u202ec'), 'a\\u001b[2J\\u000d\\u000ab\\u0085\\u2028\\u202ec');
@@ -32,12 +33,14 @@ test('the same line comes once a minute, and only so many different ones', () =>
 });
 
 test('a flood of wrong proofs does not hide that a node has lost its name', (t) => {
-  const lines: string[] = [];
-  const log = (_level: string, text: string): number => lines.push(text);
-  t.after(logReports(atom('a@h'), 1, log, () => 0));
+  const log = new LogRecorder();
+  t.after(logReports(atom('a@h'), 1, log.logger, () => 0));
   for (let i = 0; i < 100; i++) distChannel.publish({ node: 'a@h', peer: `n${i}@h`, code: 'bad_cookie', message: '' });
-  distChannel.publish({ node: 'a@h', peer: 'a@h', code: 'out_of_reach', message: 'taken' });
-  assert.deepEqual(lines.slice(50), ['out_of_reach: taken']);
+  reportOnNode('a@h', { code: 'epmd_name_taken', epmd: 'h:4369' });
+  assert.deepEqual(
+    log.entries.slice(50).map(({ code }) => code),
+    ['epmd_name_taken'],
+  );
 });
 
 test('what console prints of the fields of a line has no control characters either', async (t) => {
@@ -58,6 +61,6 @@ test('a newline in an atom, or in a text that is a reason, makes no line in a cr
   class Idle extends GenServer<undefined> {}
   for (const reason of [atom('a\nforged'), [atom('a\nforged')], 'a\nforged']) {
     await GenServer.stop(await Idle.start(), reason);
-    assert.match(lines.pop() ?? '', /^.*crashed: .*a\\u000aforged/);
+    assert.match(lines.pop() ?? '', /^.*a\\u000aforged/);
   }
 });

@@ -20,6 +20,7 @@ import {
 import { pidThread } from '../../runtime/term/pid.ts';
 import { unlessThorough } from '../kit/thorough.ts';
 import { errorWith } from '../kit/errors.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 60_000 };
@@ -179,9 +180,9 @@ describe('threads of a node', () => {
 
 describe('a thread that dies', () => {
   let node: LocalNode;
-  const log: string[] = [];
+  const log = new LogRecorder();
   before(async () => {
-    node = await LocalNode.start({ threads: 2, threadMemoryLimitMb: 48, logger: (_level, text) => log.push(text) });
+    node = await LocalNode.start({ threads: 2, threadMemoryLimitMb: 48, logger: log.logger });
   });
   after(() => node.stop());
 
@@ -231,8 +232,7 @@ describe('a thread that dies', () => {
 
   test('by an exception that nobody caught: the reason says so, and the log says where', async () => {
     await expectLoss(async (self) => void (await start(self, 'crashThread', 2)), isThreadExit(/not caught by anybody/));
-    const lines = log.filter((text) => text.startsWith('thread_ended'));
-    assert.match(lines.join(), /^thread_ended: thread 2 has ended.*not caught by anybody\n\s+at .*placed/);
+    assert.ok(log.has('thread_ended', { thread: 2, detail: /not caught by anybody\n\s+at .*placed/ }), log.describe());
   });
 
   test('by process.exit: the reason says so', () =>
@@ -305,12 +305,12 @@ test('a stop that cannot end a thread says so', { skip: unlessThorough }, async 
   t.after(() => rm(folder, { recursive: true }));
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);
-  const lines: string[] = [];
-  const node = await LocalNode.start({ threads: 1, logger: (_level, text) => lines.push(text) });
+  const log = new LogRecorder();
+  const node = await LocalNode.start({ threads: 1, logger: log.logger });
   await node.run(async (self) => self.spawnRequest(placed, 'readWhole', [pipe], { thread: 1 }));
   const writer = await open(pipe, 'w');
   await node.stop().finally(() => writer.close());
-  assert.match(lines.join('\n'), /a thread has not ended in 10 s/);
+  assert.ok(log.has('thread_stuck', { timeoutMs: 10_000 }));
 });
 
 test('a thread that takes the place of a lost one does not get the answers for that one', async (t) => {

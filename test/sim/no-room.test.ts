@@ -66,7 +66,7 @@ for (const way of ['comes back', 'is an heir'])
       await pass(5000);
       const { ready, waits } = late.quorate?.health() ?? {};
       if (ready === false) halted += 1;
-      assert.doesNotMatch(String(waits), /merges|about to/);
+      assert.doesNotMatch(JSON.stringify(waits), /merges|about to/);
     }
     assert.ok(halted > 0, 'the next node was always ready');
   });

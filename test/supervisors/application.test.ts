@@ -30,6 +30,7 @@ function linesOf(program: Program): string[] {
   return program.output().trimEnd().split('\n');
 }
 
+const SHUTDOWN_LINE = /^\d{4}-\S+Z info shutdown_requested: .*SIGTERM/;
 const STARTED = ['start a', 'start b', 'start c'];
 
 test('SIGTERM ends the trees and their children in reverse order of their start, and the program with 0', async (t) => {
@@ -39,9 +40,9 @@ test('SIGTERM ends the trees and their children in reverse order of their start,
   assert.equal(await program.ended(), 0);
   const lines = linesOf(program);
   // A line of stderr: what it is printed between is not known.
-  assert.equal(lines.filter((line) => line === 'SIGTERM: stopping').length, 1);
+  assert.equal(lines.filter((line) => SHUTDOWN_LINE.test(line)).length, 1);
   assert.deepEqual(
-    lines.filter((line) => line !== 'SIGTERM: stopping'),
+    lines.filter((line) => !SHUTDOWN_LINE.test(line)),
     [
       ...STARTED,
       'ready',
@@ -63,7 +64,7 @@ test('a tree that does not end in time is killed, the others still end in order,
   assert.equal(await program.ended(), 1);
   const lines = linesOf(program);
   assert.ok(lines.indexOf('end b') < lines.indexOf('end a') && lines.includes('first is down'), lines.join());
-  assert.ok(lines.includes('killed, because they took too long to stop: second'), lines.join());
+  assert.match(program.output(), /warn shutdown_timed_out: .*second/);
 });
 
 test('a hook that hangs uses up the time of its tree and no more', async (t) => {
@@ -89,7 +90,7 @@ test('a second signal ends the program at once with 128 and its number; not the 
 test('a tree that gives up takes the program down with 1, the other trees in order first', async (t) => {
   const program = startApplication(t, 'crash');
   assert.equal(await program.ended(), 1);
-  assert.match(program.output(), /the tree second ended by itself: shutdown/);
+  assert.match(program.output(), /error tree_exited: .*second.*shutdown/);
   assert.match(
     program.output(),
     /^end b\n(.*\n)*end a\n(.*\n)*first is down\n(.*\n)*node stopped\n(.*\n)*ended tree 1/m,

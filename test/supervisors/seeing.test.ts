@@ -13,26 +13,26 @@ import {
   traceChannel,
   tuple,
   type CrashReport,
-  type Logger,
+  type LogFields,
   type Pid,
   type Self,
 } from '../../runtime/index.ts';
-import { writeLog } from '../../runtime/log.ts';
+import { logLine, writeLog } from '../../runtime/log.ts';
 import { GenServer, Supervisor, trace } from '../../supervisors/index.ts';
 import { startProgram } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
-import { createLog, type Log } from './kit.ts';
+import { createLog } from './kit.ts';
 import { Seen } from './seen-server.ts';
+import { error } from '../../runtime/log-table.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 const PLACED = new URL('./seen-server.js', import.meta.url).href;
 
 let node: LocalNode;
-const logged: Log = createLog();
+const log = new LogRecorder();
 before(async () => {
-  const take = (level: string) => (_fields: object, text: string) => logged.add(`${level} ${text}`);
-  const logger: Logger = { info: take('info'), warn: take('warn'), error: take('error') };
   // On a busy machine a thread may well be held up; here that is nobody's concern.
-  node = await LocalNode.start({ threads: 1, logger, longScheduleMs: 60_000 });
+  node = await LocalNode.start({ threads: 1, logger: log.logger, longScheduleMs: 60_000 });
 });
 after(() => node.stop());
 
@@ -42,15 +42,15 @@ interface Watch<T> {
 }
 
 function watch<T>(t: TestContext, channel: Channel<unknown, T>): Watch<T> {
-  const log = createLog();
+  const arrivals = createLog();
   const reports: T[] = [];
   const take = (report: unknown): void => {
     reports.push(report as T);
-    log.add('one');
+    arrivals.add('one');
   };
   channel.subscribe(take);
   t.after(() => channel.unsubscribe(take));
-  return { reports, until: (count) => log.until(count).then(() => reports) };
+  return { reports, until: (count) => arrivals.until(count).then(() => reports) };
 }
 
 /** Starts a server, sends it `message` and waits for its end. */
@@ -133,7 +133,6 @@ for (const thread of [0, 1]) {
   test(`the report of a plain process on thread ${thread} says all that there is to know of it, and so does the log`, (t) =>
     node.run(async (self) => {
       const crashes = watch(t, crashChannel);
-      const before = logged.lines.length;
       const pid = await self.spawn(PLACED, 'faulty', [self.pid], { thread });
       const monitor = self.monitor(pid);
       await self.receive((message) => message === 'ready', { timeoutMs: 5000 });
@@ -146,16 +145,19 @@ for (const thread of [0, 1]) {
       assert.deepEqual([links.length, monitors.map(String)], [1, [String(self.pid)]]);
       assert.ok(monitoredBy.some((one) => one.equals(self.pid)));
       assert.match(stack[0] ?? '', /at faulty .*seen-server/);
-      const line = (await logged.until(before + 1))[before] as string;
-      const first = `error faulty_one ${pid.toString()} (faulty) crashed: RangeError: too far`;
-      assert.deepEqual(line.split('\n').slice(0, 5), [
-        first,
-        '    12 messages in its mailbox: 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, ...',
-        `    linked to: ${String(links[0])}`,
-        `    monitoring: ${self.pid.toString()}`,
-        `    monitored by: ${self.pid.toString()}`,
-      ]);
-      assert.match(line.split('\n')[5] ?? '', /^ {4}at faulty /);
+      const fields = {
+        level: 'error',
+        process: `faulty_one ${pid.toString()}`,
+        initialCall: 'faulty',
+        reason: 'RangeError: too far',
+        mailboxSize: 12,
+        mailbox: messages.map(String),
+        links: links.map(String),
+        monitors: [String(self.pid)],
+        monitoredBy: [String(self.pid)],
+        stack,
+      };
+      await until(() => log.has('process_crashed', fields), log.describe);
     }));
 }
 
@@ -227,16 +229,16 @@ test('a traced server on a worker thread reports what it takes and answers, unti
     assert.equal(reports.reports[1]?.message, 'hello');
   }));
 
-test('the logger of the node gets every report of its threads as text', () =>
+test('the logger of the node gets every report of its threads', () =>
   node.run(async (self) => {
-    const before = logged.lines.length;
     const { pid } = await endBy(self, 'throw', 1);
-    const line = (await logged.until(before + 1))[before] as string;
-    assert.ok(line.startsWith(`error ${pid.toString()} (Seen) crashed: TypeError: it broke`), line);
-    assert.match(
-      line,
-      /last message: cast "throw"\n {4}state: \{ count: 7 \}\n {4}monitored by: .*\n {4}at Seen\.handleCast/,
-    );
+    const fields = {
+      process: String(pid),
+      lastMessage: 'cast "throw"',
+      state: '{ count: 7 }',
+      stack: /^at Seen\.handleCast/,
+    };
+    await until(() => log.has('process_crashed', fields), log.describe);
   }));
 
 test('a child that ends by a shutdown and says why is no warning', () =>
@@ -246,9 +248,9 @@ test('a child that ends by a shutdown and says why is no warning', () =>
     const [child] = await Supervisor.whichChildren(supervisor);
     self.exit(child?.pid as Pid, tuple(atom('shutdown'), 'its time has come'));
     await Supervisor.stop(supervisor);
-    assert.match(
-      logged.lines.at(-1) ?? '',
-      /^info supervisor .* child planned .* terminated: shutdown: its time has come$/,
+    assert.ok(
+      log.has('child_stopped', { level: 'info', child: /^planned /, reason: /its time has come/ }),
+      log.describe(),
     );
   }));
 
@@ -258,18 +260,15 @@ test('a child that is taken along by the crash of another process is named in th
       child.spawnLink(() => assert.fail('of its task')),
       child.receive()
     );
-    const before = logged.lines.length;
     const children = [{ id: 'orders', restart: 'temporary', start: (own: Self): Pid => own.spawnLink(work) } as const];
     const supervisor = await Supervisor.startLink({ children }, { self });
-    const told = (text: RegExp): Promise<unknown> =>
-      until(() => logged.lines.slice(before).some((line) => text.test(line)));
-    await told(/child orders .* terminated: of its task/);
+    await until(() => log.has('child_exited', { child: /^orders /, reason: /of its task/ }), log.describe);
     const pid = await Supervisor.startChild(supervisor, {
       id: 'far',
       start: (own) => own.spawnLink((one) => one.receive()),
     });
     self.exit(pid as Pid, tuple(new Error('of another node'), []));
-    await told(/child far .* terminated: of another node/);
+    await until(() => log.has('child_exited', { child: /^far /, reason: /of another node/ }), log.describe);
     await Supervisor.stop(supervisor);
   }));
 
@@ -282,46 +281,48 @@ test('without a logger of its own a node writes to stderr, with time and level, 
     .replaceAll(time, '')
     .replaceAll(/#Pid<[^>]*>/g, 'PID')
     .split('\n');
-  assert.ok(lines.includes('error seen PID (Seen) crashed: TypeError: it broke'), program.output());
+  assert.ok(
+    lines.some((line) => /^error process_crashed: .*seen PID.*TypeError: it broke$/.test(line)),
+    program.output(),
+  );
   assert.ok(lines.includes('    state: { count: 7 }'), program.output());
   assert.equal(program.output().match(/it broke/g)?.length, 1, program.output());
   assert.ok(
-    lines.some((line) => line.startsWith('info *DBG* PID got ')),
+    lines.some((line) => line.startsWith('info trace_in: PID ')),
     program.output(),
   );
 });
 
 test('no line reaches a logger with control characters, whoever writes it', () => {
   const lines: string[] = [];
-  writeLog((_level, text) => void lines.push(text), 'error', 'x\u001b[2J\r\nforged');
+  const table = { quoted: error((fields: { detail: string }) => fields.detail) };
+  const line = logLine<{ quoted: { detail: string } }>(table, 'a@h', {
+    code: 'quoted',
+    detail: 'x\u001b[2J\r\nforged',
+  });
+  writeLog((_level, text) => void lines.push(text), line);
   assert.deepEqual(lines, ['x\\u001b[2J\\u000d\n    forged']);
 });
 
 test('a logger is a function, or has the methods of pino, as a function may too', async () => {
   const lines: string[] = [];
-  const take = (level: string, text: string): void => void lines.push(`${level} ${text.split('\n')[0] ?? ''}`);
-  const methods = {
-    info: (_fields: object, text: string) => take('info', text),
-    warn: (_fields: object, text: string) => take('warn', text),
-    error: (fields: object, text: string) => take(Object.keys(fields).join(), text),
-  };
+  const take = (level: string, _text: string, { code }: LogFields): void => void lines.push(`${level} ${code}`);
+  const method = (level: string) => (fields: LogFields, text: string) => take(level, text, fields);
+  const methods = { info: method('info'), warn: method('warn'), error: method('error') };
   for (const logger of [take, methods, Object.assign(() => assert.fail(), methods)]) {
     const one = await LocalNode.start({ threads: 0, logger });
     await one.run((self) => endBy(self, 'throw'));
     await one.stop();
   }
-  assert.deepEqual(
-    lines.map((line) => line.replace(/#Pid<.*> /, '')),
-    ['error', 'report', 'report'].map((first) => `${first} (Seen) crashed: TypeError: it broke`),
-  );
+  assert.deepEqual(lines, Array(3).fill('error process_crashed'));
 });
 
-test('a node without a logger is silent, and one with half a logger is refused', async () => {
+test('logger: false silences a node, and an incomplete logger is refused', async (t) => {
+  const write = t.mock.method(process.stderr, 'write');
   const silent = await LocalNode.start({ threads: 0, logger: false });
-  const before = logged.lines.length;
   await silent.run((self) => endBy(self, 'exit'));
   await silent.stop();
-  assert.equal(logged.lines.length, before);
+  assert.equal(write.mock.callCount(), 0);
   for (const wrong of [{ info: () => undefined }, null, true, 'stderr']) {
     await assert.rejects(LocalNode.start({ threads: 0, logger: wrong as never }), {
       code: 'badarg',

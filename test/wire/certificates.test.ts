@@ -10,6 +10,7 @@ import { crossSigned, makeCertificate, makeCertificates, skipWithoutOpenssl } fr
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
 import { badarg, errorWith } from '../kit/errors.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 const HERE = 'IP:127.0.0.1';
 
@@ -24,15 +25,15 @@ async function startTwo(
   t: TestContext,
   first: TlsOptions,
   second: TlsOptions,
-): Promise<[LocalNode, LocalNode, () => string]> {
-  let log = '';
+): Promise<[LocalNode, LocalNode, LogRecorder]> {
+  const log = new LogRecorder();
   const common = { cookie: 'secret', epmd: { port: await freePort() }, threads: 1 };
   const start = async (name: string, tls: TlsOptions): Promise<LocalNode> => {
-    const node = await LocalNode.start({ ...common, name, tls, logger: (_level, line) => void (log += `${line}\n`) });
+    const node = await LocalNode.start({ ...common, name, tls, logger: log.logger });
     t.after(() => node.stop());
     return node;
   };
-  return [await start('a@127.0.0.1', first), await start('b@127.0.0.1', second), () => log];
+  return [await start('a@127.0.0.1', first), await start('b@127.0.0.1', second), log];
 }
 
 describe('certificates', { skip: skipWithoutOpenssl() }, () => {
@@ -40,27 +41,27 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
     const [a, b, log] = await startTwo(t, nodePaths, node);
-    await until(() => /tls_expired: .* renew .*node\.pem/.test(log()), log);
+    await until(() => log.has('tls_expired', { ca: null, file: nodePaths.cert }), log.describe);
     makeCertificate(folder, 'node', 'authority', HERE);
-    await until(() => b.connect(a.name), log);
+    await until(() => b.connect(a.name), log.describe);
     makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
     await b.disconnect(a.name);
-    await until(() => log().includes('tls_unreadable'), log);
+    await until(() => log.has('tls_unreadable'), log.describe);
     assert.equal(await a.connect(b.name), true);
     a.killThread(a.systemThread);
     await until(() => b.nodes().length === 0);
-    await until(() => b.connect(a.name), log);
+    await until(() => b.connect(a.name), log.describe);
   });
 
   test('a renewed one that is good for less is not taken, nor one whose authority has expired or is missing: each is said', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
-    await until(() => log().includes('as a client certificate'), log);
+    await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
     makeChained(folder, 'expired');
-    await until(() => log().includes('CN=expired behind it is valid only'), log);
+    await until(() => log.has('tls_unreadable', { detail: /CN=expired behind it is valid only/ }), log.describe);
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
-    await until(() => log().includes('cert or ca lacks an authority'), log);
+    await until(() => log.has('tls_unreadable', { detail: /cert or ca lacks an authority/ }), log.describe);
     assert.equal(await a.connect(b.name), true);
   });
 
@@ -70,10 +71,10 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
     appendFileSync(nodePaths.cert, root);
-    await until(() => log().includes('its root is not in ca'), log);
+    await until(() => log.has('tls_unreadable', { detail: /its root is not in ca/ }), log.describe);
     assert.equal(await b.connect(a.name), false);
     appendFileSync(nodePaths.ca, root);
-    await until(() => b.connect(a.name), log);
+    await until(() => b.connect(a.name), log.describe);
   });
 
   test('nor one whose authority may not vouch for it, while an authority that a stranger has signed too is no fault', async (t) => {
@@ -82,14 +83,14 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     makeCertificate(folder, 'between', 'authority', HERE, { usage: 'serverAuth', more: 'basicConstraints=CA:TRUE' });
     makeCertificate(folder, 'node', 'between', HERE);
     appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
-    await until(() => log().includes('as a client certificate'), log);
+    await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
     appendFileSync(nodePaths.ca, crossSigned(folder, 'authority', 'stranger-authority'));
     // by its host the new one is told from the former
     makeCertificate(folder, 'node', 'authority', 'DNS:elsewhere.example');
     await until(async () => {
       await b.disconnect(a.name);
-      return !(await b.connect(a.name)) && log().includes('tls_wrong_host');
-    }, log);
+      return !(await b.connect(a.name)) && log.has('tls_unreadable', { detail: /tls_wrong_host/ });
+    }, log.describe);
   });
 
   test('an expired one is neither kept nor taken in the place of one that only others trust', async (t) => {
@@ -97,9 +98,9 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${folder}/stranger-authority.pem` });
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
-    await until(() => b.connect(a.name), log);
+    await until(() => b.connect(a.name), log.describe);
     makeCertificate(folder, 'node', 'stranger-authority', HERE, { days: 0 });
-    await until(() => log().includes('it is valid only from'), log);
+    await until(() => log.has('tls_unreadable', { detail: /it is valid only from/ }), log.describe);
   });
 
   test('the end of an authority is told before it has come', async (t) => {
@@ -114,22 +115,22 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
       watchPems(
         pems,
         () => undefined,
-        (...report) => told.push(...report),
+        (event) => told.push(event.code, 'ca' in event ? String(event.ca) : ''),
       ).cancel();
       clock.mock.restore();
       return told.join(': ');
     };
     assert.equal(toldAfter(21), '');
-    assert.match(toldAfter(22), /^tls_expires: the authority CN=between /);
+    assert.equal(toldAfter(22), 'tls_expires: CN=between');
   });
 
   test('an expired authority is named, and does no harm where nothing rests on it', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeChained(folder, 'expired');
     const [a, b, log] = await startTwo(t, nodePaths, node);
-    await until(() => log().includes('tls_expired: the authority CN=expired'), log);
+    await until(() => log.has('tls_expired', { ca: 'CN=expired' }), log.describe);
     makeChained(folder, 'authority');
-    await until(() => b.connect(a.name), log);
+    await until(() => b.connect(a.name), log.describe);
   });
 
   test('what OpenSSL reads beside plain certificates is no fault, also at a renewal', async (t) => {
@@ -140,7 +141,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const ca = marked + readFileSync(`${folder}/stranger-authority.pem`, 'utf8');
     const [a, b, log] = await startTwo(t, { ...nodePaths, ca }, node);
     makeCertificate(folder, 'node', 'authority', HERE);
-    await until(() => b.connect(a.name), log);
+    await until(() => b.connect(a.name), log.describe);
   });
 
   test('slips in the options are named, and switch nothing off', async (t) => {
@@ -161,7 +162,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'clientAuth' });
     const [a, b, log] = await startTwo(t, nodePaths, node);
     assert.equal(await b.connect(a.name), false);
-    await until(() => log().includes('has to be for serverAuth and clientAuth'), log);
+    await until(() => log.has('tls_unreadable', { detail: /has to be for serverAuth and clientAuth/ }), log.describe);
   });
 
   test('an authority without its root is named', async (t) => {
@@ -171,7 +172,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const tls = { ...nodePaths, ca: `${folder}/between.pem` };
     const [a, b, log] = await startTwo(t, tls, tls);
     assert.equal(await b.connect(a.name), false);
-    await until(() => log().includes('ca needs the root too'), log);
+    await until(() => log.has('tls_unreadable', { detail: /ca needs the root too/ }), log.describe);
   });
 
   test('a key of another type, and an authority that has lost its line ends or is cut off, refuse the start', async (t) => {

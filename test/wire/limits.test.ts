@@ -10,6 +10,7 @@ import { Fun, ImproperList } from '../../runtime/term/opaque.ts';
 import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { freePort } from '../kit/ports.ts';
 import { until } from '../kit/wait.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 const placed = new URL('../fixtures/placed.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 20_000 };
@@ -49,13 +50,13 @@ const TERMS: Readonly<Record<string, unknown>> = {
   'text like a very long line of a stack': `\n at ${' ('.repeat(300_000)}`,
 };
 
-const log: string[] = [];
+const log = new LogRecorder();
 let node: LocalNode;
 let peer: LocalNode;
 
 before(async () => {
   const all = { cookie: 'C', epmd: { port: await freePort() } };
-  node = await LocalNode.start({ ...all, name: 'a@127.0.0.1', threads: 2, logger: (_level, text) => log.push(text) });
+  node = await LocalNode.start({ ...all, name: 'a@127.0.0.1', threads: 2, logger: log.logger });
   peer = await LocalNode.start({ ...all, name: 'b@127.0.0.1', threads: 0, logger: false });
 });
 after(() => Promise.all([node.stop(), peer.stop()]));
@@ -63,16 +64,15 @@ after(() => Promise.all([node.stop(), peer.stop()]));
 for (const [what, term] of Object.entries(TERMS)) {
   test(`${what} is looked at in a mailbox, thrown on a worker thread, reported, and told to another thread`, () =>
     node.run(async (self) => {
-      log.length = 0;
+      log.entries.length = 0;
       const pid = await self.spawn(placed, 'throwMessage', [], { thread: 2 });
       const ref = self.monitor(pid);
       await peer.run((far) => [term, term].forEach((message) => far.send(pid, message)));
       await until(async () => (await self.processInfo(pid))?.messages.length === 1);
       self.send(pid, 'now');
       const { reason } = await self.receive(isDown(ref), PATIENCE);
-      assert.ok(isTuple(reason) && reason[0] !== atom('thread_exit'), log.join());
-      await until(() => log.length > 0);
-      assert.match(log.filter((line) => !line.startsWith('thread ')).join(), /crashed[^]*1 messages in its mailbox/);
+      assert.ok(isTuple(reason) && reason[0] !== atom('thread_exit'), log.describe());
+      await until(() => log.has('process_crashed', { mailboxSize: 1 }), log.describe);
     }));
 }
 
@@ -90,7 +90,7 @@ test('a term that one thread wrote and the next cannot read costs that term, and
     assert.deepEqual(await self.receive(PATIENCE), tuple(pid, 'whole'));
     self.send(ended, tuple('spoilt'));
     assert.match(String((await self.receive(isDown(ref), PATIENCE)).reason), /could not be read/);
-    assert.match(log.join(), /internal_error.*a fault of the codec/);
+    assert.ok(log.has('signal_failed', { stack: /a fault of the codec/ }), log.describe());
   }));
 
 test('the key of a term of millions of parts fits a small heap', () => {

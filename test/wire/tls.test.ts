@@ -29,6 +29,7 @@ import { makeCertificates, skipWithoutOpenssl, type Certificates } from '../kit/
 import { freePort } from '../kit/ports.ts';
 import { SYSTEM_THREADS } from '../kit/thorough.ts';
 import { errorWith } from '../kit/errors.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 const options = { skip: skipWithoutOpenssl() };
 const withErl = { skip: skipWithoutOpenssl() || ERL_MISSING };
@@ -109,7 +110,6 @@ interface Refusal {
   /** What the dialler and the target give as the reason. */
   readonly dialled: string;
   readonly accepted: string | null;
-  readonly advice?: RegExp;
 }
 
 const refusals: readonly Refusal[] = [
@@ -140,19 +140,17 @@ const refusals: readonly Refusal[] = [
     target: ({ node }) => ({ tls: node }),
     dialled: 'closed',
     accepted: 'tls_failed',
-    advice: /do both nodes use TLS/,
   },
   {
     label: 'a node with TLS that dials a plain one',
     dialler: ({ node }) => ({ tls: node }),
     target: () => ({}),
     dialled: 'tls_failed',
-    accepted: 'bad_frame',
-    advice: /give tls to both nodes/,
+    accepted: 'tls_unexpected',
   },
 ];
 
-for (const { label, dialler, target, dialled, accepted, advice = /./ } of refusals) {
+for (const { label, dialler, target, dialled, accepted } of refusals) {
   for (const threads of SYSTEM_THREADS) {
     test(`${label} is refused, and both say why, threads ${threads}`, options, async (t) => {
       const certificates = makeCertificates(t);
@@ -167,7 +165,6 @@ for (const { label, dialler, target, dialled, accepted, advice = /./ } of refusa
       await until(() => b.refused.length > 0, 'the acceptor to say why');
       assert.equal(b.refused[0]?.code, accepted);
       assert.match(b.refused[0]?.message ?? '', /127\.0\.0\.1:\d+/);
-      assert.match(b.refused[0]?.message ?? '', advice);
     });
   }
 }
@@ -212,15 +209,15 @@ test(
   async (t) => {
     const { node: pem, nodePaths } = makeCertificates(t);
     const epmd = { port: await freePort() };
-    const log: string[] = [];
+    const log = new LogRecorder();
     const a = await start(t, A, { tls: pem, epmd });
-    const b = await start(t, B, { tls: nodePaths, threads: 1, epmd, logger: (_level, text) => void log.push(text) });
+    const b = await start(t, B, { tls: nodePaths, threads: 1, epmd, logger: log.logger });
     assert.equal(await a.node.connect(B), true);
     rmSync(nodePaths.key);
     b.node.killThread(1);
     await until(() => a.node.nodes().length === 0);
     await until(() => a.node.connect(B));
-    await until(() => /tls_unreadable: .*tls.key/.test(log.join()));
+    await until(() => log.has('tls_unreadable', { detail: /tls.key/ }));
   },
 );
 
@@ -382,7 +379,7 @@ test('two connections from one port, to two addresses of a node, are told apart'
   for (const [i, socket] of [await open('127.0.0.1'), await open('127.0.0.2')].entries()) {
     connectTls({ socket, rejectUnauthorized: false }).on('error', () => undefined);
     await until(() => a.refused.length > i, 'its refusal', PATIENCE.timeoutMs);
-    assert.match(String(a.refused[i]), /showed no certificate/);
+    assert.equal(a.refused[i]?.code, 'tls_no_certificate');
   }
 });
 

@@ -5,12 +5,13 @@ import { startQuorate } from '../../kv/index.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import type { Address } from '../../runtime/transport/transport.ts';
 import { until } from '../kit/wait.ts';
+import { LogRecorder } from '../kit/log.ts';
 
 test('two nodes of one name are named in the log; a new life that takes over is not', async (t) => {
-  const log: string[] = [];
+  const log = new LogRecorder();
   const start = async (name: string): Promise<LocalNode> => {
     const resolve = (): { host: string; port: number } => ({ host: '127.0.0.1', port: hub.port as number });
-    const node = await LocalNode.start({ name, cookie: 's', threads: 0, resolve, logger: (_, line) => log.push(line) });
+    const node = await LocalNode.start({ name, cookie: 's', threads: 0, resolve, logger: log.logger });
     t.after(() => node.stop());
     return node;
   };
@@ -18,9 +19,9 @@ test('two nodes of one name are named in the log; a new life that takes over is 
   const [first, second] = [await start('web@127.0.0.1'), await start('web@127.0.0.1')];
   for (const node of [first, second]) assert.ok(await node.connect(hub.name));
   await until(() => first.nodes().length === 0);
-  assert.doesNotMatch(log.join(), /name_twice/);
+  assert.ok(!log.has('name_twice'));
   assert.ok(await first.connect(hub.name));
-  assert.match(log.join(), /name_twice: two nodes run as web@127.0.0.1, at 127/);
+  assert.ok(log.has('name_twice', { peer: 'web@127.0.0.1', remote: /^127/, otherRemote: /^127/ }), log.describe());
 });
 
 test('the status of a member names them, and so does their own, until one is stopped', async (t) => {

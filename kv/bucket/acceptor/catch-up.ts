@@ -80,7 +80,11 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
     if (error instanceof CallError) return false;
     if (!hasCode(error, 'bad_frame')) throw error;
     const [name, node] = acceptor;
-    tellTrouble(innerOf(self).scheduler, `${name.name} cannot catch up from ${node.name}: ${messageOf(error)}`);
+    tellTrouble(
+      innerOf(self).scheduler,
+      'bucket_error',
+      `${name.name} cannot catch up from ${node.name}: ${messageOf(error)}`,
+    );
     return false;
   }
 }

@@ -49,7 +49,8 @@ export async function inspect(folder: Folder, bucket: string): Promise<readonly 
 
 export function sayer(self: Self, bucket: string): Say {
   return (level, text) => {
-    if (!self.signal.aborted) castTo(self, CLUSTER, { kind: 'said', level, text: `bucket ${bucket}: ${text}` });
+    if (!self.signal.aborted)
+      castTo(self, CLUSTER, { kind: 'said', code: `bucket_${level}`, text: `bucket ${bucket}: ${text}` });
   };
 }
 

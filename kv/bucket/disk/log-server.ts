@@ -54,7 +54,7 @@ function sayOnce(self: Self): (text: string) => void {
   return (text) => {
     // the system's words name files, which differ from one attempt to the next
     const gist = text.replace(/'.*'/, '');
-    if (!said.has(gist) && !self.signal.aborted) castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
+    if (!said.has(gist) && !self.signal.aborted) castTo(self, CLUSTER, { kind: 'said', code: 'bucket_error', text });
     said.add(gist);
   };
 }

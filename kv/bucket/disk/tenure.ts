@@ -40,7 +40,7 @@ export class Tenure {
       if ((await self.receive(isDown(monitor), { timeoutMs: LOOKS_MAX * LOOK_MS, otherwise: null })) !== null) continue;
       self.demonitor(monitor, { flush: true });
       const text = `bucket ${bucket} cannot start again before its files in ${place} are closed (${HANGS}): see to that disk`;
-      castTo(self, CLUSTER, { kind: 'said', level: 'error', text });
+      castTo(self, CLUSTER, { kind: 'said', code: 'bucket_error', text });
       throw new StateError('state_unusable', text);
     }
     return new Tenure(self, name);

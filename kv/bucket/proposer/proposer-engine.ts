@@ -152,7 +152,7 @@ export class ProposerEngine implements LocalProposer {
     if (config === null) return;
     const refusal = partitionsRefusal(config, this.#shared.partitions);
     // whoever counts the partitions otherwise would look for a key in another one's registers
-    if (refusal !== null) return castTo(this.#self, CLUSTER, { kind: 'trouble', text: refusal });
+    if (refusal !== null) return castTo(this.#self, CLUSTER, { kind: 'trouble', code: 'bucket_error', text: refusal });
     // after a restart of the cluster's process the view may come before this node's boot is known to it
     this.#ownPlace = config.members.findIndex((m) => view.me !== null && sameIncarnation(m, view.me));
     const connected = maskOf(config, view);

@@ -86,8 +86,9 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
       this.#engine.onView(await this.#attachment.attach());
     } else {
       const opened = await shared.foreign.open(this.#engine, (view) => this.#engine.onView(view), {
-        say: (level, text) => self.signal.aborted || castTo(self, CLUSTER, { kind: 'said', level, text }),
-        sparingly: (text) => tellTrouble(innerOf(self).scheduler, text),
+        say: (level, text) =>
+          self.signal.aborted || castTo(self, CLUSTER, { kind: 'said', code: `bucket_${level}`, text }),
+        sparingly: (text) => tellTrouble(innerOf(self).scheduler, 'bucket_error', text),
       });
       // a refusal is no crash, and gets no report
       if (opened instanceof Error) return Next.fail(tuple(Exit.shutdown, opened));

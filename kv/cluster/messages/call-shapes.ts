@@ -17,9 +17,10 @@ import {
 } from '../../server/shape.ts';
 import type { Shape } from '../../server/shape.ts';
 import { isConfig, isId, isIncarnation, isSeats } from './system-shape.ts';
+import { STORE_LOG_CODES } from '../../server/cast.ts';
 
 const MEMBERS_MAX = 1000;
-const isLevel: Shape = (value) => value === 'info' || value === 'error';
+const isLogCode: Shape = (value) => (STORE_LOG_CODES as readonly unknown[]).includes(value);
 
 const isRequest: Shape = union({
   resize: { clusterSize: isSeats },
@@ -56,8 +57,8 @@ export const isClusterCast: Shape = union({
   learned: { bucket: isText, config: isConfig },
   withdraw: { token: isText },
   discovered: { names: listOf(isName, MEMBERS_MAX), failure: orNull(isText) },
-  said: { level: isLevel, text: isText },
-  trouble: { text: isText },
+  said: { code: isLogCode, text: isText },
+  trouble: { code: isLogCode, text: isText },
 });
 
 export const isViewCast: Shape = union({

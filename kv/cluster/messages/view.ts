@@ -3,6 +3,7 @@
  */
 import type { Config, Incarnation, NodeName } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
+import type { StoreLogCode } from '../../server/cast.ts';
 
 /** The bucket as the cluster's process sees it now; sent to every subscriber whenever it changes. */
 export interface BucketView {
@@ -49,9 +50,9 @@ export type ClusterCast =
   /** Nodes that there may be now. */
   | { readonly kind: 'discovered'; readonly names: readonly NodeName[]; readonly failure: string | null }
   /** For the log of this node. */
-  | { readonly kind: 'said'; readonly level: 'info' | 'error'; readonly text: string }
+  | { readonly kind: 'said'; readonly code: StoreLogCode; readonly text: string }
   /** The same for what may come very often, such as a message that cannot be read: it is logged sparingly. */
-  | { readonly kind: 'trouble'; readonly text: string };
+  | { readonly kind: 'trouble'; readonly code: StoreLogCode; readonly text: string };
 
 /** Names of a bucket's processes: partition 0 has the plain ones, so that a bucket without partitions does. */
 export function acceptorName(bucket: string, partition = 0): string {

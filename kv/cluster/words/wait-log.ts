@@ -10,6 +10,7 @@ import { list } from '../list-names.ts';
 import { chainOf, newestOf } from '../record/record.ts';
 import { remembered } from '../remembered.ts';
 import type { ClusterState } from '../state.ts';
+import { STARTUP_MS } from '../status-line.ts';
 
 /** Below this nobody could read it. */
 const WORTH_TELLING_MS = 1000;
@@ -25,21 +26,24 @@ interface Wait {
 export class WaitLog {
   /** By bucket, and of the cluster. */
   readonly #waits: Map<string, Wait> = new Map();
+  #startupEndsMs: number | null = null;
 
   lines(state: ClusterState, nowMs: number): readonly string[] {
+    const reportFromMs = Math.max(nowMs + WORTH_TELLING_MS, (this.#startupEndsMs ??= nowMs + STARTUP_MS));
     const lines: string[] = [];
     for (const { what, text } of waitsOf(state)) {
       const wasTold = (this.#waits.get(what)?.told ?? null) !== null;
-      const line = this.#told(what, text, nowMs) ?? (text === null && wasTold ? overText(state, what) : null);
+      const line =
+        this.#told(what, text, nowMs, reportFromMs) ?? (text === null && wasTold ? overText(state, what) : null);
       if (line !== null) lines.push(line);
     }
     return lines;
   }
 
-  #told(what: string, text: string | null, nowMs: number): string | null {
+  #told(what: string, text: string | null, nowMs: number, reportFromMs: number): string | null {
     const known = this.#waits.get(what);
     if (text === null) this.#waits.delete(what);
-    else if (known === undefined) this.#waits.set(what, { dueAtMs: nowMs + WORTH_TELLING_MS, told: null });
+    else if (known === undefined) this.#waits.set(what, { dueAtMs: reportFromMs, told: null });
     else if (nowMs >= known.dueAtMs && text !== known.told) {
       this.#waits.set(what, { dueAtMs: nowMs + AGAIN_MS, told: text });
       return text;

@@ -130,7 +130,7 @@ test('where no node runs, or it has another cookie, asking ends with a line that
     /\S+ holds no cookie to ask n1@127\.0\.0\.1 with: give theirs by QUORATE_COOKIE or --cookie-file/,
   );
   const node = machine.start(['node', '1', '--no-repl']);
-  await node.until(/has started/);
+  await node.until(/node_started/);
   const stranger = await machine.run(['status', '--cookie', 'another']);
   assert.equal(stranger.status, EXIT_CODES.wrongCookie.code);
   const gone = await machine.run(['status', '--name', 'n5@127.0.0.1']);

@@ -30,7 +30,7 @@ test('so does a piped line, while a node that waits for the next one has done it
 
 test('and a line that still waits for a quorum, which is not run', async (context) => {
   const node = (await Machine.create(context)).start(['node', '1', '--wait', '60000']);
-  await node.type('console.log("works")', /has started/);
+  await node.type('console.log("works")', /node_started/);
   node.kill('SIGTERM');
   assert.equal((await node.ended).status, 143);
   assert.doesNotMatch(node.output, /works/);

@@ -86,7 +86,7 @@ test('nor is a certificate that is none', async (context) => {
 test('a name that a running node has ends with 4', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl']);
-  await first.until(/n1@127\.0\.0\.1 has started/);
+  await first.until(/node_started: n1@/);
   assertFailure(await machine.run(['node', '1', '--eval', '1']), 'nameTaken', /n1@127\.0\.0\.1/);
   // With a state folder of its own only the port mapper knows that the name is taken.
   const elsewhere = ['--state-dir', join(machine.folder, 'elsewhere'), '--eval', '1'];
@@ -96,7 +96,7 @@ test('a name that a running node has ends with 4', async (context) => {
 test('a wrong cookie ends with 5', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl', '--cookie', 'right']);
-  await first.until(/has started/);
+  await first.until(/node_started/);
   const ended = await machine.run(['node', '2', '--cookie', 'wrong', '--eval', '1']);
   assertFailure(ended, 'wrongCookie', /n1@127\.0\.0\.1 has another cookie.*--cookie/);
   first.child.kill('SIGTERM');
@@ -107,23 +107,23 @@ test('a member that comes back goes on, though only a stranger answers under the
   const machine = await Machine.create(context);
   const member = ['--cookie', 'right', '--no-repl'];
   const founders = ['1', '2'].map((number) => machine.start(['node', number, ...member]));
-  for (const founder of founders) await founder.until(/is ready/);
+  for (const founder of founders) await founder.until(/node_ready/);
   for (const founder of founders) founder.kill('SIGKILL');
   for (const founder of founders) await founder.ended;
   const alone = ['--cluster-size', '1', '--founders', 'n3@127.0.0.1'];
-  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/has started/);
+  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/node_started/);
   const first = machine.start(['node', '1', ...member]);
-  await first.until(/has started/);
+  await first.until(/node_started/);
   await first.until(/n3@.*cookie/);
   machine.start(['node', '2', ...member]);
-  await first.until(/is ready/);
+  await first.until(/node_ready/);
 });
 
 test('a node whose cookie one of the others takes goes on beside one that has another', async (context) => {
   const machine = await Machine.create(context);
-  await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/has started/);
+  await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/node_started/);
   const alone = ['--cluster-size', '1', '--founders', 'n3@127.0.0.1'];
-  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/has started/);
+  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/node_started/);
   const { status, stderr } = await machine.run(['node', '2', '--cookie', 'right', '--eval', '1']);
   assert.equal(status, 0, stderr);
 });
@@ -192,7 +192,7 @@ test('reset forgets stopped nodes, refuses running ones, and has nothing to do i
   const empty = await machine.run(['reset', '--state-dir', folder]);
   assert.deepEqual([empty.status, empty.stdout], [0, `nothing to forget in ${folder}\n`]);
   const node = machine.start(['node', '1', '--state-dir', folder, '--no-repl']);
-  await node.until(/has started/);
+  await node.until(/node_started/);
   assertFailure(await machine.run(['reset', '--state-dir', folder]), 'state', /still running: n1@127\.0\.0\.1/);
   node.child.kill('SIGTERM');
   assert.equal((await node.ended).status, 0, 'SIGTERM is a clean stop');
@@ -256,7 +256,7 @@ test('reset deletes values only where a folder is named, and the advice for a da
 test('variables that the command does not go by are named, and wrong ones are no bug', async (context) => {
   const machine = await Machine.create(context);
   const { stderr } = await inShell(machine, 'QUORATE_STORAGE=disk QUORATE node 1 --eval 1 --wait 0');
-  assert.match(stderr, /goes by its arguments .* not by QUORATE_STORAGE/);
+  assert.match(stderr, /warn variables_ignored: .*QUORATE_STORAGE/);
   assertFailure(await inShell(machine, 'QUORATE_TLS_CA=x QUORATE status --cookie c'), 'usage', /QUORATE_TLS_KEY/);
   const missing = 'QUORATE_TLS_CA=x QUORATE_TLS_CERT=x QUORATE_TLS_KEY=x QUORATE status --cookie c';
   assertFailure(await inShell(machine, missing), 'usage', /cert/);

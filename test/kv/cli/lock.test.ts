@@ -219,7 +219,7 @@ test('--wait is also the time for a quorum', { skip: unlessThorough }, async (co
   const start = (number: string): RunningCommand => machine.start(['node', number, '--no-repl']);
   // the first serves as EPMD, which has to go on
   const first = start('1');
-  await first.until(/has started/);
+  await first.until(/node_started/);
   const nodes = [first, start('2')];
   await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\]/)));
   nodes[1]?.child.kill('SIGSTOP');
@@ -234,7 +234,7 @@ test('--wait is also the time for a quorum', { skip: unlessThorough }, async (co
 
 test('and for a cluster that is not founded yet', { skip: unlessThorough }, async (context) => {
   const machine = await Machine.create(context);
-  await machine.start(['node', '1', '--no-repl']).until(/has started/);
+  await machine.start(['node', '1', '--no-repl']).until(/node_started/);
   const patient = lockShell(machine, 'true', ...PATIENT, '--wait', '60000');
   assert.match((await lockShell(machine, 'true').ended).stderr, /no cluster yet/);
   machine.start(['node', '2', '--no-repl']);
@@ -287,7 +287,7 @@ test('--port is of the node that answers there, and not of all in the folder', a
   const machine = await Machine.create(context);
   const port = ['--port', String(await freePort())];
   machine.start(['node', '1', '--no-repl', ...port]);
-  await machine.start(['node', '2', '--no-repl']).until(/is ready/);
+  await machine.start(['node', '2', '--no-repl']).until(/node_ready/);
   const { status, stderr } = await machine.run(['lock', 'job', ...port, ...PATIENT, '--', 'true']);
   assert.equal(status, 0, stderr);
 });

@@ -6,7 +6,7 @@ import { Machine } from './command.ts';
 test('code that is piped in is run, its result printed, and the node stops', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl']);
-  await first.until(/has started/);
+  await first.until(/node_started/);
   const { status, stdout } = await machine.run(['node', '2'], 'await put("apple", 1)\n');
   assert.deepEqual([status, stdout], [0, '{ ok: true, value: 1 }\n']);
 });
@@ -69,7 +69,7 @@ test('_ takes the next free number', async (context) => {
   const machine = await Machine.create(context);
   for (const number of [1, 2]) {
     const node = machine.start(['node', '_', '--no-repl']);
-    await node.until(new RegExp(`n${number}@127\\.0\\.0\\.1 has started`));
+    await node.until(new RegExp(`node_started: n${number}@`));
   }
   const { stdout } = await machine.run(['node', '_', '--eval', 'self().node']);
   assert.equal(stdout, "'n3@127.0.0.1'\n");
@@ -117,8 +117,8 @@ test('with --json every event and every result is a line of JSON', async (contex
 test('a node says that it is ready only when it votes', async (context) => {
   const machine = await Machine.create(context);
   const alone = await machine.run(['node', '1', '--wait', '500', '--eval', '1']);
-  assert.match(alone.stderr, /has started/);
-  assert.doesNotMatch(alone.stderr, /is ready/);
+  assert.match(alone.stderr, /node_started/);
+  assert.doesNotMatch(alone.stderr, /node_ready/);
   const nodes = ['1', '2'].map((number) => machine.start(['node', number, '--no-repl']));
-  await Promise.all(nodes.map((node) => node.until(/is ready/)));
+  await Promise.all(nodes.map((node) => node.until(/node_ready/)));
 });

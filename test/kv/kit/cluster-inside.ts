@@ -14,6 +14,7 @@ import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Connection, Transport } from '../../../runtime/transport/transport.ts';
 import { MemoryNetwork } from '../../kit/memory-network.ts';
 import { until } from '../../kit/wait.ts';
+import { LogRecorder } from '../../kit/log.ts';
 
 export { until as eventually };
 
@@ -63,6 +64,7 @@ export class InsideCluster {
   readonly #storages: Map<number, RecordStorage> = new Map();
   readonly #nodes: Map<number, Quorate> = new Map();
   readonly log: string[] = [];
+  readonly logged: LogRecorder = new LogRecorder();
 
   async start(number: number, options: Partial<QuorateOptions> = {}): Promise<Quorate> {
     const storage = this.#storages.get(number) ?? createMemoryStorage();
@@ -73,7 +75,10 @@ export class InsideCluster {
       threads: 0,
       transport: this.#plugOf(this.name(number)).transport(),
       recordStorage: storage,
-      logger: (_level, text) => void this.log.push(`${number}: ${text}`),
+      logger: (level, text, fields) => {
+        this.log.push(`${number}: ${text}`);
+        this.logged.logger(level, text, fields);
+      },
       ...options,
     });
     this.#nodes.set(number, quorate);

@@ -1,0 +1,172 @@
+/** The level and text of every log line and health reason of a node, by code. */
+import { error, info, textOf, warn, type EventOf, type LogTable } from '../../runtime/log-table.ts';
+import type { ClusterLogFields, QuorumFields } from '../cluster/status-line.ts';
+
+/** The names of the node's buckets, by where they are stored. */
+export type BucketsByStorage = Readonly<Record<'memory' | 'disk' | 'redis', readonly string[]>>;
+
+export interface Blocked {
+  readonly thread: number;
+  /** The pid of the process that blocks the thread, if it is known. */
+  readonly blockedBy: string | null;
+}
+
+/** These conditions are logged when they begin, and are health reasons while they last. */
+export interface StoreFailureFields {
+  store_exited: { reason: string; willRestart: boolean };
+  store_restart_failed: { detail: string };
+}
+
+export interface NodeLogFields extends ClusterLogFields, StoreFailureFields {
+  node_started: BucketsByStorage & { node: string };
+  node_ready: { node: string };
+  store_start_slow: { elapsedMs: number; step: string };
+  store_thread_killed: Blocked;
+  handoff_skipped: object;
+  handoff_interrupted: object;
+  discovery_failed: { detail: string };
+  unknown_variable: { variable: string; suggestion: string };
+  cookie_has_whitespace: object;
+  cookie_not_utf8: object;
+  variables_ignored: { variables: readonly string[] };
+  shell_restarted: { reason: string };
+  ready_timed_out: { detail: string };
+}
+
+export interface HealthReasonFields extends StoreFailureFields {
+  node_starting: object;
+  node_stopping: object;
+  store_down: object;
+  store_restarting: { waits: readonly string[] };
+  store_thread_down: { detail: string };
+  store_thread_blocked: Blocked;
+  bucket_thread_blocked: Blocked & { bucket: string };
+  bucket_restarting: { bucket: string };
+  redis_unavailable: { bucket: string; waitsFor: string | null };
+  cluster_waiting: { detail: string };
+}
+
+export type NodeLogEvent = EventOf<NodeLogFields>;
+export type Log = (event: NodeLogEvent) => void;
+
+/** One reason why a node is not healthy. docs/logging.md lists the codes and their fields. */
+export type HealthReason = EventOf<HealthReasonFields> & { readonly message: string };
+
+export function healthReason(event: EventOf<HealthReasonFields>): HealthReason {
+  return { ...event, message: textOf(HEALTH_REASONS, event) };
+}
+
+const detail = (fields: { detail: string }): string => fields.detail;
+const blocked = ({ blockedBy }: Blocked): string => (blockedBy === null ? 'blocked' : `blocked by ${blockedBy}`);
+const labelled = (label: string, names: readonly string[]): string[] =>
+  names.length === 0 ? [] : [`${label}: ${names.join(', ')}.`];
+
+function quorumText(f: QuorumFields): string {
+  return [
+    `[quorum:${f.hasQuorum ? 'yes' : 'no'}] [cluster:${f.connected}/${f.clusterSize}]`,
+    ...labelled('Joined', f.joined),
+    ...labelled('Left', f.left),
+    ...labelled('Now voting', f.promoted),
+    ...labelled('Not voting', f.demoted),
+    ...labelled('Cause', f.causes),
+  ].join(' ');
+}
+
+function startedText({ node, memory, disk, redis }: NodeLogFields['node_started']): string {
+  const risk = "Data in memory is lost if a majority of the members stops; set storage: 'disk' to persist it.";
+  return [
+    `${node} has started.`,
+    ...labelled('In memory', memory),
+    ...labelled('On disk', disk),
+    ...labelled('In Redis', redis),
+    ...(memory.length === 0 ? [] : [risk]),
+  ].join(' ');
+}
+
+const STORE_FAILURES: LogTable<StoreFailureFields> = {
+  store_exited: error(
+    (f) => `The store exited: ${f.reason}. ${f.willRestart ? 'It restarts with its thread.' : 'Restart the node.'}`,
+  ),
+  store_restart_failed: error((f) => `Cannot restart the store, and the node keeps retrying: ${f.detail}`),
+};
+
+export const NODE_LOG: LogTable<NodeLogFields> = {
+  node_started: info(startedText),
+  quorum_reached: info((f) => `Quorum reached. ${quorumText(f)}`),
+  quorum_lost: warn((f) => `Quorum lost. ${quorumText(f)}`),
+  cluster_changed: info(quorumText),
+  cluster_size_differs: error(detail),
+  cluster_size_matches: info(
+    (f) =>
+      `The cluster has been resized to ${f.clusterSize} and now matches this node's clusterSize. No action is needed.`,
+  ),
+
+  ...STORE_FAILURES,
+  store_start_slow: info(
+    (f) => `The store has been starting for ${Math.round(f.elapsedMs / 1000)} s. It is waiting for ${f.step}.`,
+  ),
+  store_thread_killed: error(
+    (f) =>
+      `Thread ${f.thread}, which runs the store, is ${blocked(f)} during shutdown. The node terminates it and stops without a handoff.`,
+  ),
+  handoff_skipped: error(
+    () =>
+      'The store does not respond, so the node stops without a handoff. Check whether the disk of the data directory hangs.',
+  ),
+  handoff_interrupted: error(
+    () =>
+      'The application is exiting during the handoff, which the cluster treats as a crash. Await stop() before process.exit().',
+  ),
+  discovery_failed: error((f) => `Node discovery failed (${f.detail}). The node keeps retrying.`),
+  unknown_variable: warn((f) => `Unknown environment variable ${f.variable}. Did you mean ${f.suggestion}?`),
+  cookie_has_whitespace: warn(
+    () =>
+      'The cookie begins or ends with whitespace. Cookie files are trimmed, so nodes that use one cannot connect. Remove the whitespace.',
+  ),
+  cookie_not_utf8: warn(
+    () =>
+      'The cookie is not valid UTF-8. All invalid bytes count as the same character, which makes it easier to guess. Use a base64 cookie.',
+  ),
+
+  // Only the `quorate node` command logs these.
+  node_ready: info((f) => `${f.node} is ready.`),
+  ready_timed_out: warn(detail),
+  shell_restarted: warn((f) => `The shell process exited and was restarted: ${f.reason}`),
+  variables_ignored: warn(
+    (f) => `This command ignores ${f.variables.join(', ')}. Use its arguments instead (see --help).`,
+  ),
+
+  // The store writes these messages itself.
+  bucket_error: error(detail),
+  bucket_info: info(detail),
+  cluster_error: error(detail),
+  cluster_info: info(detail),
+  cluster_waiting: info(detail),
+  data_lost: error(detail),
+  lock_error: error(detail),
+  lock_info: info(detail),
+  memory_reset: warn(detail),
+  schedule_error: error(detail),
+  schedule_info: info(detail),
+  singleton_error: error(detail),
+  watch_error: error(detail),
+};
+
+export const HEALTH_REASONS: LogTable<HealthReasonFields> = {
+  node_starting: info(() => 'The node is starting.'),
+  node_stopping: info(() => 'The node is shutting down.'),
+  ...STORE_FAILURES,
+  store_down: error(() => 'The store exited and has not restarted yet. See health() and the log for the cause.'),
+  store_restarting: warn((f) => ['The store is restarting.', ...labelled('Waiting', f.waits)].join(' ')),
+  store_thread_down: error((f) => `The store is waiting for its thread to restart: ${f.detail}`),
+  store_thread_blocked: warn((f) => `Thread ${f.thread}, which runs the store and the connections, is ${blocked(f)}.`),
+  bucket_thread_blocked: warn(
+    (f) => `Thread ${f.thread}, which runs a partition of bucket ${f.bucket}, is ${blocked(f)}.`,
+  ),
+  bucket_restarting: warn((f) => `Bucket ${f.bucket} is restarting on this node. If this lasts, see the log.`),
+  redis_unavailable: error(
+    (f) =>
+      `Bucket ${f.bucket} cannot use a quorum of its Redis servers.${f.waitsFor === null ? '' : ` It is waiting for ${f.waitsFor}.`}`,
+  ),
+  cluster_waiting: info(detail),
+};

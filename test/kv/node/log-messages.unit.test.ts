@@ -1,0 +1,232 @@
+/** The only test of the wording of log lines and health reasons. It also checks docs/logging.md against the tables. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { STORE_LOG_CODES, type StoreLogCode } from '../../../kv/server/cast.ts';
+import {
+  HEALTH_REASONS,
+  NODE_LOG,
+  type HealthReasonFields,
+  type NodeLogFields,
+} from '../../../kv/node/log-messages.ts';
+import { RUNTIME_LOG, type RuntimeLogFields } from '../../../runtime/log-messages.ts';
+import type { LogTable } from '../../../runtime/log-table.ts';
+import { APPLICATION_LOG, type ApplicationLogFields } from '../../../supervisors/log-messages.ts';
+import { assertSnapshot } from '../../kit/snapshot.ts';
+import { repositoryRoot } from '../../tooling/repository.ts';
+
+type Samples<Fields> = { readonly [Code in keyof Fields]: readonly Fields[Code][] };
+
+const detail = { detail: '<detail>' };
+const peer = { peer: 'n2@db2', remote: '10.0.0.2:4370' };
+const child = { supervisor: 'shop #Pid<0.9.0>', child: 'orders #Pid<0.12.0>', reason: '<reason>' };
+const process = 'orders #Pid<0.12.0>';
+const epmd = { epmd: '10.0.0.1:4369' };
+const stack = { stack: '<stack>' };
+const expiry = { validTo: 'Mar 1 12:00:00 2030 GMT', ca: null, file: '/etc/tls/node.pem' };
+const crash = {
+  process,
+  initialCall: 'Orders',
+  reason: 'TypeError: boom',
+  mailboxSize: 0,
+  mailbox: [],
+  links: [],
+  monitors: [],
+  monitoredBy: [],
+  stack: [],
+};
+
+const RUNTIME: Samples<RuntimeLogFields> = {
+  process_crashed: [
+    crash,
+    {
+      ...crash,
+      lastMessage: 'cast "add"',
+      state: '{ count: 7 }',
+      mailboxSize: 12,
+      mailbox: ['1', '2'],
+      links: ['#Pid<0.9.0>'],
+      monitors: ['#Pid<0.3.0>'],
+      monitoredBy: ['#Pid<0.4.0>'],
+      stack: ['at Orders.handleCast (orders.js:8:5)'],
+    },
+  ],
+  child_exited: [child],
+  child_shutdown_failed: [child],
+  child_start_failed: [child],
+  child_stopped: [child],
+  restart_limit_reached: [child],
+  trace_in: [{ process, term: 'call "count"' }],
+  trace_out: [{ process, term: '7', to: '#Pid<0.3.0>', state: '{ count: 7 }' }],
+  trace_state: [{ process, state: '{ count: 7 }' }],
+  event_loop_blocked: [null, '#Pid<0.12.0>'].map((blockedBy) => ({ thread: 2, durationMs: 1200, blockedBy })),
+  event_loop_resumed: [{ thread: 2, durationMs: 1600 }],
+  exit_listener_failed: [detail],
+  thread_ended: [{ thread: 2, ...detail }],
+  thread_restart_failed: [{ thread: 2, ...detail }],
+  thread_stuck: [{ timeoutMs: 10_000 }],
+  network_restart_failed: [detail],
+  signal_failed: [stack],
+  epmd_name_refused: [epmd],
+  epmd_name_taken: [epmd],
+  epmd_unreachable: [epmd],
+  listening_on_loopback: [{ listenHost: '127.0.0.1' }],
+  bad_address: [{ ...peer, ...detail }],
+  bad_cookie: [
+    { ...peer, rejectedBy: 'us' },
+    { ...peer, rejectedBy: 'peer' },
+  ],
+  bad_frame: [{ ...peer, ...detail }],
+  bad_handshake: [{ ...peer, peer: peer.remote, expected: 'name' }],
+  bad_name: [null, 'n3@db2'].map((actual) => ({ ...peer, actual })),
+  internal_error: [{ ...peer, ...stack }],
+  missing_flags: [{ ...peer, flags: ['UTF8_ATOMS'] }],
+  name_twice: [{ ...peer, otherRemote: '10.0.0.3:4370' }],
+  no_proof: [{ ...peer, count: 200 }],
+  not_allowed: [
+    { ...peer, cause: 'own_name' },
+    { ...peer, cause: 'no_name' },
+  ],
+  other_version: [peer],
+  reflected_challenge: [peer],
+  refused_by_peer: [peer],
+  reserved_name: [peer],
+  tls_bad_certificate: ['CERT_HAS_EXPIRED', 'INVALID_PURPOSE'].map((verifyError) => ({ ...peer, verifyError })),
+  tls_expired: [expiry, { ...expiry, ca: 'CN=root' }],
+  tls_expires: [{ ...expiry, file: null }],
+  tls_failed: [{ ...peer, ...detail }],
+  tls_no_certificate: [peer],
+  tls_refused: [null, 'tlsv1 alert unknown ca'].map((alert) => ({ ...peer, alert })),
+  tls_unexpected: [peer],
+  tls_unreadable: [detail],
+  tls_wrong_host: [peer],
+  copies: [{ places: ['/app/one', '/app/two'], remedy: '<remedy>' }],
+  logger_failed: [{ ...detail, line: '<line>' }],
+  report_lost: [{ channel: 'quorate:crash', ...detail }],
+  slow_start: [{ node: 'n1@db1', thread: 1, elapsedMs: 10_000, modules: ['worker.js'] }],
+};
+
+const APPLICATION: Samples<ApplicationLogFields> = {
+  shutdown_requested: [{ signal: 'SIGTERM' }],
+  shutdown_forced: [{ signal: 'SIGINT' }],
+  shutdown_step_failed: [detail],
+  shutdown_timed_out: [{ killed: ['web', 'jobs'] }],
+  tree_exited: [{ tree: 'web', reason: 'shutdown' }],
+  uncaught_during_shutdown: [detail],
+};
+
+const quorum = {
+  hasQuorum: true,
+  connected: 2,
+  clusterSize: 3,
+  joined: [],
+  left: [],
+  promoted: [],
+  demoted: [],
+  causes: [],
+};
+const blocked = { thread: 1, blockedBy: '#Pid<1.7.0>' };
+const failures = {
+  store_exited: [true, false].map((willRestart) => ({ reason: 'killed', willRestart })),
+  store_restart_failed: [detail],
+};
+
+const NODE: Samples<NodeLogFields> = {
+  ...(Object.fromEntries(STORE_LOG_CODES.map((code) => [code, [detail]])) as Record<StoreLogCode, (typeof detail)[]>),
+  ...failures,
+  node_started: [
+    { node: 'n1@db1', memory: ['Paxtor', 'PaxosKV'], disk: [], redis: [] },
+    { node: 'n1@db1', memory: [], disk: ['PaxosKV'], redis: ['sessions'] },
+  ],
+  quorum_reached: [quorum],
+  quorum_lost: [{ ...quorum, hasQuorum: false, connected: 1, left: ['n2@db2'], causes: ['<cause>'] }],
+  cluster_changed: [{ ...quorum, joined: ['n4@db4'], promoted: ['n4@db4'], demoted: ['n3@db3'] }],
+  cluster_size_differs: [{ configuredSize: 3, clusterSize: 5, ...detail }],
+  cluster_size_matches: [{ clusterSize: 5 }],
+  store_start_slow: [{ elapsedMs: 10_200, step: '<step>' }],
+  store_thread_killed: [blocked],
+  handoff_skipped: [{}],
+  handoff_interrupted: [{}],
+  discovery_failed: [detail],
+  unknown_variable: [{ variable: 'QUORATE_COOKY', suggestion: 'QUORATE_COOKIE' }],
+  cookie_has_whitespace: [{}],
+  cookie_not_utf8: [{}],
+  node_ready: [{ node: 'n1@db1' }],
+  ready_timed_out: [detail],
+  shell_restarted: [{ reason: 'killed' }],
+  variables_ignored: [{ variables: ['QUORATE_NAME'] }],
+};
+
+const HEALTH: Samples<HealthReasonFields> = {
+  ...failures,
+  node_starting: [{}],
+  node_stopping: [{}],
+  store_down: [{}],
+  store_restarting: [{ waits: [] }, { waits: ['<wait>'] }],
+  store_thread_down: [detail],
+  store_thread_blocked: [{ thread: 1, blockedBy: null }],
+  bucket_thread_blocked: [{ bucket: 'jobs', ...blocked }],
+  bucket_restarting: [{ bucket: 'jobs' }],
+  redis_unavailable: [null, '<wait>'].map((waitsFor) => ({ bucket: 'sessions', waitsFor })),
+  cluster_waiting: [detail],
+};
+
+interface Rendered {
+  readonly code: string;
+  readonly level: string;
+  readonly fields: readonly string[];
+  readonly texts: readonly string[];
+}
+
+function render<Fields>(table: LogTable<Fields>, samples: Samples<Fields>): Rendered[] {
+  return (Object.keys(table) as (keyof Fields & string)[]).map((code) => {
+    const all = samples[code] ?? [];
+    assert.ok(all.length > 0, `${code} has no sample`);
+    const fields = [...new Set(all.flatMap((sample) => Object.keys(sample as object)))].filter(
+      (name) => name !== 'node',
+    );
+    return { code, level: table[code].level, fields, texts: all.map((sample) => table[code].text(sample)) };
+  });
+}
+
+const lines = [...render(RUNTIME_LOG, RUNTIME), ...render(APPLICATION_LOG, APPLICATION), ...render(NODE_LOG, NODE)];
+const reasons = render(HEALTH_REASONS, HEALTH);
+
+test('log lines and health reasons match the snapshot', () => {
+  const ofLines = lines.flatMap(({ code, level, texts }) => texts.map((text) => `${level} ${code}: ${text}`));
+  const ofReasons = reasons.flatMap(({ code, texts }) => texts.map((text) => `health ${code}: ${text}`));
+  assertSnapshot('log-messages', [...ofLines, '', ...ofReasons].join('\n'));
+});
+
+test('a table entry without a sample is detected', () => {
+  assert.throws(() => render(APPLICATION_LOG, { ...APPLICATION, tree_exited: [] }), /tree_exited/);
+});
+
+test('log codes are snake_case and unique, and no field shadows one of pino or of the CLI', () => {
+  assert.equal(new Set(lines.map(({ code }) => code)).size, lines.length);
+  for (const { code, fields } of lines) {
+    assert.match(code, /^[a-z][a-z\d]*(?:_[a-z\d]+)*$/);
+    for (const field of fields) assert.doesNotMatch(field, /^(?:level|time|pid|hostname|msg|name|event|text)$/);
+  }
+});
+
+/** One entry for each code in the tables of a section: the code, its level if the table has one, and its fields. */
+function documented(section: string): string[] {
+  const rows = section.split('\n').filter((line) => line.startsWith('| `'));
+  const words = (cell = ''): string[] => cell.match(/\w+/g) ?? [];
+  return rows
+    .flatMap((row) => {
+      const [codes, ...cells] = row.split('|').slice(1, -2);
+      return words(codes).map((code) => [code, ...cells.flatMap(words).sort()].join(' '));
+    })
+    .sort();
+}
+
+test('docs/logging.md lists every code with its level and fields', () => {
+  const page = readFileSync(join(repositoryRoot, 'docs/logging.md'), 'utf8');
+  const [ofLines = '', ofReasons = ''] = page.split('## Health reasons');
+  const entry = (code: string, words: readonly string[]): string => [code, ...words.toSorted()].join(' ');
+  assert.deepEqual(documented(ofLines), lines.map(({ code, level, fields }) => entry(code, [level, ...fields])).sort());
+  assert.deepEqual(documented(ofReasons), reasons.map(({ code, fields }) => entry(code, fields)).sort());
+});
