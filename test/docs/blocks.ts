@@ -1,9 +1,10 @@
 /**
- * The code blocks of a markdown text, and how each kind is put to the test.
+ * Finds the code blocks of a Markdown page and checks them.
  *
- * A `js` block is a program: it is run against the built package, and what it prints must be, line by line, what its
- * comments `// -> ...` promise. An `sh` block holds commands: those of npm must name scripts that exist, and their
- * options must be in the command's own help. Any other language is a mistake, so that no block goes unchecked.
+ * A `js` or `ts` block is a program. It runs against the built package, and its output must match its `// -> ...`
+ * comments line by line. A `ts` block must also compile under `strict`. An `sh` block contains commands: npm scripts
+ * must exist, and options of `quorate` must appear in its help. Other languages are refused, so that no block goes
+ * unchecked.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -14,6 +15,7 @@ import { freePort } from '../kit/ports.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 
 const PROGRAM_TIMEOUT_MS = 60_000;
+const TYPESCRIPT_FILE = 'app.mts';
 
 export interface Block {
   readonly language: string;
@@ -38,6 +40,11 @@ export function findBlocks(markdown: string): Block[] {
   return blocks;
 }
 
+/** The text of a page without its code blocks. */
+export function withoutBlocks(markdown: string): string {
+  return markdown.replace(/^```[^]*?^```/gm, '');
+}
+
 /** What the comments of a program say that it prints. */
 export function promisedLines(code: string): string[] {
   return code.split('\n').flatMap((line) => /\/\/ -> (.*)$/.exec(line)?.[1] ?? []);
@@ -49,51 +56,69 @@ export interface ProgramRun {
   readonly stderr: string;
 }
 
+export type Program = Pick<Block, 'language' | 'code'>;
+
 interface Place {
   readonly cwd: string;
   readonly env: NodeJS.ProcessEnv;
+  /** The arguments that make Node.js run the program. */
+  readonly args: readonly string[];
 }
 
 /**
- * An empty folder with the program as `example.mjs`, where the package is installed, and these packages beside it, with
- * a state folder and a port mapper of its own.
+ * Calls `fn` with a temporary project that contains the program, quorate and the given packages. The project has its
+ * own data directory and port mapper.
  */
 export async function withProgram<T>(
-  code: string,
+  { language, code }: Program,
   packages: readonly string[],
   fn: (place: Place) => T | Promise<T>,
 ): Promise<T> {
+  const isTypeScript = language === 'ts';
   const epmdPort = await freePort();
   const folder = mkdtempSync(join(tmpdir(), 'quorate-docs-'));
   try {
     mkdirSync(join(folder, 'node_modules'));
     symlinkSync(packageRoot, join(folder, 'node_modules', 'quorate'));
-    for (const name of packages)
+    for (const name of isTypeScript ? [...packages, 'tsx', '@types'] : packages)
       symlinkSync(join(repositoryRoot, 'node_modules', name), join(folder, 'node_modules', name));
-    writeFileSync(join(folder, 'example.mjs'), code);
+    const file = isTypeScript ? TYPESCRIPT_FILE : 'app.mjs';
+    writeFileSync(join(folder, file), code);
     const own = {
       NODE_TEST_CONTEXT: undefined,
       XDG_STATE_HOME: join(folder, 'state'),
       ERL_EPMD_PORT: String(epmdPort),
     };
-    return await fn({ cwd: folder, env: { ...process.env, ...own } });
+    const args = isTypeScript ? ['--import', 'tsx', file] : [file];
+    return await fn({ cwd: folder, env: { ...process.env, ...own }, args });
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
 }
 
-/** Runs a program there, to its end. */
+/** Runs a program until it exits. */
 export function runProgram(
-  code: string,
+  program: Program,
   more: Readonly<Record<string, string>> = {},
   packages: readonly string[] = [],
 ): Promise<ProgramRun> {
-  return withProgram(code, packages, ({ cwd, env }) => {
-    // a program that is a test prints what it prints, and not how it went
+  return withProgram(program, packages, ({ cwd, env, args }) => {
+    // Some examples are tests. Their report goes to stderr so that stdout contains only their own output.
     const reporter = ['--test-reporter=spec', '--test-reporter-destination=stderr'];
     const options = { cwd, env: { ...env, ...more }, encoding: 'utf8', timeout: PROGRAM_TIMEOUT_MS } as const;
-    const { status, stdout, stderr } = spawnSync(process.execPath, [...reporter, 'example.mjs'], options);
+    const { status, stdout, stderr } = spawnSync(process.execPath, [...reporter, ...args], options);
     return { status, printed: stdout.split('\n').filter((line) => line !== ''), stderr };
+  });
+}
+
+/** Compiles a TypeScript program under `strict` and returns the compiler's errors. */
+export function findTypeErrors(code: string): Promise<string[]> {
+  return withProgram({ language: 'ts', code }, [], ({ cwd }) => {
+    const compiler = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc');
+    const options = '--noEmit --strict --skipLibCheck --module nodenext --target es2022 --types node'.split(' ');
+    const args = [compiler, ...options, TYPESCRIPT_FILE];
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
+    return status === 0 ? [] : `${stdout}${stderr}`.trim().split('\n');
   });
 }
 

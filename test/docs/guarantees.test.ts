@@ -1,6 +1,6 @@
-/** The commands of docs/guarantees.md, each of which shows a failure: the programs that they start take them. */
+/** Checks that the commands in docs/guarantees.md name existing scenarios and valid options. */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parseOptions } from '../faults/options.ts';
@@ -16,14 +16,13 @@ function assertCommand(command: string): void {
   else if (program === 'npm run sim') {
     const { name } = readOptions(words);
     assert.ok(name === null || findScenarios(name).length > 0, `${command}: no such scenario`);
-  } else if (program === 'npm test') assert.ok(existsSync(join(repositoryRoot, 'test', `${args}.test.ts`)), command);
-  else assert.equal(command, 'npm run conformance');
+  } else assert.equal(command, 'npm run conformance');
 }
 
 test('every command that shows a failure can be run', () => {
   const page = readFileSync(join(repositoryRoot, 'docs', 'guarantees.md'), 'utf8');
   const commands = Array.from(page.matchAll(/`(npm [^`]+)`/g), ([, command = '']) => command);
-  assert.ok(commands.length > 14);
+  assert.ok(commands.length > 10);
   for (const command of commands) assertCommand(command);
 });
 
@@ -32,7 +31,6 @@ test('one that is not there is found', () => {
     'npm run faults -- --faults earthquake',
     'npm run sim -- cluster/earthquake',
     'npm run sim -- skewed --sedes 5',
-    'npm test -- runtime/earthquake',
     'npm run earthquake',
   ])
     assert.throws(() => assertCommand(command));

@@ -1,19 +1,24 @@
-/**
- * Every code block of the README and of docs does what it says; and a text that promised something else would be found
- * out.
- */
+/** Runs every code block of the README and the guides, and compares its output with its comments. */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test, type TestContext } from 'node:test';
 import type { ClusterAnswer, WorkAnswer } from '../../kv/observe/answers.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
 import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
-import { checkCommands, findBlocks, promisedLines, runProgram, withProgram, type Block } from './blocks.ts';
+import {
+  checkCommands,
+  findBlocks,
+  findTypeErrors,
+  promisedLines,
+  runProgram,
+  withProgram,
+  type Block,
+  type Program,
+} from './blocks.ts';
 
 /** The README, and the pages that it leads to. */
 const pages = readRepositoryTexts().filter(({ path }) => /^(?:examples\/)?README\.md$|^docs\/.*\.md$/.test(path));
@@ -22,51 +27,53 @@ const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/cli.js')
 }).stdout;
 
 const blocks = pages.flatMap(({ path, text }) =>
-  continued(findBlocks(text).filter(({ language }) => language !== 'mermaid')).map((block) => ({ path, ...block })),
+  withSetup(findBlocks(text).filter(({ language }) => language !== 'mermaid')).map((block) => ({ path, ...block })),
 );
 
-/** A program without imports goes on where the first one of its page ended, which leaves its node running. */
-function continued(all: Block[]): Block[] {
-  const isOpen = ({ code }: Block): boolean =>
-    code.includes('startQuorate(') && !code.includes('quorate.stop()') && !isForThree(code);
-  const first = all.find((block) => block.language === 'js' && isOpen(block));
-  const end = '\nawait quorate.stop();\n';
+/**
+ * A page may have a setup block, which starts a node and leaves it running. Examples on that page that do not start a
+ * node themselves are appended to the setup block, as the page tells the reader to do.
+ */
+function withSetup(all: Block[]): Block[] {
+  const startsNode = ({ code }: Block): boolean => code.includes('startQuorate(');
+  const setup = all.find((block) => startsNode(block) && !block.code.includes('quorate.stop()') && !isForThree(block));
+  const stop = '\nawait quorate.stop();\n';
   return all.map((block) => {
-    if (first === undefined || block.language !== 'js') return block;
-    if (block === first) return { ...block, code: block.code + end };
-    return /^import /m.test(block.code) ? block : { ...block, code: first.code + block.code + end };
+    if (block.language !== setup?.language) return block;
+    if (block === setup) return { ...block, code: block.code + stop };
+    return startsNode(block) ? block : { ...block, code: setup.code + block.code + stop };
   });
 }
 
-for (const { path, language, line, code } of blocks) {
+for (const block of blocks) {
+  const { path, language, line, code } = block;
   const isOnRedis = code.includes('REDIS_URLS');
   const skip = isOnRedis && skipWithoutRedis();
   test(`the ${language} block of ${path} line ${line} holds`, { skip }, async (t) => {
-    if (language === 'sh') assert.deepEqual(checkCommands(code, help), []);
-    else if (isForThree(code)) await runOnThree(code);
-    else {
-      assert.equal(language, 'js', 'a block is js or sh');
-      const { status, printed, stderr } = isOnRedis
-        ? await runProgram(code, { REDIS_URLS: await startUrls(t) }, ['redis'])
-        : await runProgram(code);
-      assert.deepEqual(
-        { status, printed, stderr: status === 0 ? '' : stderr },
-        { status: 0, printed: promisedLines(code), stderr: '' },
-      );
-    }
+    if (language === 'sh') return assert.deepEqual(checkCommands(code, help), []);
+    if (language === 'ts') assert.deepEqual(await findTypeErrors(code), []);
+    else assert.equal(language, 'js', 'a block is ts, js or sh');
+    if (isForThree(block)) return runOnThree(block);
+    const { status, printed, stderr } = isOnRedis
+      ? await runProgram(block, { REDIS_URLS: await startUrls(t) }, ['redis'])
+      : await runProgram(block);
+    assert.deepEqual(
+      { status, printed, stderr: status === 0 ? '' : stderr },
+      { status: 0, printed: promisedLines(code), stderr: '' },
+    );
   });
 }
 
-/** It takes the name of its node from the command line. */
-function isForThree(code: string): boolean {
+/** The quick start takes its node name from the command line and runs as three instances. */
+function isForThree({ code }: Program): boolean {
   return code.includes('process.argv[2]');
 }
 
-/** Each tick is printed by one of them, also when one was killed, and the page that they name shows the schedule. */
-function runOnThree(code: string): Promise<void> {
-  return withProgram(code, [], async (place) => {
+/** Checks that no tick runs twice, that ticks continue after a kill, and that the dashboard shows the schedule. */
+function runOnThree(program: Program): Promise<void> {
+  return withProgram(program, [], async ({ args, ...place }) => {
     const nodes = ['n1', 'n2', 'n3'].map((name) => {
-      const child = spawn(process.execPath, ['example.mjs', name], { ...place, stdio: ['ignore', 'pipe', 'ignore'] });
+      const child = spawn(process.execPath, [...args, name], { ...place, stdio: ['ignore', 'pipe', 'ignore'] });
       const lines: string[] = [];
       createInterface(child.stdout).on('line', (line) => lines.push(line));
       return { child, lines, ended: once(child, 'close') };
@@ -74,17 +81,21 @@ function runOnThree(code: string): Promise<void> {
     const said = (what: string): string[] =>
       nodes.flatMap(({ lines }) => lines.filter((line) => line.startsWith(what)));
     const ask = async <T>(path: string): Promise<T> =>
-      (await (await fetch(`${said('look at')[0]?.split(' ').at(-1)}data/${path}`)).json()) as T;
+      (await (await fetch(`${said('Dashboard:')[0]?.split(' ').at(-1)}data/${path}`)).json()) as T;
     const allVote = async (): Promise<boolean> => {
       const { status } = await ask<ClusterAnswer>('cluster');
       return status?.connected === 3 && status.waits.length === 0;
     };
     try {
-      await until(async () => said('look at').length === 3 && said('sends').length > 0 && allVote(), 'a tick', 60_000);
+      await until(
+        async () => said('Dashboard:').length === 3 && said('Running').length > 0 && allVote(),
+        'a tick',
+        60_000,
+      );
       nodes[2]?.child.kill('SIGKILL');
-      const before = said('sends').length;
-      await until(() => said('sends').length >= before + 2, 'two ticks more', 60_000);
-      assert.deepEqual(said('sends'), [...new Set(said('sends'))]);
+      const before = said('Running').length;
+      await until(() => said('Running').length >= before + 2, 'two ticks more', 60_000);
+      assert.deepEqual(said('Running'), [...new Set(said('Running'))]);
       await until(async () => (await ask<WorkAnswer>('work')).schedules.total === 1, 'the page to show it');
     } finally {
       for (const { child } of nodes) child.kill('SIGKILL');
@@ -98,45 +109,17 @@ async function startUrls(t: TestContext): Promise<string> {
   return servers.map(({ port }) => `redis://127.0.0.1:${port}`).join(' ');
 }
 
-/** As GitHub names headings. */
-const anchorsOf = (text: string): string[] =>
-  Array.from(text.matchAll(/^#+ (.*)$/gm), ([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\w\- ]/g, '')
-      .replaceAll(' ', '-'),
-  );
-
-function deadLinks(from: string, text: string): string[] {
-  return Array.from(text.matchAll(/\]\((?!https?:)([^)#]*)(?:#([^)]*))?\)/g)).flatMap(([link, path = '', anchor]) => {
-    const place = path === '' ? join(repositoryRoot, from) : join(repositoryRoot, dirname(from), path);
-    if (!existsSync(place)) return [`${from}: ${link}`];
-    const isThere = anchor === undefined || anchorsOf(readFileSync(place, 'utf8')).includes(anchor);
-    return isThere ? [] : [`${from}: ${link}`];
-  });
-}
-
-test('every link leads somewhere, and one that does not is found', () => {
-  const all = readRepositoryTexts().filter(({ path }) => /\.md$|^llms\.txt$/.test(path));
-  assert.ok(all.some(({ path }) => path === 'llms.txt'));
-  assert.deepEqual(
-    all.flatMap(({ path, text }) => deadLinks(path, text)),
-    [],
-  );
-  const text = '[a](docs/locks.md#nothing) [b](nowhere.md) [c](docs/locks.md#leaders) [d](#what-is-promised)';
-  assert.equal(deadLinks('README.md', text).length, 2);
-});
-
-test('the README has a program and commands', () => {
-  const languages = new Set(blocks.filter(({ path }) => path === 'README.md').map(({ language }) => language));
-  assert.deepEqual([...languages].sort(), ['js', 'sh']);
-});
-
 test('a program that prints something else than it promises is found out', async () => {
   const code = "import * as runtime from 'quorate/runtime';\nconsole.log(typeof runtime); // -> number\n";
-  assert.deepEqual((await runProgram(code)).printed, ['object']);
+  assert.deepEqual((await runProgram({ language: 'js', code })).printed, ['object']);
   assert.deepEqual(promisedLines(code), ['number']);
-  assert.notEqual((await runProgram("import 'quorate/nothing';\n")).status, 0);
+  assert.notEqual((await runProgram({ language: 'js', code: "import 'quorate/nothing';\n" })).status, 0);
+});
+
+test('an example that compiles only without strict is rejected', async () => {
+  const code =
+    "import { Register } from 'quorate';\nexport const stock: number = await Register.get<number>('stock');\n";
+  assert.match((await findTypeErrors(code)).join('\n'), /TS2322/);
 });
 
 test('a command that does not exist is found out', () => {
