@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { benchCases } from '../../bench/cases/index.ts';
 import type { Report } from '../../bench/report.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 interface Outcome {
   readonly code: number;
@@ -28,7 +28,7 @@ function runBench(...args: string[]): Promise<Outcome> {
 for (const { name, variants, figures } of benchCases) {
   test(
     `the case ${name} runs with tiny parameters, every variant that this machine has`,
-    { skip: unlessThorough },
+    { skip: unlessSoak },
     async () => {
       const { code, stdout, stderr } = await runBench(name, '--smoke', '--json');
       const report = JSON.parse(stdout) as Report;
@@ -60,7 +60,7 @@ for (const { name, variants, figures } of benchCases) {
   );
 }
 
-test('the report says what it was made on, and that it was a smoke run', { skip: unlessThorough }, async () => {
+test('the report says what it was made on, and that it was a smoke run', { skip: unlessSoak }, async () => {
   const { stdout } = await runBench('codec', '--smoke', '--json');
   const report = JSON.parse(stdout) as Report;
   assert.equal(report.format, 1);
@@ -71,7 +71,7 @@ test('the report says what it was made on, and that it was a smoke run', { skip:
   assert.deepEqual([goal?.of, goal?.to, goal?.atLeast, typeof goal?.met], ['quorate, one buffer', 'v8', 8, 'boolean']);
 });
 
-test('without --json the results are a table on stdout', { skip: unlessThorough }, async () => {
+test('without --json the results are a table on stdout', { skip: unlessSoak }, async () => {
   const { stdout, code } = await runBench('codec', '--smoke');
   assert.equal(code, 0);
   assert.match(stdout, /^codec: /);
@@ -111,7 +111,7 @@ test('an unknown case is an error that names the known ones', async () => {
   assert.match(stderr, /there is no case spwan; the cases are process\/spawn, /);
 });
 
-test('--compare shows each ratio of the former report next to the new one', { skip: unlessThorough }, async () => {
+test('--compare shows each ratio of the former report next to the new one', { skip: unlessSoak }, async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-bench-test-'));
   try {
     const file = join(folder, 'before.json');

@@ -12,7 +12,7 @@ import { Pid } from '../../runtime/term/pid.ts';
 import { Ref } from '../../runtime/term/ref.ts';
 import { tuple } from '../../runtime/term/tuple.ts';
 import { anyTerm } from '../kit/arbitrary-terms.ts';
-import { times } from '../kit/thorough.ts';
+import { times } from '../kit/soak.ts';
 import { errorWith } from '../kit/errors.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');

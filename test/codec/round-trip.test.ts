@@ -18,7 +18,7 @@ import { makePid } from '../../runtime/term/pid.ts';
 import { Tuple, tuple } from '../../runtime/term/tuple.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { anyTerm } from '../kit/arbitrary-terms.ts';
-import { times } from '../kit/thorough.ts';
+import { times } from '../kit/soak.ts';
 
 const keep = { keepFloats: true };
 

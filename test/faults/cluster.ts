@@ -7,6 +7,7 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ClusterStatus } from '../../kv/index.ts';
+import { deadlineExceeded } from '../kit/wait.ts';
 import { NodeProgram } from '../kv/kit/cluster-program.ts';
 import type { LoadOptions } from './clients.ts';
 import type { Network } from './network.ts';
@@ -208,8 +209,8 @@ export class FaultCluster {
   async #started(name: string, program: NodeProgram<Command>): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_resolve, reject) => {
-      const text = (): string => `${name} has not started within ${START_PATIENCE_MS} ms: ${program.stderr}`;
-      timer = setTimeout(() => reject(new Error(text())), START_PATIENCE_MS);
+      const fail = (): void => reject(deadlineExceeded(START_PATIENCE_MS, `${name} to start: ${program.stderr}`));
+      timer = setTimeout(fail, START_PATIENCE_MS);
     });
     try {
       return Number(await Promise.race([program.started(), late]));

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import { Random } from '../../kv/testing/random.ts';
 import { checkHistory } from './check.ts';
 import { FaultCluster } from './cluster.ts';
@@ -8,8 +9,7 @@ import { now, readHistory } from './history.ts';
 import { skipWithoutNamespaces } from './namespaces.ts';
 import { ProxyNetwork } from './proxies.ts';
 import { longestGapMs, run, type RunOptions, type RunReport } from './run.ts';
-import { assertSafe } from '../kit/safety.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const LOAD = { clients: 3, pauseMs: 10, timeoutMs: 3_000, cheat: 'none' } as const;
 const NO_FAULTS: Omit<RunOptions, 'durationMs' | 'progress'> = {
@@ -28,7 +28,7 @@ function summary({ operations, failures, longestGapMs: gapMs, faults }: RunRepor
 
 test(
   'one of three nodes killed under load: the others go on after a short gap, nothing acknowledged is lost',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async (t) => {
     const network = await ProxyNetwork.open(FaultCluster.numbersOf(3), new Random(1));
     const cluster = await FaultCluster.create(network, {
@@ -59,7 +59,7 @@ test(
         ),
       );
       t.diagnostic(`longest time without an answer on the other two nodes: ${gaps.join(' ms and ')} ms`);
-      assertSafe(checkHistory(history.operations));
+      assert.deepEqual(checkHistory(history.operations), []);
       assert.ok(Math.max(...gaps) < 2_000, `gaps of ${gaps.join(' and ')} ms`);
     } finally {
       await cluster.end();
@@ -69,7 +69,7 @@ test(
 
 test(
   'nodes killed, stopped and paused, connections broken, slow and one-way under load: every history is linearizable',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async (t) => {
     const lines: string[] = [];
     const report = await run({
@@ -81,7 +81,7 @@ test(
       progress: (line) => lines.push(line),
     });
     t.diagnostic(summary(report));
-    assertSafe(report.violations, lines.join('\n'));
+    assert.deepEqual(report.violations, [], [inspect(report.violations, { depth: 5 }), ...lines].join('\n'));
     assert.deepEqual(report.troubles, [], lines.join('\n'));
     assert.deepEqual(Object.keys(report.faults).sort(), ['kill', 'link', 'restart', 'stop']);
   },
@@ -89,7 +89,7 @@ test(
 
 test(
   'packets that vanish between network namespaces under load: every history is linearizable',
-  { skip: unlessThorough || skipWithoutNamespaces() },
+  { skip: unlessSoak || skipWithoutNamespaces() },
   async (t) => {
     const report = await run({
       ...NO_FAULTS,
@@ -99,13 +99,13 @@ test(
       progress: () => undefined,
     });
     t.diagnostic(summary(report));
-    assertSafe(report.violations);
+    assert.deepEqual(report.violations, []);
     assert.deepEqual(report.troubles, []);
   },
 );
 
 for (const cheat of ['stale-reads', 'lost-writes', 'double-appends'] as const) {
-  test(`a client between store and history that cheats is found out: ${cheat}`, { skip: unlessThorough }, async () => {
+  test(`a client between store and history that cheats is found out: ${cheat}`, { skip: unlessSoak }, async () => {
     const report = await run({ ...NO_FAULTS, durationMs: 1_000, cheat, progress: () => undefined });
     assert.ok(report.violations.some(({ what }) => what === 'not linearizable'));
     assert.deepEqual(report.troubles, []);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Random } from '../../kv/testing/random.ts';
 import { FaultCluster } from './cluster.ts';
 import { ProxyNetwork } from './proxies.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const KEYS = 15_000;
 /** For a machine that does much else. */
@@ -12,7 +12,7 @@ const READY_MS = 300_000;
 
 test(
   'over links of 20 ms a member that restarted gets 15,000 keys, votes again, and another may go',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async () => {
     const network = await ProxyNetwork.open(FaultCluster.numbersOf(3), new Random(1));
     const cluster = await FaultCluster.create(network, {

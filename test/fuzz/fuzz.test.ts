@@ -11,7 +11,7 @@ import { makeCorpus } from './corpus.ts';
 import { fuzz, type FuzzReport } from './fuzz.ts';
 import { startLiveStore } from './live-store.ts';
 import { createTargets, type Target } from './targets.ts';
-import { times } from '../kit/thorough.ts';
+import { times } from '../kit/soak.ts';
 import { StoreServer } from '../../kv/server/store-server.ts';
 
 const RUNS = 30_000;

@@ -7,7 +7,7 @@ import { freePort } from '../kit/ports.ts';
 import { freeze } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { Machine, type RunningCommand } from '../kv/cli/command.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const PROGRAM = exampleProgram('http-api');
 const PATIENCE_MS = 120_000;
@@ -287,7 +287,7 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
 
 test(
   'a node that was killed and started again with the same command recovers, serves and votes, without help',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async (t) => {
     const { site, nodes } = await three(t);
     await Promise.all([1, 2, 3].map((number) => site.settled(number)));
@@ -310,7 +310,7 @@ test(
 
 test(
   'an operation that may be done late is 504, and the node says that it has no quorum when the others are gone',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async (t) => {
     const site = await Site.create(t);
     const nodes = await Promise.all([1, 2, 3].map((number) => site.start(number, '--timeout-ms', '400')));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hasErlang, WHOLE_FILE } from '../kit/programs.ts';
 import { driveContract, startResponder } from './responder-kit.ts';
-import { SYSTEM_THREADS } from '../kit/thorough.ts';
+import { SYSTEM_THREADS } from '../kit/soak.ts';
 
 /** Groups of the contract, with how many checks each has at least. */
 const GROUPS: Readonly<Record<string, number>> = {

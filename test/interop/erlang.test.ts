@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { atom, Exit, isDown, isExit, isTagged, LocalNode, Pid, tuple, type Self } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
-import { SYSTEM_THREADS } from '../kit/thorough.ts';
+import { SYSTEM_THREADS } from '../kit/soak.ts';
 
 const cookie = 'interop-test';
 const PATIENCE = { timeoutMs: 60_000 };

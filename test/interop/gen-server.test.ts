@@ -6,7 +6,7 @@ import { GenServer, getStatus, Next, Supervisor } from '../../supervisors/index.
 import type { CallError, CallResult, CastResult, From } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
-import { SYSTEM_THREADS } from '../kit/thorough.ts';
+import { SYSTEM_THREADS } from '../kit/soak.ts';
 
 const cookie = 'interop-test';
 const ERLANG = 'eg@127.0.0.1';

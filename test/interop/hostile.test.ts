@@ -15,14 +15,14 @@ import { Random } from '../../kv/testing/random.ts';
 import { withLength32 } from '../kit/wire.ts';
 import { frameOf, portOf, RawNode } from './raw-node.ts';
 import { COOKIE, OURS, startResponder, type Responder } from './responder-kit.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const MB = 1_000_000;
 const CONFORMANCE = tuple(atom('conformance'), atom(OURS));
 const PATIENCE = { timeoutMs: 60_000 };
 /** Memory is read from /proc. */
 const options = { skip: process.platform === 'linux' ? false : 'reads /proc' };
-const soak = { skip: unlessThorough || options.skip };
+const soak = { skip: unlessSoak || options.skip };
 
 interface World {
   readonly responder: Responder;

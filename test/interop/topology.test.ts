@@ -8,7 +8,7 @@ import type { Pid } from '../../runtime/index.ts';
 import { atom, Exit, isDown, isTagged, LocalNode, tuple, type Self } from '../../runtime/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang, type Program } from '../kit/programs.ts';
-import { isThorough } from '../kit/thorough.ts';
+import { isSoak } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 import { COOKIE, OURS, startResponder } from './responder-kit.ts';
 
@@ -65,7 +65,7 @@ async function settles(isSo: () => Promise<boolean>): Promise<void> {
 }
 
 /** What is the same for both is tried with a hidden node, as ours are by default. */
-for (const hidden of isThorough ? [true, false] : [true]) {
+for (const hidden of isSoak ? [true, false] : [true]) {
   const kind = hidden ? 'hidden' : 'visible';
 
   test(`${kind}: an Erlang node that is killed is gone, and nobody else is`, async (t) => {

@@ -6,7 +6,7 @@ import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { after, type TestContext } from 'node:test';
 import { skipWithoutErl } from './erl.ts';
 import { testProgram } from './package.ts';
-import { until } from './wait.ts';
+import { deadlineExceeded, until } from './wait.ts';
 
 /** Whose end is the end of a program: a test, or `WHOLE_FILE`. */
 export interface Owner {
@@ -91,7 +91,7 @@ export function startProgram(
     printed(pattern, timeoutMs = LINE_PATIENCE_MS) {
       return new Promise((resolve, reject) => {
         const timer = setTimeout(
-          () => finish(new Error(`not printed within ${timeoutMs} ms: ${pattern}\n${text}`)),
+          () => finish(deadlineExceeded(timeoutMs, `the output ${pattern}\n${text}`)),
           timeoutMs,
         );
         const finish = (result: RegExpExecArray | Error): void => {

@@ -1,7 +1,15 @@
 /** Waiting on real time, with a deadline. */
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** Polls until the condition holds; fails after the deadline, and says what for, or how things are then. */
+/** The code of the error that a test gets when it has waited too long. See tooling/retries.ts. */
+export const DEADLINE_EXCEEDED = 'test_deadline_exceeded';
+
+export function deadlineExceeded(deadlineMs: number, whatFor: string): Error {
+  const error = new Error(`Timed out after ${deadlineMs} ms waiting for ${whatFor}`);
+  return Object.assign(error, { code: DEADLINE_EXCEEDED });
+}
+
+/** Polls until the condition holds. At the deadline it rejects with `whatFor`, which may describe the current state. */
 export async function until(
   condition: () => boolean | Promise<boolean>,
   whatFor: string | (() => string | Promise<string>) = String(condition),
@@ -10,8 +18,7 @@ export async function until(
   const giveUpAt = performance.now() + deadlineMs;
   while (!(await condition())) {
     if (performance.now() > giveUpAt) {
-      const text = typeof whatFor === 'string' ? whatFor : await whatFor();
-      throw new Error(`gave up after ${deadlineMs} ms waiting for ${text}`);
+      throw deadlineExceeded(deadlineMs, typeof whatFor === 'string' ? whatFor : await whatFor());
     }
     await delay(5);
   }

@@ -9,7 +9,7 @@ import { test, type TestContext } from 'node:test';
 import { mountDisk, mountDrive, skipWithoutDrives, skipWithoutMounts } from '../kit/machine.ts';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const PATIENCE_MS = 60_000;
 
@@ -53,7 +53,7 @@ async function goThrough(test: TestContext, cluster: ClusterProgram, trouble: Tr
   }
 }
 
-test('a full disk', { skip: unlessThorough || skipWithoutMounts() }, async (t) => {
+test('a full disk', { skip: unlessSoak || skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('256k');
   t.after(() => disk.remove());
   const filler = join(disk.folder, 'filler');
@@ -65,7 +65,7 @@ test('a full disk', { skip: unlessThorough || skipWithoutMounts() }, async (t) =
   });
 });
 
-test('a disk that can only be read', { skip: unlessThorough || skipWithoutMounts() }, async (t) => {
+test('a disk that can only be read', { skip: unlessSoak || skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('1m');
   t.after(() => disk.remove());
   const cluster = await ClusterProgram.create({}, {}, disk.folder);
@@ -76,7 +76,7 @@ test('a disk that can only be read', { skip: unlessThorough || skipWithoutMounts
   });
 });
 
-test('no file handles', { skip: unlessThorough || process.platform !== 'linux' }, async (t) => {
+test('no file handles', { skip: unlessSoak || process.platform !== 'linux' }, async (t) => {
   const limited = { execPath: 'prlimit', execArgv: ['--nofile=300', process.execPath] };
   const cluster = await ClusterProgram.create({}, limited);
   await goThrough(t, cluster, {
@@ -105,7 +105,7 @@ test(
 );
 
 for (const storage of ['memory', 'disk'] as const) {
-  const skip = unlessThorough || skipWithoutDrives();
+  const skip = unlessSoak || skipWithoutDrives();
 
   test(`a member whose disk hangs says so, and votes on when it answers; values: ${storage}`, { skip }, async (t) => {
     const drive = mountDrive('64m');
@@ -142,7 +142,7 @@ for (const storage of ['memory', 'disk'] as const) {
 
 test(
   'on a disk that hangs a stop ends, a client gets the seat, and a start says why not',
-  { skip: unlessThorough || skipWithoutDrives() },
+  { skip: unlessSoak || skipWithoutDrives() },
   async (t) => {
     const drive = mountDrive('64m');
     t.after(() => drive.remove());
@@ -169,7 +169,7 @@ test(
   },
 );
 
-test('a start on a full disk names it', { skip: unlessThorough || skipWithoutMounts() }, async (t) => {
+test('a start on a full disk names it', { skip: unlessSoak || skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('1m');
   t.after(() => disk.remove());
   const cluster = await ClusterProgram.create({ clusterSize: 1 }, {}, disk.folder);

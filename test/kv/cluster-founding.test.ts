@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { createRecord } from '../../kv/cluster/record/record.ts';
 import { statusOf } from '../../kv/cluster/status.ts';
 import { World } from './kit/cluster-world.ts';
-import { times } from '../kit/thorough.ts';
+import { times } from '../kit/soak.ts';
 
 const BUCKET = 'PaxosKV';
 const ORDERS = [

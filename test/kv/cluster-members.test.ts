@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BUCKET, MemberWorld, type LeftOut } from './kit/member-world.ts';
-import { times } from '../kit/thorough.ts';
+import { times } from '../kit/soak.ts';
 
 const NAMES = ['n1', 'n2', 'n3', 'n4', 'n5'];
 

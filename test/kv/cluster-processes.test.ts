@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
 import { assertAnswer } from '../kit/answers.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const READY_MS = 300_000;
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
@@ -53,7 +53,7 @@ for (const [first, second, third] of [
 ] as const) {
   test(
     `nodes ${first} and ${second} reach a quorum, node ${third} fills its seat, and all agree`,
-    { skip: first !== 1 && unlessThorough },
+    { skip: first !== 1 && unlessSoak },
     async () => {
       await withCluster(async (cluster) => {
         const a = await cluster.start(first);
@@ -92,7 +92,7 @@ test('a key bound to a process is gone on every node after the process ended, an
   });
 });
 
-test('a key bound to a process is gone on every node after its thread died', { skip: unlessThorough }, async () => {
+test('a key bound to a process is gone on every node after its thread died', { skip: unlessSoak }, async () => {
   await withCluster(async (cluster) => {
     const nodes = [await cluster.start(1), await cluster.start(2, { threads: 2 }), await cluster.start(3)];
     await ready(...nodes);
@@ -138,7 +138,7 @@ test('with one node killed the store answers, and keys bound to its processes go
 
 test(
   'a cluster that was stopped whole starts again empty when all are back, and not before',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async () => {
     await withCluster(async (cluster) => {
       let nodes = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
@@ -166,7 +166,7 @@ test(
 
 test(
   'a node that is killed and started again by the same command recovers and votes: another is killed, and no value is lost',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async () => {
     await withCluster(async (cluster) => {
       const [a, b] = [await cluster.start(1), await cluster.start(2)];
@@ -205,7 +205,7 @@ test('a state folder in use refuses a second node, and a reset removes what a st
 
 test(
   'a node whose system thread is killed forgets its buckets, merges and votes again, and its callers are served',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async () => {
     await withCluster(async (cluster) => {
       const [a, b, c] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
@@ -243,7 +243,7 @@ test('a bucket that the application starts runs on its own thread, and works acr
   });
 });
 
-test('everything works the same with the store on the thread of the caller', { skip: unlessThorough }, async () => {
+test('everything works the same with the store on the thread of the caller', { skip: unlessSoak }, async () => {
   await withCluster(
     async (cluster) => {
       const nodes = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
@@ -260,7 +260,7 @@ test('everything works the same with the store on the thread of the caller', { s
 
 test(
   'programs join and leave a cluster of 3, 4, 5, 4 and 3 seats under load, one is killed at the end, and every acknowledged key is there',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async () => {
     await withCluster(async (cluster) => {
       const [a, b, c] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
@@ -293,7 +293,7 @@ test(
 
 test(
   'the seat of a node that was stopped is given up after a while, and the two that stay go on without the third',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async () => {
     await withCluster(async (cluster) => {
       const [a, b, c] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
@@ -331,7 +331,7 @@ test('what hung on a node that stands still is gone within seconds', () =>
 
 test(
   'a program of one thread may compute for ten seconds, and one that stands still does not count for a minute',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   () =>
     withCluster(
       async (cluster) => {

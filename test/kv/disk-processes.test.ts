@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { frameOf } from '../../kv/bucket/disk/batches.ts';
 import { mountDisk, mountDrive, mountThinDrive, skipWithoutDrives, skipWithoutMounts } from '../kit/machine.ts';
-import { isThorough, unlessThorough } from '../kit/thorough.ts';
+import { isSoak, unlessSoak } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
 
@@ -52,7 +52,7 @@ async function putUntilKilled(nodes: readonly NodeProgram[], prefix: string, kil
 test('all members are killed at once, again and again: what was acknowledged is there', async (t) => {
   const cluster = await clusterOf(t);
   const all: string[] = [];
-  const rounds = isThorough ? 6 : 2;
+  const rounds = isSoak ? 6 : 2;
   for (let round = 0; round < rounds; round++) {
     all.push(...(await putUntilKilled(await startAll(cluster), `${round}`, 150 + 40 * round)));
   }
@@ -262,7 +262,7 @@ for (const [what, folder, file, at, said] of damages) {
 
 test(
   'a member whose disk is full does not vote until there is room, and the others go on',
-  { skip: unlessThorough || skipWithoutMounts() },
+  { skip: unlessSoak || skipWithoutMounts() },
   async (t) => {
     const disk = mountDisk('1m');
     t.after(() => disk.remove());

@@ -14,7 +14,7 @@ import { termToText } from '../../runtime/codec/terms.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { VirtualEnv } from '../dist/virtual-env.ts';
 import { eventually, withInside, type InsideCluster } from './kit/cluster-inside.ts';
-import { isThorough } from '../kit/thorough.ts';
+import { isSoak } from '../kit/soak.ts';
 import { assertAnswer } from '../kit/answers.ts';
 
 const MINE = { bucket: 'Mine' };
@@ -66,7 +66,7 @@ function takeFast(quorate: Quorate, key: string, b: Ballot): void {
 }
 
 /** Of five thousand keys each. */
-const ROUNDS = isThorough ? 6 : 2;
+const ROUNDS = isSoak ? 6 : 2;
 
 test('thousands of keys that came and went leave nothing on any member', async () => {
   await withInside(async (cluster) => {

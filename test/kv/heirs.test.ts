@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { localBucket } from '../../kv/bucket/local.ts';
 import { Cluster, createMemoryStorage, PaxosKV, Register, type QuorateOptions } from '../../kv/index.ts';
 import { simulate, type TestCluster, type TestNode } from '../../kv/testing/index.ts';
-import { isThorough, unlessThorough } from '../kit/thorough.ts';
+import { isSoak, unlessSoak } from '../kit/soak.ts';
 import { eventually, withInside } from './kit/cluster-inside.ts';
 import { reasonMessages } from '../kit/log.ts';
 
@@ -157,7 +157,7 @@ const LATENCIES = [
 ] as const;
 
 test('members that stop at about the same time all hand over, however long they wait for their turn', async () => {
-  for (let seed = 0; seed < (isThorough ? 10 : 1); seed++) {
+  for (let seed = 0; seed < (isSoak ? 10 : 1); seed++) {
     const seats = SEATS[seed % SEATS.length] ?? 0;
     const [latencyMs = LATENCIES[0], storage] = [LATENCIES[seed % 3], seed % 2 === 0 ? 'memory' : 'disk'] as const;
     await simulate(
@@ -227,7 +227,7 @@ test('a watch outlasts the restart of all partitions on a node that loses its se
     assert.equal(await seen, 1);
   }));
 
-test('a node whose disk hangs stops without a hand-over, and says so', { skip: unlessThorough }, () =>
+test('a node whose disk hangs stops without a hand-over, and says so', { skip: unlessSoak }, () =>
   withInside(async (cluster) => {
     const kept = createMemoryStorage();
     let hanging = Promise.resolve();
@@ -240,7 +240,7 @@ test('a node whose disk hangs stops without a hand-over, and says so', { skip: u
   }),
 );
 
-test('a node says so when the others do not agree on its heir in time', { skip: unlessThorough }, () =>
+test('a node says so when the others do not agree on its heir in time', { skip: unlessSoak }, () =>
   withInside(async (cluster) => {
     let isFull = false;
     const filling = (kept = createMemoryStorage()): Partial<QuorateOptions> => ({

@@ -6,7 +6,7 @@ import type { Beat } from '../../kv/bucket/beats.ts';
 import { Cluster, Paxtor } from '../../kv/index.ts';
 import { Queues } from '../../kv/locks/queues.ts';
 import { simulate, type TestCluster } from '../../kv/testing/index.ts';
-import { times } from '../kit/thorough.ts';
+import { times } from '../kit/soak.ts';
 
 const latencyMs = [1, 2] as const;
 

@@ -9,7 +9,7 @@ import { PaxosKV, startQuorate, type QuorateOptions } from '../../kv/index.ts';
 import { OWN_PIDS, skipWithoutPidNamespaces } from '../kit/machine.ts';
 import { freePort } from '../kit/ports.ts';
 import { startProgram } from '../kit/programs.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 
 const PATIENCE_MS = 60_000;
@@ -33,7 +33,7 @@ function layPipe(path: string): () => void {
 
 test(
   'after the loss of its thread a node that starts is live, and names what it waits for while others write',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async (t) => {
     const options = await optionsOf(t);
     const log: string[] = [];

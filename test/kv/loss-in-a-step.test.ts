@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Joining } from '../../kv/bucket/acceptor/joining.ts';
 import { Cluster, PaxosKV } from '../../kv/index.ts';
 import { simulate, type TestCluster } from '../../kv/testing/index.ts';
-import { times } from '../kit/thorough.ts';
+import { times } from '../kit/soak.ts';
 
 /** Each step is over by then. */
 const STEP_MS = 1200;

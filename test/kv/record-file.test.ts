@@ -24,7 +24,7 @@ import {
   skipWithoutMounts,
   skipWithoutPidNamespaces,
 } from '../kit/machine.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 
 async function inFolder(fn: (folder: string) => Promise<void>): Promise<void> {
@@ -321,7 +321,7 @@ test('the advice to reset a node can be pasted into a shell', () => {
 
 test(
   'a folder whose disk hangs is refused, and can be taken later',
-  { skip: unlessThorough || skipWithoutDrives() },
+  { skip: unlessSoak || skipWithoutDrives() },
   async (t) => {
     const drive = mountDrive('16M');
     t.after(() => drive.remove());

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 /** For a machine that does much else. */
 const READY_MS = 300_000;
@@ -55,19 +55,19 @@ async function assertKept(node: NodeProgram, acknowledged: readonly string[]): P
 test('three programs killed and started again one after the other, each when the one before is ready, lose nothing', () =>
   roll({ signal: 'SIGKILL', wait: 'wholeReady', keys: 300 }));
 
-test('three programs stopped and started again one after the other lose nothing', { skip: unlessThorough }, () =>
+test('three programs stopped and started again one after the other lose nothing', { skip: unlessSoak }, () =>
   roll({ signal: 'SIGTERM', wait: 'wholeReady', keys: 300 }),
 );
 
 test(
   'waiting for the bucket is enough to lose none of its values, with many of them too',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   () => roll({ signal: 'SIGKILL', wait: 'ready', keys: 100_000 }),
 );
 
 test(
   'programs with new names take over one by one, each started before an old one stops, and lose nothing',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async () => {
     const cluster = await ClusterProgram.create();
     try {

@@ -16,7 +16,7 @@ import { simulate, type TestCluster } from '../../kv/testing/index.ts';
 import { Supervisor } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
-import { times } from '../kit/thorough.ts';
+import { times } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 
 const bucket = 'jobs';

@@ -13,7 +13,7 @@ import type { Ballot, Bind, Cell } from '../../kv/paxos/messages.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import { atom, internedAtomCount } from '../../runtime/term/atom.ts';
 import { anyTerm } from '../kit/arbitrary-terms.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const b: Ballot = { epoch: 1, round: 2, proposer: 3 };
 const TEXT = 'm\0\0\0\u0001k';
@@ -113,7 +113,7 @@ test('checking a key leaves no atom behind, and still sees one that is there twi
   assert.equal(decodeValue(one), atom('never_made_1'));
 });
 
-test('what is stored can be read, however many atoms were read before', { skip: unlessThorough }, () => {
+test('what is stored can be read, however many atoms were read before', { skip: unlessSoak }, () => {
   const held = Array.from({ length: 1_000_001 }, (_, i) => decodeValue(atomText(`_${i}`)));
   assert.ok(isTaken(atomText('one_more')));
   assert.equal(held.at(-1), atom('_1000000'));

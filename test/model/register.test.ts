@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 
 const MODEL = join(repositoryRoot, 'test', 'model', 'register.pml');
@@ -92,7 +92,7 @@ const REACHED: readonly (readonly [what: string, definitions: string])[] = [
 
 describe('the model of the register protocol', { skip: skipWithoutSpin() }, () => {
   for (const [about, definitions] of SCOPES) {
-    it(`has no error in any state when ${about}`, { skip: unlessThorough }, async () => {
+    it(`has no error in any state when ${about}`, { skip: unlessSoak }, async () => {
       const { errors, states, trail } = await search(definitions.split(' '), '-O2');
       assert.equal(errors, 0, trail);
       assert.ok(states > 100_000, `only ${states} states`);
@@ -100,7 +100,7 @@ describe('the model of the register protocol', { skip: skipWithoutSpin() }, () =
   }
 
   for (const [i, [rule, definitions]] of CONTROLS.entries()) {
-    it(`fails when this is off: ${rule}`, { skip: i > 1 && unlessThorough }, async () => {
+    it(`fails when this is off: ${rule}`, { skip: i > 1 && unlessSoak }, async () => {
       const { errors, trail } = await search(definitions.split(' '));
       assert.equal(errors, 1);
       assert.match(trail, /proposer \d attempts [^]*assertion violated/);
@@ -108,7 +108,7 @@ describe('the model of the register protocol', { skip: skipWithoutSpin() }, () =
   }
 
   for (const [i, [what, definitions]] of REACHED.entries()) {
-    it(`gets to where ${what}`, { skip: i > 1 && unlessThorough }, async () => {
+    it(`gets to where ${what}`, { skip: i > 1 && unlessSoak }, async () => {
       const { errors, trail } = await search(definitions.split(' '));
       assert.equal(errors, 1);
       assert.match(trail, /assert\(\(?\d+!=\d+\)?\)/);

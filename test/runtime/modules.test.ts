@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { packageRoot } from '../kit/package.ts';
 import { startProgram } from '../kit/programs.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 /** Writes an application that has quorate installed; returns its folder. */
 function createApplication(t: TestContext, files: Readonly<Record<string, string>>): string {
@@ -206,7 +206,7 @@ await node.stop();`,
 
 test(
   'a thread whose modules never end loading is ended, and the start says which they are',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async (t) => {
     const folder = createApplication(t, {
       'endless.js': 'for (;;);',

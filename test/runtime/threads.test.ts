@@ -18,7 +18,7 @@ import {
   type Self,
 } from '../../runtime/index.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { errorWith } from '../kit/errors.ts';
 import { LogRecorder } from '../kit/log.ts';
 
@@ -300,7 +300,7 @@ async function receiveMany(self: Self, howMany: number): Promise<unknown[][]> {
   return all;
 }
 
-test('a stop that cannot end a thread says so', { skip: unlessThorough }, async (t) => {
+test('a stop that cannot end a thread says so', { skip: unlessSoak }, async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-'));
   t.after(() => rm(folder, { recursive: true }));
   const pipe = join(folder, 'pipe');

@@ -1,7 +1,7 @@
 /** Whole clusters under virtual time, each with one rule switched off. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { CLUSTER_CONTROLS } from './cluster/controls.ts';
 import type { Scenario } from './scenario.ts';
 import { firstViolation, SCENARIOS } from './whole-nodes.ts';
@@ -17,7 +17,7 @@ describe('the simulation of whole nodes', () => {
     const isQuick = control === controls.find(({ seedsMax }) => seedsMax <= 20);
     it(
       `catches it within ${control.seedsMax} seeds of ${control.scenario} when this is off: ${control.rule}`,
-      { skip: !isQuick && unlessThorough },
+      { skip: !isQuick && unlessSoak },
       async () => {
         const scenario = SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
         assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name, control.seedFrom), null);

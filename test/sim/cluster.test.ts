@@ -6,7 +6,7 @@ import { createClusterScenario, CLUSTER_SCENARIOS } from './cluster/scenarios.ts
 import { loadSystem } from './cluster/system.ts';
 import { firstViolation, SCENARIOS } from './whole-nodes.ts';
 import type { Scenario } from './scenario.ts';
-import { unlessThorough } from '../kit/thorough.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 /** `npm run check` runs these and more by the command. More still: `npm run sim -- cluster --seeds 1000`. */
 const SEEDS = 2;
@@ -20,7 +20,7 @@ describe('a cluster of whole nodes', () => {
   }
 
   for (const scenario of SCENARIOS) {
-    it(`has the same events for the same seed: ${scenario.name}`, { skip: unlessThorough }, async () => {
+    it(`has the same events for the same seed: ${scenario.name}`, { skip: unlessSoak }, async () => {
       assert.equal(await compareTwice(scenario, 17), null);
     });
   }

@@ -16,7 +16,7 @@ import { firstViolation } from './whole-nodes.ts';
 import type { Scenario } from './scenario.ts';
 import type { Replacement } from './cores.ts';
 import type { HistoryOperation, Value } from './linearizable.ts';
-import { isThorough, times, unlessThorough } from '../kit/thorough.ts';
+import { isSoak, times, unlessSoak } from '../kit/soak.ts';
 
 /** Of the scenarios that draw all their parameters more seeds are run. */
 const SEEDS = times(60);
@@ -41,7 +41,7 @@ function isThere(test: string): boolean {
 
 describe('the simulation of the cores', () => {
   for (const scenario of [...CORE_SCENARIOS, ...SETTLING_SCENARIOS]) {
-    const seeds = isThorough ? (MORE_SEEDS[scenario.name] ?? SEEDS) : SEEDS;
+    const seeds = isSoak ? (MORE_SEEDS[scenario.name] ?? SEEDS) : SEEDS;
     if (scenario.mustFail) {
       it(`is caught, as it must be: ${scenario.name}: ${scenario.about}`, async () => {
         assert.notEqual(await firstViolation(scenario, 60), null);
@@ -55,7 +55,7 @@ describe('the simulation of the cores', () => {
 
   it('holds for the seeds that found something once', async () => {
     // Those of whole clusters take long.
-    const known = readKnownSeeds().filter(({ scenario }) => isThorough || !scenario.startsWith('cluster/'));
+    const known = readKnownSeeds().filter(({ scenario }) => isSoak || !scenario.startsWith('cluster/'));
     assert.ok(known.length > 0);
     for (const { scenario, seed, knobs } of known) {
       const report = await scenarioNamed(scenario).run(seed, { print: null, knobs });
@@ -69,7 +69,7 @@ describe('a rule that is switched off', () => {
     if (seeds === undefined) continue;
     it(
       `catches it within ${seeds.most} seeds when this is off: ${rule}`,
-      { skip: seeds.most > 100 && unlessThorough },
+      { skip: seeds.most > 100 && unlessSoak },
       async () => {
         assert.notEqual(await firstViolation(scenarioNamed(seeds.scenario), seeds.most, name), null);
       },

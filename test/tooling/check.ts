@@ -1,39 +1,27 @@
-/**
- * `npm run check`: everything that must hold before a commit, step after step, with a table at the end.
- *
- *   npm run check                     all steps
- *   npm run check -- lint format      these only
- *   npm run check -- --skip tests     all but these
- *
- * All steps run even when one fails, so that one run tells everything; the exit code is that of the worst.
- */
+/** `npm run check`: everything that a change must pass. All steps run even if one fails, so one run shows every fault. */
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { repositoryRoot } from './repository.ts';
 import { describeSize } from './size.ts';
 
-interface Step {
-  readonly name: string;
-  /** Programs to run with this Node, one after the other, as paths below the root with arguments. */
-  readonly commands: readonly (readonly string[])[];
-}
-
 const tool = (path: string, ...args: readonly string[]): readonly string[] => [join('node_modules', path), ...args];
 
-const STEPS: readonly Step[] = [
-  { name: 'build', commands: [tool('typescript/bin/tsc', '-b')] },
-  {
-    name: 'lint',
-    commands: [tool('oxlint/bin/oxlint', '-c', 'test/tooling/oxlint.json', '--type-aware', '--deny-warnings', '.')],
-  },
-  { name: 'format', commands: [tool('prettier/bin/prettier.cjs', '--check', '--log-level=warn', '.')] },
-  { name: 'tidy', commands: [['--test', '--test-reporter=dot', 'dist/test/tooling/tidy.test.js']] },
-  { name: 'knip', commands: [tool('knip/bin/knip.js', '-c', 'test/tooling/knip.json', '--no-progress')] },
-  { name: 'package', commands: [['dist/test/tooling/package-check.js']] },
-  { name: 'tests', commands: [['dist/test/run.js', '--all']] },
-  { name: 'sim', commands: [['dist/test/sim/main.js', 'all', 'void', '--seeds', '50']] },
-];
+/** The arguments for Node of each step, with paths relative to the repository. The build has run before. */
+const STEPS: Readonly<Record<string, readonly string[]>> = {
+  lint: tool('oxlint/bin/oxlint', '-c', 'test/tooling/oxlint.json', '--type-aware', '--deny-warnings', '.'),
+  format: tool('prettier/bin/prettier.cjs', '--check', '--log-level=warn', '.'),
+  knip: tool('knip/bin/knip.js', '-c', 'test/tooling/knip.json', '--no-progress'),
+  package: ['dist/test/tooling/package-check.js'],
+  unit: ['dist/test/run.js'],
+  int: ['dist/test/run.js', '--tier', 'int'],
+  node24: ['dist/test/tooling/node24.js', 'dist/test/run.js'],
+};
+const NAMES = Object.keys(STEPS);
+
+const HELP = `Usage: npm run check -- [--skip] [STEP...]
+
+Runs all steps, only the named steps, or with --skip all but the named steps.
+The steps are ${NAMES.join(', ')}.`;
 
 interface Outcome {
   readonly name: string;
@@ -41,43 +29,34 @@ interface Outcome {
   readonly seconds: number;
 }
 
-function runStep(step: Step): Outcome {
-  console.log(`\n== ${step.name}`);
-  const begin = performance.now();
-  const ok = step.commands.every(([program = '', ...args]) => {
-    // A program of ours that is not there is a failure, never a step without work.
-    if (program.startsWith('dist/') && !existsSync(join(repositoryRoot, program))) {
-      console.error(`${program} is missing`);
-      return false;
-    }
-    const { status } = spawnSync(process.execPath, [program, ...args], { cwd: repositoryRoot, stdio: 'inherit' });
-    return status === 0;
-  });
-  return { name: step.name, ok, seconds: (performance.now() - begin) / 1000 };
+function runStep([name, args]: readonly [string, readonly string[]]): Outcome {
+  console.log(`\n== ${name}`);
+  const startedAt = performance.now();
+  const { status } = spawnSync(process.execPath, args, { cwd: repositoryRoot, stdio: 'inherit' });
+  return { name, ok: status === 0, seconds: (performance.now() - startedAt) / 1000 };
 }
 
-/** The steps that the arguments choose; undefined when an argument is not a step. */
-function chooseSteps(args: readonly string[]): readonly Step[] | undefined {
+function main(args: readonly string[]): number {
+  if (args.includes('--help')) {
+    console.log(HELP);
+    return 0;
+  }
   const skips = args[0] === '--skip';
   const names = skips ? args.slice(1) : args;
-  const unknown = names.filter((name) => !STEPS.some((step) => step.name === name));
-  if (unknown.length > 0 || (skips && names.length === 0)) {
-    console.error(`unknown step ${unknown.join(' ')}: there are ${STEPS.map((step) => step.name).join(', ')}`);
-    return undefined;
+  const unknown = names.filter((name) => !NAMES.includes(name));
+  if (unknown.length > 0) {
+    console.error(`Unknown step ${unknown.join(', ')}.\n\n${HELP}`);
+    return 2;
   }
-  if (names.length === 0) return STEPS;
-  return STEPS.filter((step) => names.includes(step.name) !== skips);
-}
-
-const steps = chooseSteps(process.argv.slice(2));
-if (steps === undefined) {
-  process.exitCode = 2;
-} else {
-  const outcomes = steps.map(runStep);
+  const outcomes = Object.entries(STEPS)
+    .filter(([name]) => names.length === 0 || names.includes(name) !== skips)
+    .map(runStep);
   console.log(`\n== check on Node ${process.version}`);
   for (const { name, ok, seconds } of outcomes) {
     console.log(`${ok ? 'ok    ' : 'FAILED'} ${name.padEnd(8)} ${seconds.toFixed(1)} s`);
   }
   console.log(describeSize('kv/paxos'));
-  process.exitCode = outcomes.every(({ ok }) => ok) ? 0 : 1;
+  return outcomes.every(({ ok }) => ok) ? 0 : 1;
 }
+
+process.exitCode = main(process.argv.slice(2));

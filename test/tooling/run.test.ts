@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { freePort } from '../kit/ports.ts';
-import { UNSAFE } from '../kit/safety.ts';
+import type { Report } from './reporter.ts';
 import { repositoryRoot } from './repository.ts';
 
 /** As if no test runner had started it. */
@@ -47,16 +47,39 @@ test('a clean-up that throws leaves no program behind, and the file ends', (t) =
   assert.throws(() => process.kill(Number(pid), 0), { code: 'ESRCH' });
 });
 
-test('a broken promise of safety is told from other failures', (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-unsafe-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'fails.mjs');
-  const kit = join(repositoryRoot, 'dist', 'test', 'kit', 'safety.js');
-  const isFinal = (body: string): boolean => {
-    writeFileSync(file, `import test from 'node:test'; import { assertSafe } from '${kit}'; test(() => { ${body} });`);
-    return runNode('--test', '--test-reporter=./dist/test/tooling/failed-files.js', file).stdout.includes(UNSAFE);
-  };
-  assert.deepEqual(["assertSafe(['lost'])", "throw new Error('late')"].map(isFinal), [true, false]);
+test('the reporter tells timeouts from failed assertions, and measures each file', (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-reporter-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'fails.test.js');
+  writeFileSync(join(directory, 'package.json'), '{ "type": "module" }');
+  writeFileSync(
+    file,
+    `import assert from 'node:assert';
+     import { describe, test } from 'node:test';
+     import { setTimeout as delay } from 'node:timers/promises';
+     import { until } from '${join(repositoryRoot, 'dist', 'test', 'kit', 'wait.js')}';
+     describe('suite', () => test('deadline', () => until(() => false, 'nothing', 1)));
+     test('test timeout', { timeout: 1 }, (t) => delay(60_000, null, { signal: t.signal }));
+     test('assertion', () => assert.fail('Timed out'));
+     test('passes', () => {});`,
+  );
+  const { stdout } = runNode('--test', '--test-reporter=./dist/test/tooling/reporter.js', file);
+  const { failures, seconds } = JSON.parse(stdout) as Report;
+  assert.deepEqual(Object.fromEntries(failures.map(({ test: name, isTimeout }) => [name, isTimeout])), {
+    deadline: true,
+    'test timeout': true,
+    assertion: false,
+  });
+  assert.deepEqual(
+    Object.values(seconds).map((duration) => duration > 0),
+    [true],
+  );
+});
+
+test('an unknown option, an unknown tier and a word that matches no file are refused', () => {
+  for (const args of [['--again'], ['--tier', 'quick'], ['no-such-file']]) {
+    assert.equal(runNode('dist/test/run.js', ...args).status, 2, args.join(' '));
+  }
 });
 
 test('while a test has a port, the sign that it is taken keeps it from others', async () => {

@@ -9,7 +9,7 @@ import { Pid } from '../../runtime/index.ts';
 import { until } from '../kit/wait.ts';
 import { ask, Attacker, frameOf, termBytes, toName, withLength32, type Victim } from '../kit/wire.ts';
 import { underAttack } from '../kit/under-attack.ts';
-import { SYSTEM_THREADS, unlessThorough } from '../kit/thorough.ts';
+import { SYSTEM_THREADS, unlessSoak } from '../kit/soak.ts';
 
 const MB = 1_000_000;
 
@@ -107,7 +107,7 @@ for (const threads of SYSTEM_THREADS) {
 
   test(
     `a stream of ever new atoms that nobody keeps does not fill memory, ${where}`,
-    { skip: unlessThorough },
+    { skip: unlessSoak },
     async (t) => {
       // The budget of a connection, 250,000 atoms, with names of 110 characters.
       await underAttack(t, { threads, grownMax: 400 * MB }, async (victim) => {

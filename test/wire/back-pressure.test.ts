@@ -17,7 +17,7 @@ import {
 import { until } from '../kit/wait.ts';
 import type { Program } from '../kit/programs.ts';
 import { ask, COOKIE, memoryOf, startGood, startPinging, startVictim, VICTIM, type Victim } from '../kit/wire.ts';
-import { SYSTEM_THREADS } from '../kit/thorough.ts';
+import { SYSTEM_THREADS } from '../kit/soak.ts';
 
 const MB = 1_000_000;
 const SLEEPER = 'sleeper@127.0.0.1';

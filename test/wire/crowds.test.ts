@@ -15,7 +15,7 @@ import { until } from '../kit/wait.ts';
 import { makeCertificates, skipWithoutOpenssl } from '../kit/certificates.ts';
 import { underAttack } from '../kit/under-attack.ts';
 import { COOKIE, VICTIM, withLength32, type Victim } from '../kit/wire.ts';
-import { SYSTEM_THREADS } from '../kit/thorough.ts';
+import { SYSTEM_THREADS } from '../kit/soak.ts';
 
 const MB = 1_000_000;
 /** Handshakes at a time: `handshakesMax` as it is when nobody says otherwise. */

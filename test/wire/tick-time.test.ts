@@ -11,7 +11,7 @@ import { ERL_MISSING, startErl, type ErlNode } from '../dist/erl-node.ts';
 import { until } from '../kit/wait.ts';
 import { COOKIE, startGood, startPinging, startVictim, VICTIM } from '../kit/wire.ts';
 import { freePort } from '../kit/ports.ts';
-import { SYSTEM_THREADS } from '../kit/thorough.ts';
+import { SYSTEM_THREADS } from '../kit/soak.ts';
 
 const TICKTIME_MS = 4_000;
 const EARLIEST_MS = 0.75 * TICKTIME_MS;

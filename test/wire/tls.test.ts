@@ -27,7 +27,7 @@ import { ERL_MISSING, startErl } from '../dist/erl-node.ts';
 import { until } from '../kit/wait.ts';
 import { makeCertificates, skipWithoutOpenssl, type Certificates } from '../kit/certificates.ts';
 import { freePort } from '../kit/ports.ts';
-import { SYSTEM_THREADS } from '../kit/thorough.ts';
+import { SYSTEM_THREADS } from '../kit/soak.ts';
 import { errorWith } from '../kit/errors.ts';
 import { LogRecorder } from '../kit/log.ts';
 

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { startQuorate, type ClusterStatus, type Quorate } from '../../../kv/index.ts';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import { COMMAND } from '../../kit/package.ts';
-import { unlessThorough } from '../../kit/thorough.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 import { until } from '../../kit/wait.ts';
 import { Machine, type RunningCommand } from './command.ts';
 
@@ -87,7 +87,7 @@ test('a resize goes on at another member when the one that was asked is the one 
 
 test(
   'two members are lost for good: the status says what helps, and force-reset goes on with what the third holds',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async (context) => {
     const machine = await Machine.create(context);
     const nodes = await startThree(machine);

@@ -8,7 +8,7 @@ import { TAKEOVER_MS } from '../../../kv/cli/guest.ts';
 import { COMMAND } from '../../kit/package.ts';
 import { freePort } from '../../kit/ports.ts';
 import { isAlive, WHOLE_FILE, type Owner } from '../../kit/programs.ts';
-import { unlessThorough } from '../../kit/thorough.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 import { Machine, type RunningCommand } from './command.ts';
 
 /** For what is not about losing the lock, which a busy machine may bring about. */
@@ -182,7 +182,7 @@ test('without a quorum the command is ended by the clock of its own machine', as
   assert.equal((await first.ended).status, 128 + 9);
 });
 
-test('a command bears as long a silence as others are told to wait', { skip: unlessThorough }, async (context) => {
+test('a command bears as long a silence as others are told to wait', { skip: unlessSoak }, async (context) => {
   const { machine, node } = await startMachine(context);
   const first = machine.start(['lock', 'job', '--takeover', '20000', '--', 'cat']);
   await first.type('begins', /begins/);
@@ -196,7 +196,7 @@ test('a command bears as long a silence as others are told to wait', { skip: unl
 
 test(
   'who runs a command under a lock gets no seat, whatever is vacant or asked for',
-  { skip: unlessThorough },
+  { skip: unlessSoak },
   async (context) => {
     const machine = await Machine.create(context);
     const founders = ['--founders', 'n1@127.0.0.1,n2@127.0.0.1', '--cluster-size', '3'];
@@ -214,7 +214,7 @@ test(
   },
 );
 
-test('--wait is also the time for a quorum', { skip: unlessThorough }, async (context) => {
+test('--wait is also the time for a quorum', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   const start = (number: string): RunningCommand => machine.start(['node', number, '--no-repl']);
   // the first serves as EPMD, which has to go on
@@ -232,7 +232,7 @@ test('--wait is also the time for a quorum', { skip: unlessThorough }, async (co
   assert.equal(status, 0, stderr);
 });
 
-test('and for a cluster that is not founded yet', { skip: unlessThorough }, async (context) => {
+test('and for a cluster that is not founded yet', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   await machine.start(['node', '1', '--no-repl']).until(/node_started/);
   const patient = lockShell(machine, 'true', ...PATIENT, '--wait', '60000');

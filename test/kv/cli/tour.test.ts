@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { repositoryRoot } from '../../tooling/repository.ts';
 import { Machine } from './command.ts';
-import { unlessThorough } from '../../kit/thorough.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 test('the tour holds in every step, ends with 0 and leaves nothing behind', async (context) => {
   const machine = await Machine.create(context);
@@ -19,7 +19,7 @@ test('the tour holds in every step, ends with 0 and leaves nothing behind', asyn
   assert.deepEqual(readdirSync(machine.folder), []);
 });
 
-test('with --json each check is a line of JSON', { skip: unlessThorough }, async (context) => {
+test('with --json each check is a line of JSON', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   const { status, stdout } = await machine.run(['--json', '--no-repl']);
   const lines = stdout

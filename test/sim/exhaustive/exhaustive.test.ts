@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { unlessThorough } from '../../kit/thorough.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 import { loadCores } from '../cores.ts';
 import { founded, op } from './builders.ts';
 import { EXHAUSTIVE_CONTROLS } from './controls.ts';
@@ -47,7 +47,7 @@ describe('the exhaustive checker', () => {
   for (const scenario of findScenarios('quick')) {
     it(
       `finds no violation in any state of ${scenario.name}: ${scenario.about}`,
-      { skip: LARGE.includes(scenario.name) && unlessThorough },
+      { skip: LARGE.includes(scenario.name) && unlessSoak },
       async () => {
         const { violation, trace, isComplete } = await runScenario(scenario, null, UNLIMITED);
         assert.equal(violation, null, [violation, ...trace].join('\n'));
@@ -57,7 +57,7 @@ describe('the exhaustive checker', () => {
   }
 
   for (const [i, control] of EXHAUSTIVE_CONTROLS.entries()) {
-    it(`catches it when this is off: ${control.rule}`, { skip: i % 4 > 0 && unlessThorough }, async () => {
+    it(`catches it when this is off: ${control.rule}`, { skip: i % 4 > 0 && unlessSoak }, async () => {
       const { violation, trace } = await runScenario(scenarioNamed(control.scenario), control, UNLIMITED);
       assert.notEqual(violation, null);
       assert.notEqual(trace.length, 0);

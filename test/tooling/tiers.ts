@@ -1,0 +1,35 @@
+/** The test tiers. The suffix of a test file names its tier; CONTRIBUTING.md explains how to choose one. */
+
+export const TIERS = ['unit', 'int', 'soak'] as const;
+export type Tier = (typeof TIERS)[number];
+
+export interface TestFile {
+  /** Relative to test/, with slashes. */
+  readonly path: string;
+  /** Whether the file imports kit/soak.ts, and therefore does more in the soak tier. */
+  readonly scalesUp: boolean;
+}
+
+export function tierOf(path: string): Tier | undefined {
+  return TIERS.find((tier) => path.replace(/\.[jt]s$/, '').endsWith(`.${tier}.test`));
+}
+
+/**
+ * Selects the files of a run. Words select by path, across all tiers unless a tier is given too. Without either, the
+ * run is the unit tier.
+ *
+ * @throws if a file has no tier, because no command would ever run it
+ */
+export function selectFiles(files: readonly TestFile[], tier: Tier | undefined, words: readonly string[]): string[] {
+  const untiered = files.filter(({ path }) => tierOf(path) === undefined).map(({ path }) => path);
+  if (untiered.length > 0) {
+    const suffixes = TIERS.map((name) => `.${name}.test.ts`).join(', ');
+    throw new Error(`These test files have no tier: ${untiered.join(', ')}. Use one of the suffixes ${suffixes}.`);
+  }
+  const wanted = tier ?? (words.length === 0 ? 'unit' : undefined);
+  return files
+    .filter(({ path, scalesUp }) => wanted === undefined || tierOf(path) === wanted || (wanted === 'soak' && scalesUp))
+    .map(({ path }) => path)
+    .filter((path) => words.length === 0 || words.some((word) => path.includes(word)))
+    .sort();
+}
