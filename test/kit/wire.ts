@@ -12,7 +12,7 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import type { Signal } from '../../runtime/term/signal.ts';
 import { SocketConnection, tcpTransport } from '../../runtime/transport/tcp.ts';
 import type { Transport } from '../../runtime/transport/transport.ts';
-import { RawPeer } from '../dist/raw-peer.ts';
+import { RawPeer } from '../runtime/dist/raw-peer.ts';
 import { until } from './wait.ts';
 import { testProgram } from './package.ts';
 import { freePort } from './ports.ts';

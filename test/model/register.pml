@@ -16,7 +16,7 @@
  * any time), the limit of a cell's history (2.4), more than one change of the configuration, and how it is decided (7, 8).
  *
  * `-DOFF=306` switches rule 3.6 off, and must fail. So must `-DREACH=FORGOTTEN`, which asserts that this never happens.
- * `spin -t register.pml`, with the same definitions, then tells how it came about. register.test.ts has them all.
+ * `spin -t register.pml`, with the same definitions, then tells how it came about. register.soak.test.ts has them all.
  */
 
 #ifndef OFF

@@ -12,7 +12,7 @@ export const repositoryRoot: string = join(dirname(fileURLToPath(import.meta.url
  */
 export const JOINED = 'dist_';
 
-/** By their path: `runtime/dist` and `test/dist` are sources. */
+/** These are paths from the root, so `runtime/dist` is not skipped. */
 const SKIPPED_FOLDERS = new Set(['node_modules', 'dist', 'coverage', '.git']);
 const TEXT_NAME = /(?:\.(?:ts|mjs|js|json|md|txt|erl|ex|exs|sh)|^LICENSE|^run|^\.[a-z]+ignore)$/;
 

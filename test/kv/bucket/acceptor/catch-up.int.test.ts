@@ -1,0 +1,127 @@
+/**
+ * A member with a disk fetches what it has missed, without a storm at the others. While it cannot write it is not
+ * counted on.
+ */
+import assert from 'node:assert/strict';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { localBucket } from '../../../../kv/bucket/local.ts';
+import type { Partition } from '../../../../kv/bucket/partition.ts';
+import { Register } from '../../../../kv/index.ts';
+import { simulate } from '../../../../kv/testing/index.ts';
+import { GenServer } from '../../../../supervisors/index.ts';
+import { mountDisk, skipWithoutMounts } from '../../../kit/machine.ts';
+import { until } from '../../../kit/wait.ts';
+import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
+
+const PATIENCE_MS = 60_000;
+
+/** How many were fetched at once. */
+async function mostAtOnce(count: number, bytes: number): Promise<number> {
+  let most = 0;
+  await simulate({ storage: 'disk', locks: false }, async (cluster) => {
+    const [n1, , n3] = cluster.nodes;
+    cluster.crash(n3);
+    await n1.run(() => Promise.all(Array.from({ length: count }, (_, i) => Register.set(i, 'x'.repeat(bytes)))));
+    await cluster.restart(n3);
+    const { proposer, table } = localBucket(n3.quorate.node.scheduler, 'PaxosKV') as Partition;
+    await cluster.until(() => {
+      most = Math.max(most, proposer?.core.running.size ?? 0);
+      return table.core?.keys.size === count;
+    });
+  });
+  return most;
+}
+
+test('large values are fetched few at a time, small ones many', async () => {
+  const [large, small] = [await mostAtOnce(30, 400_000), await mostAtOnce(1500, 10)];
+  assert.ok(large > 0 && large <= 2 && small > 20, `${large} large ones, ${small} small ones`);
+});
+
+test('a member whose list cannot be read is asked again', (t) =>
+  simulate({ storage: 'disk', locks: false, seed: 1 }, async (cluster) => {
+    const [n1, , n3] = cluster.nodes;
+    cluster.crash(n3);
+    await n1.run(() => Register.set('key', 1));
+    let spoilt = 0;
+    const call = GenServer.call.bind(GenServer) as (...args: unknown[]) => Promise<unknown>;
+    t.mock.method(GenServer, 'call', async (to: unknown, request: { kind?: string }, ...rest: unknown[]) => {
+      const answer = await call(to, request, ...rest);
+      return request.kind === 'keys' && answer instanceof Uint8Array && ++spoilt <= 2 ? answer.subarray(0, -1) : answer;
+    });
+    await cluster.restart(n3);
+    await cluster.until(() => localBucket(n3.quorate.node.scheduler, 'PaxosKV')?.table.core?.keys.size === 1);
+    assert.ok(spoilt > 2);
+    assert.doesNotMatch(cluster.story.join(), /bad_frame|form of the protocol/);
+  }));
+
+interface WithFull {
+  readonly cluster: ClusterProgram;
+  readonly first: NodeProgram;
+  readonly full: NodeProgram;
+  readonly free: () => void;
+}
+
+/** The third member has missed `key`, and says that it cannot write. */
+async function startWithFull(t: TestContext): Promise<WithFull> {
+  const disk = mountDisk('8m');
+  t.after(() => disk.remove());
+  const cluster = await ClusterProgram.create({ storage: 'disk' });
+  t.after(() => cluster.end());
+  const stateDir = join(disk.folder, '3');
+  const nodes = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3, { stateDir })]);
+  await Promise.all(nodes.map((node) => node.ask('wholeReady', PATIENCE_MS)));
+  const [first, , full] = nodes;
+  const filler = join(disk.folder, 'filler');
+  assert.throws(() => writeFileSync(filler, Buffer.alloc(2 ** 23)), { code: 'ENOSPC' });
+  await first.ask('put', 'large', 'x'.repeat(900_000));
+  await until(async () => /cannot write/.test((await first.status()).waits.join()), 'it to say so', PATIENCE_MS);
+  await first.ask('put', 'key', 1);
+  return { cluster, first, full, free: () => rmSync(filler) };
+}
+
+test('what was written while its disk was full comes when there is room', { skip: skipWithoutMounts() }, async (t) => {
+  const { cluster, full, free } = await startWithFull(t);
+  free();
+  const holds = async (): Promise<boolean> =>
+    /accepted|committed/.test(String(await full.ask('holds', 'key', cluster.name(3))));
+  await until(holds, 'the key to be there', PATIENCE_MS);
+});
+
+test('a member whose disk is full is replaced while it runs', { skip: skipWithoutMounts() }, async (t) => {
+  const { cluster, first, free } = await startWithFull(t);
+  const client = await cluster.start(4, { join: [cluster.name(1)] });
+  await client.ask('ready', PATIENCE_MS);
+  await first.ask('replace', cluster.name(3), cluster.name(4));
+  assert.deepEqual(
+    [...(await first.status()).members].sort(),
+    [1, 2, 4].map((number) => cluster.name(number)),
+  );
+  free();
+});
+
+test(
+  'a member that stops keeps its seat when the only client cannot write',
+  { skip: skipWithoutMounts() },
+  async (t) => {
+    const disk = mountDisk('1m');
+    t.after(() => disk.remove());
+    const cluster = await ClusterProgram.create({ storage: 'disk' });
+    t.after(() => cluster.end());
+    const members = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
+    await Promise.all(members.map((node) => node.ask('wholeReady', PATIENCE_MS)));
+    const client = await cluster.start(4, { join: [cluster.name(1)], stateDir: join(disk.folder, '4') });
+    await client.ask('ready', PATIENCE_MS);
+    await client.ask('put', 'key', 1);
+    assert.throws(() => writeFileSync(join(disk.folder, 'filler'), Buffer.alloc(2 ** 20)), { code: 'ENOSPC' });
+    await members[0].stop();
+    const back = await cluster.start(1);
+    await back.ask('wholeReady', PATIENCE_MS);
+    assert.deepEqual(
+      [...(await back.status()).members].sort(),
+      [1, 2, 3].map((number) => cluster.name(number)),
+    );
+    assert.match(client.stderr, /cannot save the boot record/);
+  },
+);

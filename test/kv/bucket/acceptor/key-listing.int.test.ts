@@ -1,0 +1,323 @@
+/** Many who list keys at once: what it costs a member, and what it keeps for them. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { AcceptorServer } from '../../../../kv/bucket/acceptor/acceptor-server.ts';
+import { settleDisputes, type Newest } from '../../../../kv/bucket/disputes.ts';
+import { Feed, Learned } from '../../../../kv/bucket/learner/learner.ts';
+import { isDisputed, Lister, PART_MS, readPart, writePart } from '../../../../kv/bucket/listing.ts';
+import { SHARDS } from '../../../../kv/bucket/memory/sealed-table.ts';
+import { entryText, readHeadText } from '../../../../kv/bucket/redis/texts.ts';
+import { Prefixes, selectsOf, type Selector } from '../../../../kv/bucket/selector.ts';
+import { PaxosKV, Register } from '../../../../kv/index.ts';
+import { encodeKey } from '../../../../kv/key.ts';
+import { presentScheduler } from '../../../../kv/operations/run-request.ts';
+import { makeCell, NOTHING_HELD, TOMBSTONE } from '../../../../kv/paxos/change.ts';
+import type { Key, KeyedEntry } from '../../../../kv/paxos/messages.ts';
+import { simulate } from '../../../../kv/testing/index.ts';
+import { LOOKS_AT_ONCE } from '../../../../kv/bucket/looks.ts';
+import { realEnv } from '../../../../runtime/env.ts';
+import { atom, tuple } from '../../../../runtime/index.ts';
+import { GEN_CALL } from '../../../../runtime/process/message.ts';
+import { GenServer } from '../../../../supervisors/index.ts';
+import { assertLinearFar } from '../../../supervisors/linear.ts';
+import { configOf } from '../../paxos/small-cluster.ts';
+import { PATIENT, withInside } from '../../kit/cluster-inside.ts';
+import { SlowWorld } from '../../kit/slow-world.ts';
+
+/** All ask before the first part is there, and that takes so long. */
+async function askAll(prefixes: readonly string[], gatherMs = 0): Promise<{ gathered: number; answered: number }> {
+  const counts = { gathered: 0, answered: 0 };
+  let nowMs = 0;
+  const lister = new Lister({ ...realEnv, now: () => nowMs }, async () => {
+    counts.gathered += 1;
+    await Promise.resolve();
+    nowMs += gatherMs;
+    return { next: 1, entries: [] };
+  });
+  await Promise.all(prefixes.map((prefix) => lister.ask(0, prefix, () => (counts.answered += 1))));
+  return counts;
+}
+
+test('a part is gathered once for all who wait for it, and not for who has given up', async () => {
+  assert.deepEqual(await askAll(Array(1000).fill('m')), { gathered: 2, answered: 1000 });
+  assert.deepEqual(await askAll(Array(1000).fill('m'), PART_MS), { gathered: 1, answered: 1 });
+});
+
+test('what is kept of those who wait is bounded', async () => {
+  assert.equal((await askAll(Array(100).fill('m'.repeat(2 ** 20)))).answered, 31);
+});
+
+const BALLOT = { epoch: 1, round: 1, proposer: 1 };
+const CELL = { live: true, once: true, value: null, created: BALLOT, bind: null, history: [], historyCut: BALLOT };
+const short = fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 3 });
+const shortKey = fc.oneof(
+  short,
+  fc.array(short, { maxLength: 3 }),
+  fc.array(short, { maxLength: 3 }).map((all) => tuple(...all)),
+);
+const encoded = (term: unknown): Key => (encodeKey(term) as { value: Key }).value;
+const entryOf = (key: Key): KeyedEntry => [
+  key,
+  { ...NOTHING_HELD, promised: BALLOT, acceptedAt: BALLOT, seen: [], cell: CELL },
+];
+
+test('many prefixes at once find the keys that each finds alone', () =>
+  fc.assert(
+    fc.asyncProperty(fc.array(shortKey), fc.array(shortKey, { minLength: 20, maxLength: 30 }), async (some, starts) => {
+      const keys = [...new Set(some.map(encoded))];
+      const lister = new Lister(realEnv, () => Promise.resolve({ next: 1, entries: keys.map(entryOf) }));
+      const index = new Prefixes<Selector>();
+      const selectors = starts.map((start) => ({ kind: 'prefix', prefix: encoded(start) }) as const);
+      for (const selector of selectors) index.add(selector, selector);
+      const listed = await Promise.all(
+        selectors.map(({ prefix }) => new Promise<Uint8Array>((resolve) => void lister.ask(0, prefix, resolve))),
+      );
+      for (const [i, selector] of selectors.entries()) {
+        const meant = keys.filter(selectsOf(selector));
+        assert.deepEqual(new Set(readPart(listed[i]).entries.map(([key]) => key)), new Set(meant));
+        assert.ok(meant.every((key) => [...index.candidates(key)].includes(selector)));
+        index.delete(selector, selector);
+      }
+      assert.deepEqual(
+        keys.flatMap((key) => [...index.candidates(key)]),
+        [],
+      );
+    }),
+  ));
+
+test('a write for each of many watched prefixes, and a look by each, cost as much as there are', () =>
+  assertLinearFar(500, async (count) => {
+    const prefixes = Array.from({ length: count }, (_, i) => encoded(['room', i]));
+    const entries = prefixes.map(entryOf);
+    const learned = new Learned(realEnv);
+    for (const prefix of prefixes) learned.add(new Feed({ kind: 'prefix', prefix }, 1, () => undefined));
+    for (const key of prefixes) learned.forgotten(key);
+    const lister = new Lister({ ...realEnv, now: () => 0 }, () => Promise.resolve({ next: 1, entries }));
+    await Promise.all(prefixes.map((prefix) => lister.ask(0, prefix, () => undefined)));
+  }));
+
+test('a call of another node whose tag is large is not taken', (t) =>
+  withInside(async (cluster) => {
+    await (await cluster.start(1, { clusterSize: 1, join: () => [] })).ready();
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    const [acceptor, request] = [
+      tuple(atom('PaxosKV.Acceptor'), atom(cluster.name(1))),
+      { kind: 'keys', selector: null, from: 0 },
+    ];
+    await peer.run(async (self) => {
+      self.send(acceptor, tuple(GEN_CALL, tuple(self.pid, 'x'.repeat(10_000)), request));
+      assert.ok((await GenServer.call(acceptor, request)) instanceof Uint8Array);
+      assert.deepEqual(self.processInfo().messages, []);
+    });
+  }));
+
+test('a thousand watches of a prefix each get what is there', () =>
+  withInside(async (cluster) => {
+    const [first] = await cluster.startSettledWith(PATIENT, 1, 2, 3);
+    await first?.node.run(async () => {
+      const prefixes = Array.from({ length: 1000 }, (_, i) => `${i}/`);
+      await Promise.all(prefixes.map((prefix) => PaxosKV.put(`${prefix}key`, 1, { timeoutMs: 60_000 })));
+      const signal = AbortSignal.timeout(60_000);
+      const events = await Promise.all(prefixes.map((prefix) => PaxosKV.watch({ prefix }, { signal }).next()));
+      assert.deepEqual(new Set(events.map(({ value }) => value?.kind)), new Set(['value']));
+    });
+  }));
+
+for (const nodes of [3, 5])
+  test(`while one of ${nodes} members after the other merges, every list has all keys and no ended one`, () =>
+    simulate({ nodes, seeds: 3, latencyMs: [1, 20] }, async (cluster) => {
+      const [n1, ...others] = cluster.nodes;
+      const keys = Array.from({ length: 10 }, (_, i) => `k${i}`);
+      await n1.run(() => Promise.all(keys.map((key, i) => (i < 5 ? PaxosKV.put(key, 1) : Register.set(key, 1)))));
+      await n1.run(() => Register.set('ended', 1).then(() => Register.delete('ended')));
+      const seen = new Set<string>();
+      const stop = new AbortController();
+      const listing = n1.run(async (self) => {
+        while (!stop.signal.aborted) {
+          seen.add((await PaxosKV.keys()).sort().join());
+          await self.receive({ timeoutMs: 1, otherwise: null });
+        }
+      });
+      for (const other of others) {
+        if (cluster.random() < 0.5) cluster.crash(other);
+        else await cluster.stop(other);
+        await cluster.restart(other);
+      }
+      stop.abort();
+      await listing;
+      assert.deepEqual([...seen], [keys.join()]);
+    }));
+
+test('a member that says nothing does not hold up a list', () =>
+  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    await n1.run(() => PaxosKV.put('k', 1));
+    cluster.cut('n3');
+    assert.deepEqual(await n1.run(() => PaxosKV.keys({ timeoutMs: 500 })), ['k']);
+  }));
+
+const partOf = (next: number, key: Key): Uint8Array => writePart({ next, entries: [entryOf(key)] }, null);
+const WRONG_PARTS: Readonly<Record<string, Uint8Array>> = {
+  'cannot be read': partOf(SHARDS, encoded('k')).subarray(0, -1),
+  'has a key that is none': partOf(SHARDS, `${encoded('k')}!`),
+  'has a key that was not asked for': partOf(SHARDS, encoded('other')),
+  'does not get on': partOf(0, encoded('k')),
+};
+
+for (const [fault, wrong] of Object.entries(WRONG_PARTS))
+  test(`nor does one whose answer ${fault}`, (t) =>
+    simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+      const [n1] = cluster.nodes;
+      await n1.run(() => PaxosKV.put('k', 1));
+      const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<Uint8Array>;
+      t.mock.method(AcceptorServer, 'call', async (to: unknown[], ...rest: unknown[]) => {
+        const answer = await call(to, ...rest);
+        return to[1] === atom('n3@127.0.0.1') ? wrong : answer;
+      });
+      assert.deepEqual(await n1.run(() => PaxosKV.keys({ prefix: 'k' })), ['k']);
+      await cluster.until(() => cluster.story.join().includes('the keys of n3@127.0.0.1 are left out'));
+    }));
+
+test('a delete that one member has accepted hides no key that is still read afterwards', () =>
+  simulate({ nodes: 4, clusterSize: 3, seeds: 3 }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    await n1.run(() => Register.set('k', 1));
+    for (const other of ['n2', 'n3']) cluster.cut(n1, other);
+    await assert.rejects(
+      n1.run(() => Register.delete('k', { timeoutMs: 1000 })),
+      { code: 'unknown' },
+    );
+    const listed = await cluster.node('n4').run(() => PaxosKV.keys({ strict: true }));
+    cluster.crash(n1);
+    assert.deepEqual(listed, { ok: true, value: (await n2.run(() => Register.get('k'))) === null ? [] : ['k'] });
+  }));
+
+test('nor does one that is on no disk', async (t) => {
+  const world = new SlowWorld(1, 1, 3, { clusterSize: 3, storage: 'disk' });
+  t.after(() => world.end());
+  const run = <T>(fn: () => Promise<T>): Promise<T> | undefined => world.sites[0]?.quorate?.node.run(fn);
+  await world.slowDownTo(1);
+  await world.settled(run(() => Register.set('k', 1)));
+  await world.run(world.nowMs + 500);
+  for (const site of world.sites) site.diskBackMs = world.nowMs + 60_000;
+  run(() => Register.delete('k'))?.catch(() => undefined);
+  for (const afterMs of [100, 20_000]) {
+    await world.run(world.nowMs + afterMs);
+    assert.equal((await world.settled(run(() => PaxosKV.keys({ strict: true }))))?.ok, false);
+  }
+});
+
+test('nor one that is tried again and again', () =>
+  simulate({ nodes: 1, seeds: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await Register.set('k', 1);
+      const checked = encodeKey('k');
+      assert.ok(checked.ok);
+      let round = 0;
+      const look = (): Newest => [[checked.value, { ...CELL, live: false }, { ...BALLOT, round: ++round }]];
+      const cells = await settleDisputes(presentScheduler(), 'PaxosKV', look(), () => Promise.resolve(look()));
+      assert.equal(cells?.[0]?.[1].live, true);
+    }),
+  ));
+
+test('a list does not take part in writes that are under way', () =>
+  simulate({ nodes: 3, seeds: 1, latencyMs: [1, 15] }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    const stop = new AbortController();
+    const flip = async (_: unknown, key: number): Promise<void> => {
+      while (!stop.signal.aborted)
+        await Register.set(key, 1)
+          .then(() => Register.delete(key))
+          .catch(() => undefined);
+    };
+    const writers = [n1, n2].map((node) => node.run(() => Promise.all(Array.from({ length: 10 }, flip))));
+    const sinceMs = cluster.now.getTime();
+    for (let i = 0; i < 30; i++) await n3.run(() => PaxosKV.keys());
+    const eachMs = (cluster.now.getTime() - sinceMs) / 30;
+    stop.abort();
+    await Promise.all(writers);
+    assert.ok(eachMs < 150, `${eachMs} ms`);
+  }));
+
+test('what a Redis server lists says that it is chosen, so that it need not be read', () => {
+  const acceptedAt = { epoch: 2, round: 3, proposer: 4 };
+  const entry = { ...NOTHING_HELD, promised: acceptedAt, acceptedAt, cell: makeCell(TOMBSTONE, null, acceptedAt) };
+  const { chosen, acceptedEpoch } = readHeadText(entryText({ ...entry, chosen: true, acceptedEpoch: 2, seen: [] }));
+  assert.deepEqual([chosen, acceptedEpoch], [true, 2]);
+});
+
+test('a list that is given too little time is not empty', () =>
+  simulate({ nodes: 3, seeds: 1, latencyMs: [10, 20] }, async ({ nodes: [n1] }) => {
+    await assert.rejects(
+      n1.run(() => PaxosKV.keys({ timeoutMs: 5 })),
+      { code: 'timeout' },
+    );
+  }));
+
+test('a list believes neither a fast value that not all have, nor at first sight one that another may have forgotten', () => {
+  const config = configOf(3);
+  const fast = { ...NOTHING_HELD, fast: true, acceptedAt: BALLOT, acceptedEpoch: 1, cell: CELL };
+  const chosen = { ...fast, fast: false, chosen: true };
+  const looks = (newest: typeof fast, ...others: (typeof NOTHING_HELD)[]): boolean[] =>
+    [false, true].map((isAgain) => isDisputed(newest, [newest, ...others], config, isAgain));
+  assert.deepEqual(looks(fast, fast), [true, true]);
+  assert.deepEqual(looks(fast, fast, fast), [false, false]);
+  assert.deepEqual(looks(chosen, NOTHING_HELD), [true, false]);
+  assert.deepEqual(looks(chosen, chosen, NOTHING_HELD), [false, false]);
+});
+
+test('however many watches begin, a member has only so many of their questions at a time', (t) =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      // watches of one prefix would share their question
+      const prefixes = Array.from({ length: 2 * LOOKS_AT_ONCE }, (_, i) => `${i}/`);
+      await Promise.all(prefixes.map((key) => PaxosKV.put(key, 1)));
+      const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
+      let [open, most] = [0, 0];
+      t.mock.method(AcceptorServer, 'call', async (...args: unknown[]) => {
+        most = Math.max(most, ++open);
+        await new Promise((resolve) => setTimeout(resolve, 100));
+        return call(...args).finally(() => open--);
+      });
+      await Promise.all(prefixes.map((prefix) => PaxosKV.watch({ prefix }).next()));
+      assert.equal(most, LOOKS_AT_ONCE);
+    }),
+  ));
+
+test('of more lists than a member answers in time none is empty, and those that were given up keep nobody waiting', (t) =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await PaxosKV.put('key', 1);
+      const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
+      let open = 0;
+      t.mock.method(AcceptorServer, 'call', async (...args: unknown[]) => {
+        await new Promise((resolve) => setTimeout(resolve, 7 * ++open));
+        return call(...args).finally(() => open--);
+      });
+      const list = (): Promise<unknown> => PaxosKV.keys().then(String, (error: NodeJS.ErrnoException) => error.code);
+      const lists = await Promise.all(Array.from({ length: 8 * LOOKS_AT_ONCE }, list));
+      assert.deepEqual(new Set(lists), new Set(['key', 'timeout']));
+      assert.equal(await list(), 'key');
+    }),
+  ));
+
+for (const [member, lists] of [
+  ['n1', 1],
+  ['n2', 2],
+] as const)
+  test(`who is not answered by his own member, or while others are, asks again: ${member}`, (t) =>
+    simulate({ nodes: 2 }, ({ nodes: [n1] }) =>
+      n1.run(async () => {
+        await PaxosKV.put('key', 1);
+        const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
+        const deaf = [n1.quorate.node.spawn((self) => self.receive(() => false))];
+        t.mock.method(AcceptorServer, 'call', (to: unknown, ...rest: unknown[]) =>
+          call(String(to).includes(`${member}@`) ? (deaf.pop() ?? to) : to, ...rest),
+        );
+        for (const keys of await Promise.all(Array.from({ length: lists }, () => PaxosKV.keys())))
+          assert.deepEqual(keys, ['key']);
+        assert.equal(deaf.length, 0);
+      }),
+    ));

@@ -1,0 +1,75 @@
+/**
+ * Requests say whom they are meant for: an acceptor that only has the same name, bucket and epoch does not vote on
+ * them.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { fieldsOf } from '../../../../kv/bucket/fields.ts';
+import { localBucket } from '../../../../kv/bucket/local.ts';
+import {
+  pushRequest,
+  readReplies,
+  readReplyTerm,
+  requestTerm,
+  sealOf,
+  type Asked,
+} from '../../../../kv/bucket/wire.ts';
+import type { Ballot, Cell, Config, Incarnation, RegisterReply } from '../../../../kv/paxos/messages.ts';
+import { ZERO } from '../../../../kv/paxos/ballot.ts';
+import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
+import { nameAtom } from '../../../../runtime/term/atom.ts';
+import { tuple2 } from '../../../../runtime/term/tuple.ts';
+import { withInside } from '../../kit/cluster-inside.ts';
+
+test('a member refuses what was meant for another cluster, another boot or another partition of the same name', async () => {
+  await withInside(async (cluster) => {
+    const [a, b] = await cluster.startSettled(1, 2, 3);
+    assert.ok(a && b);
+    const acceptor = localBucket(a.node.scheduler, 'PaxosKV')?.acceptor?.core;
+    const config = acceptor?.config as Config;
+    const me = acceptor?.me as Incarnation;
+    const place = { bucket: 'PaxosKV', partition: 0 };
+    const strange = [
+      sealOf('another', place, me),
+      sealOf(config.cluster, { ...place, partition: 1 }, me),
+      sealOf(config.cluster, { ...place, bucket: 'Other' }, me),
+      sealOf(config.cluster, place, { ...me, boot: me.boot + 1 }),
+      sealOf(config.cluster, place, { ...me, id: 'other' }),
+    ];
+    const put = async (seal: number, name: string, r: number): Promise<RegisterReply> => {
+      const key = canonicalKey(name, true);
+      const ballot: Ballot = { epoch: config.epoch, round: r, proposer: 7 };
+      const fast: Cell = {
+        live: true,
+        once: true,
+        value: 'a\u0001',
+        created: ballot,
+        bind: null,
+        history: [],
+        historyCut: ZERO,
+      };
+      const bytes = fieldsOf((writer) =>
+        pushRequest(writer, { kind: 'prepare', epoch: config.epoch, key, ballot, fast }),
+      );
+      const to = tuple2(nameAtom('PaxosKV.Acceptor'), a.node.nodeAtom);
+      const term = await b.node.run((self) => {
+        self.send(to, requestTerm(self.pid, { seal, ticket: 5 }, config.epoch, 7, bytes));
+        return self.receive();
+      });
+      const batch = readReplyTerm(term, r);
+      assert.ok(batch);
+      const replies: RegisterReply[] = [];
+      const asked = new Map<number, Asked>([[r, { ballot }]]);
+      readReplies(batch, asked, (reply) => replies.push(reply));
+      assert.equal(replies.length, 1);
+      return replies[0] as RegisterReply;
+    };
+    for (const [i, seal] of strange.entries()) {
+      const { kind, from } = await put(seal, `strange${i}`, 1000 + i);
+      assert.deepEqual({ kind, from }, { kind: 'inactive', from: -1 });
+      assert.equal(acceptor?.keys.has(canonicalKey(`strange${i}`, true)), false);
+    }
+    const { kind, from } = await put(sealOf(config.cluster, place, me), 'ours', 1005);
+    assert.deepEqual({ kind, from }, { kind: 'taken', from: acceptor?.place });
+  });
+});

@@ -1,0 +1,120 @@
+/** What a member refuses to take into its table, and that it takes all that callers may store. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { learnedTerm, readLearned } from '../../../../kv/bucket/learner/feed-terms.ts';
+import { probeKeys } from '../../../../kv/bucket/routes.ts';
+import { assertStorable } from '../../../../kv/bucket/storable.ts';
+import { decodeValue, encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../../../kv/key.ts';
+import { tokenOf, ZERO } from '../../../../kv/paxos/ballot.ts';
+import { fieldsOf, readAll, readCell, writeCell } from '../../../../kv/bucket/fields.ts';
+import { HISTORY_MAX } from '../../../../kv/paxos/change.ts';
+import type { Ballot, Bind, Cell } from '../../../../kv/paxos/messages.ts';
+import { hasCode } from '../../../../runtime/errors.ts';
+import { atom, internedAtomCount } from '../../../../runtime/term/atom.ts';
+import { anyTerm } from '../../../kit/arbitrary-terms.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
+
+const b: Ballot = { epoch: 1, round: 2, proposer: 3 };
+const TEXT = 'm\0\0\0\u0001k';
+const cell: Cell = { live: true, once: true, value: 'a\u0001', created: b, bind: null, history: [], historyCut: ZERO };
+
+function isTaken(key: string, changes: Partial<Cell> = {}): boolean {
+  const fast = { ...cell, ...changes };
+  try {
+    assertStorable({ kind: 'prepare', epoch: 1, key, ballot: b, fast }, new Set());
+    assertStorable({ kind: 'accept', epoch: 1, key, ballot: b, cell: fast, next: null }, new Set());
+    return true;
+  } catch (error) {
+    assert.ok(hasCode(error, 'bad_frame'), String(error));
+    return false;
+  }
+}
+
+test('every key and value that a caller may store is taken', () => {
+  fc.assert(
+    fc.property(anyTerm, anyTerm, (term, other) => {
+      const key = encodeKey(term);
+      const value = encodeValue(other);
+      if (key.ok && value.ok) assert.ok(isTaken(key.value, { value: value.value }));
+    }),
+    { numRuns: 400 },
+  );
+  for (const value of [
+    'x'.repeat(VALUE_BYTES_MAX - 6),
+    new Uint8Array(VALUE_BYTES_MAX - 10),
+    Array(5000).fill('\u20ac'),
+  ]) {
+    const encoded = encodeValue(value);
+    assert.ok(encoded.ok && isTaken(TEXT, { value: encoded.value }));
+  }
+});
+
+test('keys that are no canonical encoding, and what is over a limit, are refused', () => {
+  const keys = {
+    'no term': 'hello',
+    'a text of another length': 'm\0\0\0\u0002k',
+    'characters that are no bytes': 'm\0\0\0\u0001\u0100',
+    'a text that is no UTF-8': 'm\0\0\0\u0001\u00ff',
+    'an integer in a longer form than it needs': 'b\0\0\0\u0001',
+    'a term and more': 'a\u0001a',
+    'a key that is too long': `m\0\u0020\0\0${'k'.repeat(2 ** 21)}`,
+  };
+  for (const [what, key] of Object.entries(keys)) assert.equal(isTaken(key), false, what);
+  const bind: Bind = { pid: null, node: null, key: null, until: null, life: b };
+  const cells: Readonly<Record<string, Partial<Cell>>> = {
+    'a value that is too long': { value: 'x'.repeat(VALUE_BYTES_MAX + 1) },
+    'bound to a key that is none': { bind: { ...bind, key: { key: 'x', created: b } } },
+    'guarded by a lock of no key': { guard: { lock: 'x', token: tokenOf(b) } },
+    'bound to a node that is none': { bind: { ...bind, node: '' } },
+    'bound to a node with a name that is too long': { bind: { ...bind, node: 'n'.repeat(300) } },
+  };
+  assert.ok(isTaken(TEXT));
+  for (const [what, changes] of Object.entries(cells)) assert.equal(isTaken(TEXT, changes), false, what);
+});
+
+test('the key of a probe gets no value, also once it is in the table, and guards none', () => {
+  for (const key of probeKeys(7)) {
+    assert.ok(isTaken(key, { live: false, value: null }));
+    const accept = { kind: 'accept', epoch: 1, key, ballot: b, cell, next: null } as const;
+    assert.throws(() => assertStorable(accept, new Set([key])), { code: 'bad_frame' });
+    assert.ok(!isTaken(TEXT, { guard: { lock: key, token: tokenOf(b) } }));
+  }
+});
+
+test('a cell with a longer history than any has is not even read', () => {
+  const bytes = fieldsOf((writer) => writeCell(writer, { ...cell, history: Array(HISTORY_MAX + 1).fill(b) }));
+  assert.throws(() => readAll(bytes, readCell), { code: 'bad_frame' });
+});
+
+test('a watcher has a gap for what no member could hold, and for a key that he does not watch', () => {
+  const right = { kind: 'cell', key: TEXT, cell } as const;
+  const wrong = [
+    { ...right, key: `${TEXT}!` },
+    { ...right, key: 'a\u0001' },
+    { ...right, cell: { ...cell, value: 'x'.repeat(VALUE_BYTES_MAX + 1) } },
+  ];
+  for (const one of wrong) {
+    const [, , bytes] = learnedTerm(1, [right, one, right]) as unknown[];
+    const { list, count, fault } = readLearned(bytes, (key) => key.startsWith(TEXT));
+    assert.deepEqual([list.length, count, typeof fault], [1, 3, 'string']);
+  }
+});
+
+/** Encoded by hand, so that no atom is made. */
+const atomText = (name: string): string => `w${String.fromCharCode(name.length)}${name}`;
+
+test('checking a key leaves no atom behind, and still sees one that is there twice', () => {
+  const [one, other] = [atomText('never_made_1'), atomText('never_made_2')];
+  const mapOf = (...keys: string[]): string => `t\0\0\0\u0003${['a\0', ...keys].join('j')}j`;
+  const before = internedAtomCount();
+  assert.deepEqual([isTaken(mapOf(one, other)), isTaken(mapOf(one, one))], [true, false]);
+  assert.equal(internedAtomCount(), before);
+  assert.equal(decodeValue(one), atom('never_made_1'));
+});
+
+test('what is stored can be read, however many atoms were read before', { skip: unlessSoak }, () => {
+  const held = Array.from({ length: 1_000_001 }, (_, i) => decodeValue(atomText(`_${i}`)));
+  assert.ok(isTaken(atomText('one_more')));
+  assert.equal(held.at(-1), atom('_1000000'));
+});

@@ -1,0 +1,142 @@
+/** What befalls thousands of keys or locks at once keeps nobody from being heard meanwhile. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Paxtor, PaxosKV, type Hold, type PutOptions, type Quorate } from '../../../kv/index.ts';
+import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
+import { LOCK_SERVER } from '../../../kv/locks/messages.ts';
+import { simulate } from '../../../kv/testing/index.ts';
+import { Exit, realEnv, type Pid, type Self } from '../../../runtime/index.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
+import { until } from '../../kit/wait.ts';
+import { withInside } from '../kit/cluster-inside.ts';
+
+const KEYS = Array.from({ length: 900 }, (_, i) => i);
+const HOUR_MS = 3_600_000;
+
+const putAll = (options: PutOptions): Promise<unknown> => Promise.all(KEYS.map((key) => PaxosKV.put(key, 0, options)));
+
+const MASSES: Readonly<Record<string, (owner: Self) => Promise<unknown>>> = {
+  'keys that end with a process': ({ pid }) => putAll({ pid }),
+  'keys that end with a key': ({ pid }) => PaxosKV.put('root', 0, { pid }).then(() => putAll({ key: 'root' })),
+  'keys that end at the same time': () => putAll({ until: Date.now() + 1000 }),
+  'locks of a process that ends': (self) => Promise.all(KEYS.map((key) => Paxtor.lock(key, { self }))),
+};
+
+for (const [what, fill] of Object.entries(MASSES)) {
+  test(`${what} are seen to in many turns`, (t) =>
+    withInside(async (cluster) => {
+      // each look at the clock takes its time, however fast the machine is; the time of day waits for the test
+      let [spentMs, stepMs, lateMs] = [0, 0, HOUR_MS];
+      const env: typeof realEnv = {
+        ...realEnv,
+        now: () => realEnv.now() + (spentMs += stepMs),
+        systemTime: () => Date.now() - lateMs,
+        setTimer: (ms, fn, unref) => realEnv.setTimer(ms > HOUR_MS / 2 ? 50 : ms, fn, unref),
+      };
+      const [{ node }] = (await cluster.startSettledWith({ clusterSize: 1, threads: 0, env }, 1)) as [Quorate];
+      const owner = await new Promise<Pid>((resolve) =>
+        node.spawn(async (self) => {
+          await fill(self);
+          resolve(self.pid);
+          await self.receive();
+        }),
+      );
+      const { mock } = t.mock.method(Upkeep.prototype, 'eraseSoon');
+      [stepMs, lateMs] = [0.02, what.includes('time') ? -HOUR_MS : lateMs];
+      await node.run((self) => self.exit(owner, Exit.kill));
+      let most = 0;
+      const look = async (): Promise<void> => {
+        for (let before = 0; stepMs > 0; await nextTurn()) {
+          most = Math.max(most, mock.callCount() - before);
+          before = mock.callCount();
+        }
+      };
+      const looking = look();
+      // without one it would be among the long timers that are shortened above
+      const options = { timeoutMs: 600_000 };
+      const left = async (): Promise<number> =>
+        (await PaxosKV.keys(options)).length + (await Paxtor.query(options)).length;
+      await until(async () => (await node.run(left)) === 0).finally(() => (stepMs = 0));
+      await looking;
+      assert.ok(most > 0 && most < KEYS.length / 2, `${most} in one turn`);
+    }));
+}
+
+test('all holders of a thread are told together that the quorum is silent, and that it is back', (t) =>
+  simulate({}, async (cluster) => {
+    const [n1] = cluster.nodes;
+    let holds: Hold[] = [];
+    const { mock } = await n1.run((self) => {
+      self.spawn(async (own) => {
+        holds = await Promise.all(KEYS.map((key) => Paxtor.lock(key, { self: own })));
+        await own.receive();
+      });
+      return t.mock.method(innerOf(self).scheduler.find(self.whereis(LOCK_SERVER) as Pid) as Self, 'send');
+    });
+    await cluster.until(() => holds.length > 0);
+    await cluster.advance(1000);
+    mock.resetCalls();
+    cluster.cut(n1);
+    await cluster.until(() => holds.every(({ state }) => state === 'doubtful'));
+    cluster.heal();
+    await cluster.until(() => holds.every(({ state }) => state === 'held'));
+    assert.ok(mock.callCount() < 50, `${mock.callCount()} messages, beats included`);
+  }));
+
+test('a node that stops hands its singletons over some at a time, and more while they take long', async () => {
+  const mostAtOnce = async (endMs: number): Promise<number> => {
+    let [ending, most, ended] = [0, 0, 0];
+    const live = async (own: Self): Promise<void> => {
+      own.trapExit(true);
+      await own.receive();
+      most = Math.max(most, ++ending);
+      await own.receive({ timeoutMs: endMs, otherwise: null });
+      [ending, ended] = [ending - 1, ended + 1];
+    };
+    const spec = { id: 'one', start: (self: Self) => self.spawnLink(live) };
+    await simulate({ nodes: 1, clusterSize: 1 }, async (cluster) => {
+      const [n1] = cluster.nodes;
+      await n1.run(() => Promise.all(KEYS.slice(0, 200).map((key) => Paxtor.whereis(Paxtor.name(key, spec)))));
+      await cluster.stop(n1);
+    });
+    assert.equal(ended, 200);
+    return most;
+  };
+  assert.deepEqual([await mostAtOnce(10), await mostAtOnce(4000)], [32, 200]);
+});
+
+test('it waits for as long as they go on ending, and says how many never did', () =>
+  simulate({ nodes: 1, clusterSize: 1 }, async (cluster) => {
+    let ended = 0;
+    for (const timeoutMs of [15_000, 30_000, 45_000, Infinity]) {
+      const live = async (own: Self): Promise<void> => {
+        own.trapExit(true);
+        await own.receive();
+        await own.receive({ timeoutMs, otherwise: null });
+        ended += 1;
+      };
+      const spec = { id: 'one', shutdown: 'infinity', start: (self: Self) => self.spawnLink(live) } as const;
+      await cluster.node('n1').run(() => Paxtor.whereis(Paxtor.name(timeoutMs, spec)));
+    }
+    await cluster.stop('n1');
+    assert.equal(ended, 3);
+    assert.match(cluster.story.join('\n'), /1 of the singletons here did not end/);
+  }));
+
+for (const [who, name] of [
+  ['a member', 'n2'],
+  ['a node without a seat', 'n4'],
+] as const)
+  test(`many large values that ${who} reads at once all arrive`, () =>
+    simulate({ nodes: 4, clusterSize: 3, latencyMs: [20, 20] }, (cluster) =>
+      cluster.node(name).run(async () => {
+        const keys = Array.from({ length: 60 }, (_, i) => i);
+        for (const key of keys) await PaxosKV.put(key, 'x'.repeat(900_000));
+        const answers = await Promise.all(keys.map(async (key) => (await PaxosKV.get(key)).ok));
+        assert.deepEqual(
+          answers.filter((ok) => !ok),
+          [],
+        );
+      }),
+    ));

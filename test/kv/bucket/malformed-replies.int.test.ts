@@ -1,0 +1,59 @@
+/** Who is answered with a key that is none says so, and gets what he needs in another way. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { catchUp } from '../../../kv/bucket/acceptor/catch-up.ts';
+import { learnedTerm } from '../../../kv/bucket/learner/feed-terms.ts';
+import { writePart } from '../../../kv/bucket/listing.ts';
+import { KeyTable } from '../../../kv/bucket/memory/key-table.ts';
+import { SHARDS } from '../../../kv/bucket/memory/sealed-table.ts';
+import { foundConfig } from '../../../kv/cluster/config.ts';
+import { PaxosKV } from '../../../kv/index.ts';
+import { canonicalKey } from '../../../runtime/codec/canonical.ts';
+import { GenServer, type From } from '../../../supervisors/index.ts';
+import { eventually, withInside } from '../kit/cluster-inside.ts';
+import { CHOSEN } from '../kit/chosen.ts';
+
+const ALONE = { clusterSize: 1, join: () => [] };
+const KEY = canonicalKey('key', true);
+const NO_KEY = `${KEY}!`;
+
+test('a member catches up from the next one when a list is faulty', (t) =>
+  withInside(async (cluster) => {
+    const { node } = await cluster.start(1, ALONE);
+    const listed = { 'x@127.0.0.1': NO_KEY, 'y@127.0.0.1': KEY };
+    for (const [name, key] of Object.entries(listed)) {
+      const other = await cluster.stranger(name);
+      t.after(() => other.stop());
+      const part = writePart({ next: SHARDS, entries: [[key, CHOSEN]] }, null);
+      other.spawn(async (self) => GenServer.reply(((await self.receive()) as From[])[1] as From, part), {
+        name: 'PaxosKV.Acceptor',
+      });
+    }
+    const members = [cluster.name(1), ...Object.keys(listed)].map((name) => ({ name, id: name, boot: 1 }));
+    const config = foundConfig({ cluster: 'one is faulty', clusterSize: 3, members });
+    const fetched: string[] = [];
+    const missing = { keys: new KeyTable(), isOver: () => false, fetch: (key: string) => fetched.push(key) };
+    const catching = node.spawn(catchUp({ bucket: 'PaxosKV', partition: 0 }, config, missing));
+    await eventually(() => !node.isAlive(catching));
+    assert.deepEqual(fetched, [KEY]);
+    await eventually(() => cluster.log.some((line) => line.includes('PaxosKV.Acceptor cannot catch up from x@')));
+  }));
+
+test('a watch that is fed wrongly has a gap, and goes on', () =>
+  withInside(async (cluster) => {
+    const { node, registers } = await cluster.start(1, ALONE);
+    await node.run(() => PaxosKV.waitForBucket('PaxosKV'));
+    await registers.set('key', 1);
+    const seen: unknown[] = [];
+    node.spawn(async () => {
+      for await (const event of PaxosKV.watch('key')) seen.push(event.kind === 'value' ? event.value : event.kind);
+    });
+    await eventually(() => seen.length === 1);
+    for (const { pid } of node.scheduler.processes())
+      node.send(pid, learnedTerm(1, [{ kind: 'cell', key: NO_KEY, cell: CHOSEN.cell }]));
+    await eventually(() => seen.length === 2);
+    await registers.set('key', 2);
+    await eventually(() => seen.length === 3);
+    assert.deepEqual(seen, [1, 'gap', 2]);
+    await eventually(() => cluster.log.some((line) => line.includes(`Learner of ${cluster.name(1)} fed it wrongly`)));
+  }));

@@ -1,0 +1,123 @@
+/** Thousands of keys that end with the same process or node go without waiting on the heap, and each is erased once. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
+import { localBucket } from '../../../kv/bucket/local.ts';
+import type { Partition } from '../../../kv/bucket/partition.ts';
+import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
+import { PaxosKV, Register, type PutOptions } from '../../../kv/index.ts';
+import { ZERO } from '../../../kv/paxos/ballot.ts';
+import { simulate, type TestCluster, type TestNode } from '../../../kv/testing/index.ts';
+import { canonicalKey } from '../../../runtime/codec/canonical.ts';
+import { Exit, type Pid } from '../../../runtime/index.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
+
+const KEYS = Array.from({ length: 3000 }, (_, i) => i);
+
+const bucketOf = (node: TestNode): Promise<Partition> =>
+  node.run((self) => localBucket(innerOf(self).scheduler, 'PaxosKV') as Partition);
+
+const setAll = (node: TestNode, options: Pick<PutOptions, 'pid' | 'node'>): Promise<unknown> =>
+  node.run(() => Promise.all(KEYS.map((key) => Register.set(key, 0, options))));
+
+const keysLeft = (cluster: TestCluster): Promise<unknown[]> => cluster.node('n1').run(() => PaxosKV.keys());
+
+function erasesOf({ proposer }: Partition): number {
+  const counts = (proposer as ProposerEngine).counts.list();
+  return counts.reduce((sum, { kind, attempts }) => sum + (kind === 'erase' ? attempts : 0), 0);
+}
+
+test('the keys of a node that is killed are shared out between the others, and few wait at a time', () =>
+  simulate({ locks: false }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    await setAll(n1, { node: await n3.run((self) => self.node) });
+    const buckets = [await bucketOf(n1), await bucketOf(n2)];
+    cluster.crash(n3);
+    let most = 0;
+    await cluster.until(() => {
+      const waiting = Math.max(...buckets.map(({ acceptor }) => acceptor?.upkeep.size ?? 0));
+      most = Math.max(most, waiting);
+      return most > 0 && waiting === 0;
+    });
+    await cluster.advance(100);
+    assert.deepEqual(await keysLeft(cluster), []);
+    assert.ok(most < 500, `${most} waited`);
+    const erases = buckets.map(erasesOf);
+    assert.ok(
+      erases.every((count) => count > KEYS.length / 4 && count < KEYS.length * 0.8),
+      erases.join(),
+    );
+  }));
+
+test('one that gets another lifetime before its turn stays', () =>
+  simulate({ locks: false }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const pid = await n1.run((self) => self.spawn((own) => own.receive()));
+    await setAll(n1, { pid });
+    await n1.run((self) => {
+      self.exit(pid, Exit.kill);
+      return Register.set(1500, 1, { node: self.node });
+    });
+    await cluster.advance(5000);
+    assert.deepEqual(await keysLeft(cluster), [1500]);
+  }));
+
+test('they go although the acceptors are restarted on the way', () =>
+  simulate({ locks: false }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const pid = await n1.run((self) => self.spawn((own) => own.receive()));
+    await setAll(n1, { pid });
+    const bucket = await bucketOf(n1);
+    await n1.run((self) => self.exit(pid, Exit.kill));
+    await cluster.until(() => erasesOf(bucket) > 0);
+    for (const node of cluster.nodes)
+      await node.run((self) => self.exit(self.whereis('PaxosKV.Acceptor') as Pid, Exit.kill));
+    await cluster.advance(10_000);
+    assert.deepEqual(await keysLeft(cluster), []);
+  }));
+
+test('what a single member has seen ends none of them', () =>
+  simulate({ locks: false }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    await setAll(n3, { pid: await n3.run((self) => self.spawn((own) => own.receive())) });
+    const bucket = await bucketOf(n2);
+    cluster.cut(n2, n3);
+    await cluster.until(() => erasesOf(bucket) >= KEYS.length);
+    assert.equal((await n1.run(() => PaxosKV.keys())).length, KEYS.length);
+  }));
+
+test('nor does it try for ever, until the members that it reaches are others', () =>
+  simulate({ locks: false }, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    await n3.run((self) => PaxosKV.put('key', 0, { pid: self.spawn((own) => own.receive()) }));
+    const bucket = await bucketOf(n2);
+    const triesIn = async (ms: number): Promise<number> => {
+      const before = erasesOf(bucket);
+      await cluster.advance(ms);
+      return erasesOf(bucket) - before;
+    };
+    cluster.cut(n2, n3);
+    await cluster.until(() => erasesOf(bucket) > 0);
+    cluster.heal();
+    await cluster.advance(70_000);
+    assert.ok((await triesIn(120_000)) <= 2);
+    cluster.crash(n1);
+    assert.ok((await triesIn(10_000)) >= 3);
+  }));
+
+test('chores that are not due yet hold none of them up', () =>
+  simulate({ nodes: 1, clusterSize: 1, locks: false }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const pid = await n1.run((self) => self.spawn((own) => own.receive()));
+    await setAll(n1, { pid });
+    const bucket = await bucketOf(n1);
+    const upkeep = bucket.acceptor?.upkeep as Upkeep;
+    let others = 0;
+    const isDone = (): boolean => {
+      while (upkeep.size < 300) upkeep.fetchLater(canonicalKey(`other ${others++}`), ZERO);
+      return erasesOf(bucket) >= KEYS.length;
+    };
+    isDone();
+    await n1.run((self) => self.exit(pid, Exit.kill));
+    await cluster.until(isDone, { withinMs: 300 });
+  }));

@@ -1,0 +1,138 @@
+/** What a node keeps of work that is done, or that waits. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
+import { Standstill, WAITING_BYTES_MAX } from '../../../kv/bucket/disk/troubles.ts';
+import { localBucket } from '../../../kv/bucket/local.ts';
+import {
+  Bucket,
+  PaxosKV,
+  Register,
+  Schedule,
+  startQuorate,
+  type Quorate,
+  type QuorateOptions,
+} from '../../../kv/index.ts';
+import { encodeKey } from '../../../kv/key.ts';
+import { accepted } from '../../../kv/operations/kv-options.ts';
+import { ZERO } from '../../../kv/paxos/ballot.ts';
+import { Supervisor } from '../../../supervisors/index.ts';
+import { heapKept, memoryKept } from '../../kit/heap.ts';
+import { freePort } from '../../kit/ports.ts';
+import { until } from '../../kit/wait.ts';
+
+const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
+let count = 0;
+
+async function start(t: TestContext | null, more: QuorateOptions = {}): Promise<Quorate> {
+  const alone = {
+    cookie: 'secret',
+    clusterSize: 1,
+    stateDir: null,
+    bootstrap: 'new',
+    logger: false,
+    threads: 0,
+  } as const;
+  const quorate = await startQuorate({
+    name: `n${++count}@127.0.0.1`,
+    epmd: { port: await freePort() },
+    ...alone,
+    ...more,
+  });
+  t?.after(() => quorate.stop());
+  await quorate.ready();
+  return quorate;
+}
+
+test('not what a worker thread has answered', async (t) => {
+  const { node } = await start(t, { threads: 1 });
+  for (let i = 0; i < 500; i++) await node.spawn(RACING, 'answer', [], { thread: 1 });
+  const before = memoryKept().arrayBuffers;
+  for (let i = 0; i < 20; i++) await node.processes();
+  const bytes = memoryKept().arrayBuffers - before;
+  assert.ok(bytes < 1e6, `${bytes} bytes`);
+});
+
+test('not a node that has stopped, when one of another name has started', async (t) => {
+  const ref = await start(null).then((first) => first.stop().then(() => new WeakRef(first)));
+  await start(t);
+  heapKept();
+  assert.ok(ref.deref() === undefined);
+});
+
+test('not the values of buckets that are gone, but for the last', async (t) => {
+  const { node } = await start(t, { threads: 2 });
+  const keptAfter = async (bucket: string): Promise<number> => {
+    await node.run(async () => {
+      const tree = await Bucket.startLink({ bucket, partitions: 2 });
+      await PaxosKV.waitForBucket(bucket);
+      await Promise.all(
+        Array.from({ length: 100 }, (_, key) => Register.change(key, () => 'x'.repeat(20_000), { bucket })),
+      );
+      await Supervisor.stop(tree);
+    });
+    return heapKept();
+  };
+  const before = await keptAfter('first');
+  for (let day = 0; day < 8; day++) await keptAfter(`day${day}`);
+  const bytes = (await keptAfter('last')) - before;
+  assert.ok(bytes < 8e6, `${bytes} bytes`);
+});
+
+test('for a new schedule that is being paused nothing of all the others', async (t) => {
+  await start(t);
+  const names = Array.from({ length: 600 }, (_, i) => `tenant ${i}`);
+  for (const name of names) Schedule.start(name, '@yearly', () => undefined);
+  const before = heapKept();
+  const paused = names.map((name) => Schedule.pause(name));
+  const bytes = (heapKept() - before) / names.length;
+  await Promise.all(paused);
+  assert.ok(bytes < 10_000, `${bytes} bytes for each`);
+});
+
+test('only so much for its disk; a write that finds no room is made again', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-swamped-'));
+  const { node, kv } = await start(t, { stateDir, buckets: [{ bucket: 'PaxosKV', storage: 'disk' }] });
+  t.after(() => rmSync(stateDir, { recursive: true }));
+  await kv.put('large', 'x'.repeat(1e6));
+  const { acceptor, table } = localBucket(node.scheduler, 'PaxosKV') ?? assert.fail();
+  const { epoch, clock } = table.core ?? assert.fail();
+  const key = accepted('key', encodeKey('large'));
+  const ballot = { epoch, round: clock + 1, proposer: 7 };
+  for (let i = 0; i < 400; i++) acceptor?.local({ kind: 'prepare', epoch, key, ballot, fast: null });
+  assert.equal(Math.floor((table.disk?.waitingBytes ?? 0) / 2 ** 20), 256);
+  assert.ok(table.isBehind, 'what was dropped is to be fetched');
+  assert.deepEqual(await kv.put('next', 1, { timeoutMs: 120_000, noQuorum: 'retry' }), { ok: true, value: 1 });
+});
+
+test('a disk that stays swamped is named, although its checkpoint grows', () => {
+  const told: unknown[] = [];
+  const standstill = new Standstill('there', (why) => told.push(why));
+  for (let i = 0; i < 10; i++) standstill.look('1', i, WAITING_BYTES_MAX);
+  assert.equal(told.length, 0);
+  for (let i = 10; i < 20; i++) standstill.look('1', i, WAITING_BYTES_MAX + 1);
+  standstill.look('2', 20, 0);
+  assert.deepEqual(told, ['cannot write to there (256 MiB wait for the disk): see to that disk', null]);
+});
+
+test('what was missed is fetched no quicker than the own disk takes it', async (t) => {
+  const shared = localBucket((await start(t)).node.scheduler, 'PaxosKV') ?? assert.fail();
+  const unsynced: (() => void)[] = [];
+  const disk = { trouble: null, waitingBytes: 2 ** 20, whenSynced: (then: () => void) => unsynced.push(then) };
+  const upkeep = new Upkeep(
+    { ...shared, table: { ...shared.table, disk: disk as never } },
+    shared.table.core ?? assert.fail(),
+    () => undefined,
+  );
+  t.after(() => upkeep.close());
+  for (let i = 0; i < 1000; i++) upkeep.fetchLater(accepted('key', encodeKey(i)), ZERO);
+  await until(() => upkeep.size < 1000);
+  assert.ok(unsynced.length > 0 && upkeep.size > 0);
+  await until(() => {
+    for (const then of unsynced.splice(0)) then();
+    return upkeep.size === 0;
+  });
+});

@@ -1,0 +1,75 @@
+/** The bytes inside of the store's messages count into what a message may cost, as terms do. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { readSnapshot } from '../../../kv/bucket/acceptor/snapshots.ts';
+import { assertKey } from '../../../kv/bucket/storable.ts';
+import { beatenTerm, readBeaten } from '../../../kv/bucket/beats.ts';
+import { readConfig, readFields } from '../../../kv/bucket/config-terms.ts';
+import { fieldsOf, roundMaxOf, writeText } from '../../../kv/bucket/fields.ts';
+import { readLearned } from '../../../kv/bucket/learner/feed-terms.ts';
+import { readPart } from '../../../kv/bucket/listing.ts';
+import { assertVersion } from '../../../kv/bucket/wire.ts';
+import { foundConfig } from '../../../kv/cluster/config.ts';
+import { PROTOCOL_VERSION } from '../../../kv/cluster/messages/system-messages.ts';
+import { decodeKey, VALUE_BYTES_MAX } from '../../../kv/key.ts';
+import { ZERO } from '../../../kv/paxos/ballot.ts';
+import { canonicalKey } from '../../../runtime/codec/canonical.ts';
+import { atom, tuple } from '../../../runtime/index.ts';
+import { LogLimit } from '../../../runtime/node/log-limit.ts';
+
+test('a list of millions is refused before it is made', () => {
+  const read = (count: number): unknown => {
+    const lives = Array.from({ length: count }, () => ZERO);
+    return readBeaten(beatenTerm({ ticket: 1, place: 0, epoch: 1, number: 1, count, lives }));
+  };
+  assert.ok(read(1000));
+  assert.throws(() => read(3_000_000), { code: 'bad_frame' });
+});
+
+test('so is one that does not say its length', () => {
+  assert.equal(readPart(new Uint8Array(1 + 4 * 1000).fill(1, 0, 1)).entries.length, 1000);
+  assert.throws(() => readPart(new Uint8Array(1 + 4 * 3_000_000).fill(1, 0, 1)), { code: 'bad_frame' });
+  assert.equal(readLearned(Buffer.alloc(2 * 1000, 2), Boolean).list.length, 1000);
+  assert.equal(readLearned(Buffer.alloc(2 * 3_000_000, 2), Boolean).list.length, 0);
+});
+
+test('and a page with more entries, or more large ones, than any member sends', () => {
+  const read = (count: number, key: string): unknown => {
+    const from = { name: 'n1@h', id: 'r1', boot: 1 };
+    const head = { from, epoch: 1, clock: 0, page: 1, last: true, copy: 0, size: count, count, ticket: 't' };
+    const entry = [fieldsOf((writer) => writeText(writer, key)), new Uint8Array(3)];
+    const bytes = Buffer.concat([new Uint8Array(1), ...Array.from({ length: count }, () => entry).flat()]);
+    return readSnapshot(tuple(PROTOCOL_VERSION, atom('snapshot'), head, bytes), 0);
+  };
+  assert.ok(read(500, ''));
+  assert.throws(() => read(501, ''), { code: 'bad_frame', message: /too many entries/ });
+  assert.ok(read(1, 'k'.repeat(VALUE_BYTES_MAX)));
+  assert.throws(() => read(2, 'k'.repeat(VALUE_BYTES_MAX)), { code: 'bad_frame', message: /too many entries/ });
+});
+
+test('a member compiles no regular expression of a key', (t) => {
+  const keys = [/a/iu, new Set([/a/, /b/]), new RegExp('a'.repeat(5000))].map((key) => canonicalKey(key, true));
+  const { mock } = t.mock.method(globalThis, 'RegExp');
+  for (const key of keys) assertKey(key);
+  assert.equal(mock.callCount(), 0);
+  decodeKey(keys[0] as string);
+  assert.equal(mock.callCount(), 1, 'who reads it does');
+});
+
+test('what is quoted of a refused message is short, and so is all that names a cluster or a member', () => {
+  const long = 'x'.repeat(1 << 20);
+  const isShort = ({ message }: Error): boolean => message.length < 1000;
+  assert.throws(() => readFields({ [long]: 1 }, [], 'a page'), isShort);
+  assert.throws(() => assertVersion(long), isShort);
+  const read = (cluster: string, id: string): unknown =>
+    readConfig(foundConfig({ cluster, clusterSize: 1, members: [{ name: 'n1@h', id, boot: 1 }] }));
+  assert.ok(read('c', 'r1'));
+  assert.throws(() => read(long, 'r1'), { code: 'bad_frame' });
+  assert.throws(() => read('c', long), { code: 'bad_frame' });
+  const limit = new LogLimit(() => 0);
+  assert.deepEqual([limit.admits(`${long} 1`), limit.admits(`${long} 2`)], [true, false]);
+});
+
+test('from the highest round that is taken a member can count on', () => {
+  for (const clock of [0, roundMaxOf(0)]) assert.ok(Number.isSafeInteger(roundMaxOf(clock) + 2 ** 50));
+});

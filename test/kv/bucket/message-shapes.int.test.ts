@@ -1,0 +1,309 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { readSnapshot, readSnapshotAsk } from '../../../kv/bucket/acceptor/snapshots.ts';
+import { writeEntry } from '../../../kv/bucket/entry-fields.ts';
+import { fieldsOf, ROUNDS_AHEAD_MAX, writeBallot } from '../../../kv/bucket/fields.ts';
+import {
+  pushReply,
+  pushRequest,
+  readReplies,
+  readReplyTerm,
+  readRequests,
+  readRequestTerm,
+  replyTerm,
+  requestTerm,
+} from '../../../kv/bucket/wire.ts';
+import { PROTOCOL_VERSION } from '../../../kv/cluster/messages/system-messages.ts';
+import { tokenOf, ZERO } from '../../../kv/paxos/ballot.ts';
+import type { Ballot, Cell, Config, Entry, RegisterReply, RegisterRequest } from '../../../kv/paxos/messages.ts';
+import { configOf } from '../paxos/small-cluster.ts';
+import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
+import { decodeTerm, encodeTerm } from '../../../runtime/codec/terms.ts';
+import { hasCode } from '../../../runtime/errors.ts';
+import { isAtom, nameAtom } from '../../../runtime/term/atom.ts';
+import { isPid, Pid } from '../../../runtime/term/pid.ts';
+import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
+
+const P = 2 ** 52 + 12_345;
+const pid = new Pid(nameAtom('n1@127.0.0.1'), 7, 0, 9);
+const b: Ballot = { epoch: 3, round: 41, proposer: P };
+const older: Ballot = { epoch: 2, round: 7, proposer: 5 };
+const lifetime = {
+  pid,
+  node: 'n2@127.0.0.1',
+  key: { key: 'M\0\0\0\u0002\b\u00ff\0', created: older },
+  until: 1_700_000_000_000,
+};
+const bind = { ...lifetime, life: b };
+const stored = 'h\u0002a\u0001m\0\0\0\u0001\u00ff';
+const fresh: Cell = { live: true, once: true, value: stored, created: b, bind, history: [], historyCut: ZERO };
+const changed: Cell = {
+  live: false,
+  once: false,
+  value: stored,
+  created: ZERO,
+  bind: null,
+  history: [b, older],
+  historyCut: { epoch: 1, round: 1, proposer: 1 },
+};
+
+const guard = { lock: 'm\0\0\0\u0001k', token: tokenOf(older) };
+
+const requests: RegisterRequest[] = [
+  { kind: 'prepare', epoch: 3, key: 'plain', ballot: b, fast: null },
+  { kind: 'prepare', epoch: 3, key: 'k\u0083m\u0000\u00ff', ballot: b, fast: fresh },
+  { kind: 'prepare', epoch: 3, key: 'unbound', ballot: b, fast: { ...fresh, bind: null } },
+  { kind: 'prepare', epoch: 3, key: 'odd', ballot: b, fast: changed },
+  { kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: changed, next: { ...b, round: 42 } },
+  { kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: fresh, next: null },
+  { kind: 'prepare', epoch: 3, key: 'guarded', ballot: b, fast: { ...fresh, guard } },
+  { kind: 'accept', epoch: 3, key: 'guarded', ballot: b, cell: { ...changed, bind, guard }, next: null },
+  { kind: 'read', epoch: 3, key: 'r', ballot: b },
+  { kind: 'chosen', epoch: 3, key: 'c', ballot: b, fast: true },
+  { kind: 'forget', epoch: 3, key: 'f', ballot: b, floor: { epoch: 3, round: 42, proposer: 0 } },
+];
+
+const holding = { acceptedAt: older, fast: true, cell: fresh, chosen: true, acceptedEpoch: 0, floorBefore: older };
+const seen = [{ life: older }, { life: b }];
+const answer = { from: 2, epoch: 3, ballot: b, clock: 99 };
+const config: Config = { ...configOf(3, 2), prev: configOf(3), bucket: 'PaxosKV', partitions: 2, fresh: true };
+const entry: Entry = { promised: b, ...holding, acceptedAt: b, cell: fresh, seen: [] };
+const replies: RegisterReply[] = [
+  { kind: 'promise', ...answer, ...holding, seen },
+  { kind: 'taken', ...answer },
+  {
+    kind: 'promise',
+    ...answer,
+    ...holding,
+    seen: [],
+    cell: null,
+    acceptedAt: ZERO,
+    fast: false,
+    chosen: false,
+    acceptedEpoch: 0,
+  },
+  { kind: 'accepted', ...answer },
+  { kind: 'nack', ...answer, promised: older, floor: ZERO },
+  { kind: 'state', ...answer, ...holding },
+  { kind: 'oldEpoch', ...answer, config },
+  { kind: 'behind', ...answer },
+  { kind: 'inactive', ...answer },
+];
+
+/** A copy: a member that spoils it must not spoil others. */
+function bytesOf(write: (writer: TermWriter) => void): Uint8Array {
+  return new Uint8Array(fieldsOf(write));
+}
+
+/** As it arrives on another node. */
+function travel(term: unknown): unknown {
+  return decodeTerm(encodeTerm(term));
+}
+
+test('requests arrive as they were sent, many in one message', () => {
+  const bytes = bytesOf((writer) => requests.forEach((request) => pushRequest(writer, request)));
+  const batch = readRequestTerm(travel(requestTerm(pid, { seal: 7, ticket: P }, 3, P, bytes)));
+  assert.ok(batch !== null && batch.from.equals(pid));
+  const arrived: RegisterRequest[] = [];
+  readRequests(batch, 40, (request) => arrived.push(request));
+  assert.equal(arrived.length, requests.length);
+  for (const [i, request] of requests.entries()) assert.deepEqual(arrived[i], request);
+});
+
+test('replies arrive as they were sent', () => {
+  const bytes = bytesOf((writer) => replies.forEach((reply) => pushReply(writer, reply)));
+  const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)), 40);
+  assert.ok(batch);
+  const arrived: RegisterReply[] = [];
+  readReplies(batch, new Map([[b.round, { ballot: b }]]), (reply) => arrived.push(reply));
+  assert.deepEqual(arrived, replies);
+});
+
+test('a member that took the fast cell answers with two numbers', () => {
+  const bytes = bytesOf((writer) => pushReply(writer, { kind: 'taken', ...answer }));
+  assert.equal(bytes.length, 2);
+});
+
+test('votes for rounds that are over are left out, what a reply says about epochs is not', () => {
+  const late: RegisterReply = { kind: 'accepted', ...answer, ballot: { ...b, round: 50 } };
+  const bytes = bytesOf((writer) => [...replies, late].forEach((reply) => pushReply(writer, reply)));
+  const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)), 40);
+  assert.ok(batch);
+  const arrived: RegisterReply[] = [];
+  readReplies(batch, new Map([[50, { ballot: { ...b, round: 50 } }]]), (reply) => arrived.push(reply));
+  assert.deepEqual(
+    arrived.map(({ kind, ballot: { round: r } }) => [kind, r]),
+    [
+      ['oldEpoch', 41],
+      ['behind', 41],
+      ['accepted', 50],
+    ],
+  );
+});
+
+/** A message of one request or reply, and how it is read; `clock` is the reader's. */
+interface Message {
+  readonly name: string;
+  readonly term: unknown;
+  read(term: unknown, clock: number): unknown;
+}
+
+const question = new Map([[b.round, { ballot: b }]]);
+
+function readOneRequest(term: unknown, clock: number): unknown {
+  const batch = readRequestTerm(term);
+  const arrived: unknown[] = [];
+  if (batch !== null) readRequests(batch, clock, (request) => arrived.push(request));
+  return arrived[0] ?? null;
+}
+
+function readOneReply(term: unknown, clock: number): unknown {
+  const batch = readReplyTerm(term, clock);
+  const arrived: unknown[] = [];
+  if (batch !== null) readReplies(batch, question, (reply) => arrived.push(reply));
+  return arrived[0] ?? null;
+}
+
+function replyMessage(reply: RegisterReply): Message {
+  const bytes = bytesOf((to) => pushReply(to, reply));
+  return { name: reply.kind, term: replyTerm(P, 2, 3, reply.clock, bytes), read: readOneReply };
+}
+
+function requestMessage(request: RegisterRequest): Message {
+  const bytes = bytesOf((to) => pushRequest(to, request));
+  return { name: request.kind, term: requestTerm(pid, { seal: 7, ticket: P }, 3, P, bytes), read: readOneRequest };
+}
+
+const snapshotBody = { config, page: 0, ticket: 't' };
+const who = config.members[1];
+const pageHead = { from: who, epoch: 3, clock: 99, page: 0, last: true, copy: 12, size: 1, count: 1, ticket: 't' };
+const pageTerm = (head: object, floor: Ballot = older): unknown =>
+  tuple(
+    PROTOCOL_VERSION,
+    nameAtom('snapshot'),
+    head,
+    bytesOf((writer) => {
+      writeBallot(writer, floor);
+      writeEntry(writer, 'k', entry);
+    }),
+  );
+const snapshots: Message[] = [
+  {
+    name: 'snapshotAsk',
+    term: tuple(PROTOCOL_VERSION, nameAtom('snapshotAsk'), pid, snapshotBody),
+    read: readSnapshotAsk,
+  },
+  { name: 'snapshot', term: pageTerm(pageHead), read: readSnapshot },
+];
+const messages = [...requests.map(requestMessage), ...replies.map(replyMessage), ...snapshots];
+
+/**
+ * Every copy of a term in which one part of it is something else, missing or too much, with its place. Lists of things
+ * may be shorter.
+ */
+function* spoilt(term: unknown, path = ''): Generator<readonly [unknown, string]> {
+  if (term instanceof Uint8Array) {
+    for (let end = 1; end < term.length; end++) yield [term.slice(0, end), `${path} cut at ${end}`];
+    yield [new Uint8Array([...term, 0]), `${path} with more`];
+  }
+  if (typeof term !== 'object' || term === null || isAtom(term) || isPid(term) || term instanceof Uint8Array) return;
+  const parts = Object.entries(term as Readonly<Record<string, unknown>>);
+  const rebuild = (index: number, value: unknown): unknown => {
+    const copy = parts.map(([name, old], i): [string, unknown] => [name, i === index ? value : old]);
+    if (!Array.isArray(term)) return Object.fromEntries(copy);
+    const list = copy.map(([, old]) => old);
+    return isTuple(term) ? tuple(...list) : list;
+  };
+  for (const [i, [name, part]] of parts.entries()) {
+    const at = `${path}/${name}`;
+    yield [rebuild(i, nameAtom('spoilt')), at];
+    if (typeof part === 'number') yield [rebuild(i, -1.5), `${at} below zero`];
+    for (const [inner, place] of spoilt(part, at)) yield [rebuild(i, inner), place];
+  }
+  const isListOfThings = parts.every(([, part]) => typeof part === 'object' && part !== null);
+  if (!Array.isArray(term)) yield [{ ...term, more: 1 }, `${path} with more`];
+  else if (!isTuple(term as unknown) && !isListOfThings) yield [term.slice(0, -1), `${path} cut`];
+}
+
+test('nothing malformed comes through: every part of every message spoilt, cut or added', () => {
+  let refused = 0;
+  for (const { name, term, read } of messages) {
+    assert.notEqual(read(term, 40), null, name);
+    for (const [spoiled, path] of spoilt(term)) {
+      let came: unknown = null;
+      try {
+        came = read(spoiled, 40);
+      } catch (error) {
+        assert.ok(hasCode(error, 'bad_frame'), String(error));
+      }
+      assert.equal(came, null, `${name} came through although ${path} was spoilt`);
+      refused += 1;
+    }
+  }
+  assert.ok(refused > 700, String(refused));
+});
+
+test('a round too far above the own clock is malformed wherever it stands, and fine where there is no clock yet', () => {
+  const far = 100 + ROUNDS_AHEAD_MAX + 1;
+  const high: Ballot = { epoch: 3, round: far, proposer: P };
+  const late = new Map([[far, { ballot: high, fastCell: null }]]);
+  const readLate = (term: unknown, clock: number): unknown => {
+    const batch = readReplyTerm(term, clock);
+    const arrived: unknown[] = [];
+    if (batch !== null) readReplies(batch, late, (reply) => arrived.push(reply));
+    return arrived[0] ?? null;
+  };
+  const inCell = (cell: Cell): Message =>
+    requestMessage({ kind: 'accept', epoch: 3, key: 'a', ballot: b, cell, next: null });
+  const all: Message[] = [
+    requestMessage({ kind: 'read', epoch: 3, key: 'a', ballot: high }),
+    requestMessage({ kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: fresh, next: high }),
+    inCell({ ...changed, created: high }),
+    inCell({ ...changed, historyCut: high }),
+    inCell({ ...changed, history: [b, high] }),
+    inCell({ ...changed, bind: { ...bind, key: { key: 'k', created: high } } }),
+    { ...replyMessage({ kind: 'accepted', ...answer, ballot: high }), read: readLate },
+    replyMessage({ kind: 'accepted', ...answer, clock: far }),
+    replyMessage({ kind: 'nack', ...answer, promised: high, floor: ZERO }),
+    replyMessage({ kind: 'nack', ...answer, promised: older, floor: high }),
+    replyMessage({ kind: 'state', ...answer, ...holding, acceptedAt: high }),
+    replyMessage({ kind: 'state', ...answer, ...holding, floorBefore: high }),
+    {
+      name: 'snapshot',
+      term: pageTerm({ ...pageHead, clock: far }),
+      read: readSnapshot,
+    },
+    {
+      name: 'snapshot',
+      term: pageTerm(pageHead, { ...b, round: far }),
+      read: readSnapshot,
+    },
+  ];
+  for (const { name, term, read } of all) {
+    assert.throws(
+      () => read(term, 100),
+      (error) => hasCode(error, 'bad_frame'),
+      name,
+    );
+    assert.notEqual(read(term, 101), null, name);
+    assert.notEqual(read(term, 0), null, name);
+  }
+});
+
+test('another version is refused, other messages are not batches', () => {
+  const isBad = (error: unknown): boolean => hasCode(error, 'bad_frame') && String(error).includes('version 1');
+  for (const { term, read } of messages) {
+    const fields = (term as readonly unknown[]).slice(1);
+    assert.throws(() => read(tuple(1, ...fields), 40), isBad);
+  }
+  assert.equal(readRequestTerm('hello'), null);
+  assert.equal(readReplyTerm(requestTerm(pid, { seal: 7, ticket: P }, 3, P, new Uint8Array()), 40), null);
+});
+
+test('a cell in a reply is judged as one in a request', () => {
+  const cell = { ...fresh, guard: { ...guard, lock: 'no key' } };
+  for (const kind of ['promise', 'state'] as const) {
+    const { term } = replyMessage({ kind, ...answer, ...holding, cell, seen });
+    assert.throws(() => readOneReply(term, 0), /a key that is none/);
+  }
+});

@@ -1,0 +1,73 @@
+/** More at once than can be answered at once. */
+import assert from 'node:assert/strict';
+import { mock as mocks, test } from 'node:test';
+import { Paxtor, PaxosKV, Register, type Quorate } from '../../../../kv/index.ts';
+import { LOCK_BUCKET } from '../../../../kv/locks/messages.ts';
+import { Outbox } from '../../../../runtime/dist/outbox.ts';
+import { withInside } from '../../kit/cluster-inside.ts';
+
+const PATIENT = { timeoutMs: 60_000 };
+
+test('thousands of operations at once are all answered, in their turn, and large values too', () =>
+  withInside(async (cluster) => {
+    const [first, second] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
+    const value = 'x'.repeat(10_000);
+    const keys = Array.from({ length: 3000 }, (_, i) => `key ${i}`);
+    await first.node.run(() => Promise.all(keys.map((key) => Register.set(key, value, PATIENT))));
+    const read = await second.node.run(() => Promise.all(keys.map((key) => Register.get(key, PATIENT))));
+    assert.ok(read.every((one) => one === value));
+    const large = 'x'.repeat(1_000_000);
+    const few = keys.slice(0, 20);
+    await first.node.run(() => Promise.all(few.map((key) => Register.set(key, large, PATIENT))));
+  }));
+
+test('an operation whose turn does not come in time is not done', () =>
+  withInside(async (cluster) => {
+    const [first] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
+    await first.node.run(async () => {
+      const many = Array.from({ length: 5000 }, (_, i) => Register.set(`key ${i}`, i, PATIENT));
+      const late = Register.set('late', 1, { timeoutMs: 0 });
+      await assert.rejects(late, { code: 'no_quorum', outcome: 'not-applied' });
+      await Promise.all(many);
+      assert.equal(await Register.get('late'), null);
+    });
+  }));
+
+test('thousands who stop waiting for a lock at once leave in few steps, and the next one need not wait for them', () =>
+  withInside(async (cluster) => {
+    const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
+    const countOperations = async (): Promise<number> => {
+      const { buckets } = await quorate.metrics();
+      const ofLocks = buckets.filter(({ bucket }) => bucket === LOCK_BUCKET);
+      return ofLocks.flatMap(({ operations }) => operations).reduce((sum, { count }) => sum + count, 0);
+    };
+    const lock = (signal?: AbortSignal): Promise<void> =>
+      quorate.node.run(() => Paxtor.withLock('hot', signal === undefined ? {} : { signal }, () => undefined));
+    let release: () => void = () => undefined;
+    const held = quorate.node.run(() => Paxtor.withLock('hot', () => new Promise<void>((free) => (release = free))));
+    const gone = new AbortController();
+    const crowd = Array.from({ length: 2000 }, () => lock(gone.signal).catch(() => undefined));
+    // an answer that comes after they have all been heard
+    await quorate.node.run(() => Paxtor.query());
+    const before = await countOperations();
+    gone.abort();
+    await Promise.all(crowd);
+    const next = lock();
+    release();
+    await Promise.all([held, next]);
+    const count = (await countOperations()) - before;
+    assert.ok(count < 1000, `it took ${count} operations`);
+  }));
+
+test('the first of many puts leave while the last ones of that turn are still being made', () =>
+  withInside(async (cluster) => {
+    const [first] = (await cluster.startSettledWith({ threads: 0 }, 1, 2, 3)) as [Quorate];
+    await first.node.run(async () => {
+      const { mock } = mocks.method(Outbox.prototype, 'flush');
+      const puts = Array.from({ length: 200 }, (_, i) => PaxosKV.put(i, i));
+      const writes = mock.callCount();
+      mock.restore();
+      await Promise.all(puts);
+      assert.ok(writes >= 4 && writes <= 20, `${writes} writes`);
+    });
+  }));

@@ -1,0 +1,359 @@
+/** All nodes want one key, over links that take their time, and their callers do not wait for each other. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import { localOf } from '../../../../kv/bucket/local.ts';
+import { outcomeOf } from '../../../../kv/bucket/redis/upkeep.ts';
+import { locks, PaxosKV, Paxtor, Register, Versions, type StoreError } from '../../../../kv/index.ts';
+import { LOCK_BUCKET } from '../../../../kv/locks/messages.ts';
+import { createCollect } from '../../../../kv/paxos/operation.ts';
+import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../../kv/testing/index.ts';
+import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
+import { innerOf } from '../../../../runtime/process/inner.ts';
+import { GenServer, Next } from '../../../../supervisors/index.ts';
+
+const FAR = { nodes: 7, clusterSize: 5, latencyMs: [58, 72], locks: false } as const;
+const NEAR = { nodes: 3, latencyMs: [13, 17], locks: false } as const;
+const SEEDS = 3;
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+const codeOf = ({ code }: StoreError): string => code;
+
+/** Each node asks so often, whether the ones before are answered or not. The codes of those that failed. */
+async function stream(
+  nodes: readonly TestNode[],
+  { everyMs, forMs }: { everyMs: number; forMs: number },
+  ask: () => Promise<unknown>,
+): Promise<string[]> {
+  const failed: string[] = [];
+  const askOften = async (): Promise<void> => {
+    const asked: Promise<unknown>[] = [];
+    for (let ms = 0; ms < forMs; ms += everyMs) {
+      asked.push(ask().catch((error: StoreError) => failed.push(codeOf(error))));
+      await sleep(everyMs);
+    }
+    await Promise.all(asked);
+  };
+  await Promise.all(nodes.map((node) => node.run(askOften)));
+  return failed;
+}
+
+/** Each node writes, one after the other, for so long. How many were answered. */
+async function writes(nodes: readonly TestNode[], forMs: number): Promise<number> {
+  let count = 0;
+  const write = async (): Promise<void> => {
+    for (const end = Date.now() + forMs; Date.now() < end; await sleep(100))
+      await Register.set('key', count).then(() => (count += 1), codeOf);
+  };
+  await Promise.all(nodes.map((node) => node.run(write)));
+  return count;
+}
+
+const withSeeds = (options: TestClusterOptions, run: (cluster: TestCluster) => Promise<void>): Promise<void> =>
+  simulate({ ...options, seeds: SEEDS }, run);
+
+for (const [options, everyMs, least] of [
+  [NEAR, 10, 55],
+  [FAR, 50, 30],
+] as const)
+  test(`a stream of reads holds up neither a writer nor itself, with ${options.nodes} nodes`, () =>
+    withSeeds(options, async ({ nodes }) => {
+      const reads = stream(nodes, { everyMs, forMs: 10_000 }, () => Register.get('key'));
+      const [failed, count] = await Promise.all([reads, writes(nodes.slice(0, 1), 10_000)]);
+      assert.deepEqual(failed, []);
+      assert.ok(count >= least, `${count} writes`);
+    }));
+
+test('a stream of puts of one key is answered, and all with one value', () =>
+  withSeeds({ ...FAR, latencyMs: [22, 28] }, async (cluster) => {
+    const answers = new Set<unknown>();
+    await stream(cluster.nodes, { everyMs: 50, forMs: 3000 }, async () => {
+      const answer = await PaxosKV.put('key', cluster.random());
+      answers.add(answer.ok ? answer.value : answer.error);
+    });
+    assert.deepEqual(
+      [...answers].map((answer) => typeof answer),
+      ['number'],
+    );
+  }));
+
+test('twenty nodes that write one key back off for as long as their round trips need', () =>
+  simulate({ ...FAR, nodes: 20, clusterSize: 3 }, async ({ nodes }) => {
+    const count = await writes(nodes, 15_000);
+    assert.ok(count >= 55, `${count} writes`);
+  }));
+
+for (const [latencyMs, mostMs] of [
+  [[1, 2], 400],
+  [NEAR.latencyMs, 700],
+] as const)
+  test(`beside a silent member no node keeps a key to itself, at ${latencyMs[0]} ms`, () =>
+    withSeeds({ ...NEAR, latencyMs }, async (cluster) => {
+      let longestMs = 0;
+      const write = async (pauseMs: number): Promise<void> => {
+        for (const endMs = Date.now() + 4000; Date.now() < endMs; await sleep(pauseMs)) {
+          const beganMs = Date.now();
+          await Register.set('key', 1);
+          longestMs = Math.max(longestMs, Date.now() - beganMs);
+        }
+      };
+      cluster.cut('n3');
+      await Promise.all([2, 4 * latencyMs[0]].map((ms, i) => (cluster.nodes[i] as TestNode).run(() => write(ms))));
+      assert.ok(longestMs < mostMs, `${longestMs} ms`);
+    }));
+
+for (const isWrittenAgain of [false, true])
+  test(`a ballot from before a key was forgotten is not tried${isWrittenAgain ? ', also beside a Prepare' : ''}`, () =>
+    simulate({ ...NEAR, latencyMs: [1, 2] }, async (cluster) => {
+      const [first, second] = cluster.nodes;
+      // each member collects some of them
+      const keys = [...'abcdefgh'];
+      await first.run(() => Promise.all(keys.map((key) => Register.set(key, 1))));
+      await second.run(() => Promise.all(keys.map((key) => Register.delete(key))));
+      await cluster.advance(12_000);
+      cluster.cut('n3');
+      for (const key of keys) {
+        if (isWrittenAgain) await second.run(() => void Register.set(key, 2).catch(codeOf));
+        await cluster.advance(2.2);
+        assert.equal(await first.run(() => Register.set(key, 3)), 3);
+      }
+    }));
+
+test('a node does not collect a key while it changes it', () =>
+  simulate(NEAR, ({ nodes: [node] }) =>
+    node.run(async (self) => {
+      const key = canonicalKey('key');
+      const proposer = localOf(innerOf(self).scheduler, 'PaxosKV', key)?.proposer ?? assert.fail();
+      await Register.set('key', 1);
+      const deleted = Register.delete('key');
+      await sleep(1);
+      assert.equal((await outcomeOf(proposer, createCollect(key))).kind, 'gave_up');
+      await deleted;
+      assert.equal((await outcomeOf(proposer, createCollect(key))).kind, 'ok');
+    }),
+  ));
+
+test('who waits for another one on its key hears soon that there is no quorum', () =>
+  withSeeds(FAR, async (cluster) => {
+    const [first] = cluster.nodes;
+    const busy = writes(cluster.nodes.slice(0, 2), 3000);
+    const reads = stream(cluster.nodes.slice(0, 2), { everyMs: 20, forMs: 2000 }, () => Register.get('key'));
+    await cluster.advance(1500);
+    for (const node of cluster.nodes.slice(2)) cluster.crash(node);
+    await cluster.until(() => first.quorate.status?.hasQuorum === false);
+    const beganMs = cluster.now.getTime();
+    await assert.rejects(
+      first.run(() => Register.get('key')),
+      { code: 'no_quorum' },
+    );
+    assert.ok(cluster.now.getTime() - beganMs < 3000);
+    await Promise.all([busy, reads]);
+  }));
+
+test('a put whose time ran out together with that of the one it waited for stays undone', () =>
+  withSeeds({ nodes: 5, latencyMs: [0.3, 0.9], locks: false }, async (cluster) => {
+    await cluster.stop('n5'); // so that no put is a fast one, which may always have taken effect
+    await cluster.advance(3000);
+    const nodes = cluster.nodes.slice(0, 4);
+    const undone = new Set<unknown>();
+    for (let key = 0; key < 80; key++) {
+      const put = async (): Promise<void> => {
+        const value = cluster.random();
+        const answer = await PaxosKV.put(key, value, { timeoutMs: 2 });
+        if (!answer.ok && answer.error !== 'unknown') undone.add(value);
+      };
+      await Promise.all(nodes.map((node) => node.run(() => Promise.all([put(), put(), put()]))));
+      await cluster.advance(100);
+      const found = await cluster.nodes[0].run(() => PaxosKV.get(key));
+      assert.ok(!found.ok || !undone.has(found.value), `key ${key}`);
+    }
+    assert.ok(undone.size > 100);
+  }));
+
+test('more changes of a key than it can take leave it as many as it can take', () =>
+  simulate({ ...NEAR, latencyMs: [30, 70] }, async (cluster) => {
+    const doneAtMs: number[] = [];
+    const endMs = cluster.now.getTime() + 15_000;
+    await stream(cluster.nodes.slice(0, 1), { everyMs: 20, forMs: 15_000 }, async () => {
+      await Register.set('key', 1, { timeoutMs: 3000 });
+      doneAtMs.push(Date.now());
+    });
+    const { length } = doneAtMs.filter((ms) => ms > endMs - 5000 && ms < endMs);
+    assert.ok(length >= 30, `${length} in the last five seconds`);
+  }));
+
+test('the latest version is found while another node appends without a pause', () =>
+  simulate({ ...NEAR, latencyMs: [60, 70] }, async ({ nodes: [writer, reader] }) => {
+    let highest = 0;
+    const appends = stream([writer], { everyMs: 200, forMs: 8000 }, async () => {
+      const { ver } = await Versions.append('log', 'line');
+      highest = Math.max(highest, ver);
+    });
+    const reads = stream([reader], { everyMs: 500, forMs: 5000 }, async () => {
+      const before = highest;
+      assert.ok(((await Versions.latest('log', { timeoutMs: 1000 }))?.ver ?? 0) >= before);
+    });
+    assert.deepEqual(await Promise.all([appends, reads]), [[], []]);
+  }));
+
+test('a lock is handed on while crowds are still being queued, and those who left before never are', () =>
+  simulate({ latencyMs: [30, 70] }, async (cluster) => {
+    let grants = 0;
+    const leaving = new AbortController();
+    const want = (): Promise<unknown> =>
+      Paxtor.withLock('lock', { signal: leaving.signal }, () => void (grants += 1)).catch(codeOf);
+    const crowds = cluster.nodes.map((node) => node.run(() => Promise.all(Array.from({ length: 150 }, want))));
+    await cluster.advance(20_000);
+    assert.ok(grants >= 10, `${grants} grants`);
+    leaving.abort();
+    await Promise.all(crowds);
+    await cluster.nodes[0].run(() => Paxtor.withLock('lock', { timeoutMs: 4000 }, () => undefined));
+  }));
+
+for (const options of [{ timeoutMs: 2000 }, { ifAvailable: true }])
+  test(`a lock goes on serving some of far too many callers with ${Object.keys(options).join()}`, () =>
+    withSeeds({ latencyMs: NEAR.latencyMs }, async (cluster) => {
+      const fromMs = cluster.now.getTime() + 5000;
+      let grants = 0;
+      const failed = await stream(cluster.nodes, { everyMs: 50, forMs: 15_000 }, () =>
+        Paxtor.withLock('lock', options, (lock) => void (grants += Number(lock !== null && Date.now() > fromMs))),
+      );
+      assert.ok(grants >= 15, `${grants} grants`);
+      assert.ok(failed.every((code) => code === 'timeout'));
+    }));
+
+test('waiters keep their order while others give up around them, and through an outage', () =>
+  withSeeds({ latencyMs: NEAR.latencyMs }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const served: number[] = [];
+    let count = 0;
+    cluster.cut(node);
+    const asked = stream([node], { everyMs: 200, forMs: 10_000 }, () => {
+      const i = count++;
+      Paxtor.withLock('lock', { timeoutMs: 500 }, () => undefined).catch(codeOf);
+      return Paxtor.withLock('lock', { timeoutMs: 60_000 }, () => void served.push(i));
+    });
+    await cluster.advance(5500);
+    cluster.heal();
+    assert.deepEqual(await asked, []);
+    assert.deepEqual(
+      served,
+      Array.from({ length: count }, (_, i) => i),
+    );
+  }));
+
+test('a change that was slow long ago costs no waiter its place', () =>
+  simulate({ latencyMs: [1, 2] }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const served: number[] = [];
+    cluster.cut(node);
+    const done = node.run(
+      async () => {
+        const { waits } = await Paxtor.withLock('lock', async () => {
+          await sleep(60_000);
+          const wait = (timeoutMs: number): Promise<unknown> =>
+            Paxtor.withLock('lock', { timeoutMs }, () => served.push(timeoutMs)).catch(codeOf);
+          const all = Promise.all([10_000, 10_600, Infinity].map(wait));
+          await sleep(10_300);
+          return { waits: all };
+        });
+        await waits;
+      },
+      { withinMs: 100_000 },
+    );
+    await cluster.advance(600);
+    cluster.heal();
+    await done;
+    assert.deepEqual(served, [10_600, Infinity]);
+  }));
+
+test('without a quorum who does not wait is refused behind a crowd too, and leaves nothing behind', () =>
+  simulate({}, async (cluster) => {
+    const [node] = cluster.nodes;
+    const refused = (): Promise<void> =>
+      assert.rejects(Paxtor.withLock('lock', { ifAvailable: true }, String), { code: 'no_quorum' });
+    cluster.cut(node);
+    await node.run(async (self) => {
+      for (let i = 0; i < 150; i++) Paxtor.withLock('lock', String).catch(codeOf);
+      await refused();
+      await sleep(30_000);
+      for (let i = 0; i < 20; i++) await refused();
+      assert.equal(localOf(innerOf(self).scheduler, LOCK_BUCKET, '')?.locks?.size, 150);
+    });
+  }));
+
+test('who comes just after an outage is not refused with a change that has waited through it', () =>
+  simulate({ latencyMs: [1, 2] }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const share = (ifAvailable: boolean): Promise<boolean> =>
+      node.run(() => Paxtor.withLock('lock', { mode: 'shared', ifAvailable }, (lock) => lock !== null));
+    cluster.cut(node);
+    const first = share(false);
+    await cluster.advance(4995);
+    cluster.heal();
+    assert.deepEqual(await Promise.all([first, share(true)]), [true, true]);
+  }));
+
+test('hundreds who share a lock are in after a few round trips, each with a token of its own', () =>
+  simulate({ latencyMs: NEAR.latencyMs }, async (cluster) => {
+    const tokens = new Set<string>();
+    const share = (): Promise<void> =>
+      Paxtor.withLock('lock', { mode: 'shared' }, ({ token }) => (tokens.add(token), sleep(1000)));
+    const crowd = cluster.nodes[0].run(() => Promise.all(Array.from({ length: 500 }, share)));
+    await cluster.advance(500);
+    assert.equal(tokens.size, 500);
+    await crowd;
+  }));
+
+test('writes that only just have the time, and would be tried again, keep their order', () =>
+  simulate({ ...NEAR, latencyMs: [15, 25], seeds: 10 }, async ({ nodes: [node] }) => {
+    const done: number[] = [];
+    const set = (i: number): Promise<unknown> =>
+      Register.set('key', i, { noQuorum: 'retry', timeoutMs: 2000 }).then(() => done.push(i), codeOf);
+    await node.run(() => Promise.all(Array.from({ length: 50 }, (_, i) => set(i))));
+    assert.ok(done.length > 40);
+    assert.deepEqual(
+      done,
+      done.toSorted((a, b) => a - b),
+    );
+  }));
+
+test('who asks for a lock only if it is available does not overtake a crowd that is still being queued', () =>
+  simulate({ latencyMs: [5, 10] }, ({ nodes: [node] }) =>
+    node.run(async () => {
+      const leaving = new AbortController();
+      const { signal } = leaving;
+      const left = once(signal, 'abort');
+      const modes = [...new Array<'shared'>(30).fill('shared'), 'exclusive'] as const;
+      const crowd = modes.map((mode) => locks.request('lock', { mode, signal }, () => left).catch(() => undefined));
+      assert.equal(await locks.request('lock', { mode: 'shared', ifAvailable: true }, (lock) => lock), null);
+      leaving.abort();
+      await Promise.all(crowd);
+    }),
+  ));
+
+class Counter extends GenServer<number> {
+  override init(): ReturnType<typeof Next.ok<number>> {
+    return Next.ok(0);
+  }
+  override handleCall(_request: unknown, _from: unknown, count: number): ReturnType<typeof Next.reply<number, number>> {
+    return Next.reply(count, count + 1);
+  }
+}
+
+test('an eager singleton is back within seconds of a crash, while all nodes call it', () => {
+  const named = (): ReturnType<typeof Paxtor.name> => Paxtor.name('counter', Counter, { eager: true });
+  return withSeeds({ nodes: 7, clusterSize: 5, latencyMs: FAR.latencyMs, program: named }, async (cluster) => {
+    const { node } = await cluster.nodes[0].run(() => Paxtor.whereis(named()));
+    const host = cluster.node(node.split('@')[0] as string);
+    const [other, ...rest] = cluster.nodes.filter((one) => one !== host);
+    await cluster.advance(5000);
+    for (const one of [host, other]) cluster.crash(one as TestNode);
+    const crashedMs = cluster.now.getTime();
+    let backMs = Infinity;
+    await stream(rest, { everyMs: 200, forMs: 6000 }, async () => {
+      await GenServer.call(named(), 'add');
+      backMs = Math.min(backMs, cluster.now.getTime() - crashedMs);
+    });
+    assert.ok(backMs < 5000, `${backMs} ms`);
+  });
+});

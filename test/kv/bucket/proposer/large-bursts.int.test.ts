@@ -1,0 +1,105 @@
+/** A burst on large values goes over the wire a few at a time, however small its requests are and however it ends. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { PaxosKV, Register } from '../../../../kv/index.ts';
+import { Replies } from '../../../../kv/bucket/acceptor/replies.ts';
+import { Batches } from '../../../../kv/bucket/proposer/batches.ts';
+import { localBucket } from '../../../../kv/bucket/local.ts';
+import { createOperationOf } from '../../../../kv/bucket/requests.ts';
+import { encodeKey, encodeValue } from '../../../../kv/key.ts';
+import { simulate } from '../../../../kv/testing/index.ts';
+import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
+import { realEnv } from '../../../../runtime/env.ts';
+import { run } from '../../../../runtime/index.ts';
+import { until } from '../../../kit/wait.ts';
+import { withInside } from '../../kit/cluster-inside.ts';
+
+const KEYS = Array.from({ length: 60 }, (_, i) => i);
+const LATENCY_MS = 20;
+
+function countReplies(t: TestContext, count: (bytes: number) => void): void {
+  const { answer } = Replies.prototype;
+  t.mock.method(
+    Replies.prototype,
+    'answer',
+    function (this: Replies, ...[batch, clock, take, send]: Parameters<typeof answer>) {
+      return answer.call(this, batch, clock, take, (some) => (count(some.length), send(some)));
+    },
+  );
+}
+
+/** Of what a node asks before it can have had an answer. */
+async function assertFew(t: TestContext, burst: () => Promise<unknown>[]): Promise<void> {
+  await simulate({ nodes: 3, latencyMs: [LATENCY_MS, LATENCY_MS] }, async (cluster) => {
+    for (const key of KEYS) await cluster.node('n1').run(() => Register.set(key, 'x'.repeat(500_000)));
+    await cluster.advance(1000);
+    const { mock } = t.mock.method(Batches.prototype, 'add');
+    const done = cluster.node('n2').run(async () => void (await Promise.all(burst())));
+    await cluster.advance(1.5 * LATENCY_MS);
+    assert.ok(mock.callCount() > 0 && mock.callCount() < KEYS.length / 3, `${mock.callCount()} requests`);
+    await done;
+    assert.equal(await cluster.node('n2').run(() => Register.set('after', 1)), 1);
+  });
+}
+
+test('deletes, whose promises bring the values', (t) => assertFew(t, () => KEYS.map((key) => Register.delete(key))));
+
+test('reads that all run out of time', (t) =>
+  assertFew(t, () => KEYS.map((key) => PaxosKV.get(key, { timeoutMs: 5 }))));
+
+test('reads that are all aborted', (t) =>
+  assertFew(t, () => {
+    const stop = new AbortController();
+    const reads = KEYS.map((key) => PaxosKV.get(key, { signal: stop.signal }).catch(() => null));
+    return [...reads, run((self) => self.receive({ timeoutMs: 5, otherwise: null })).then(() => stop.abort())];
+  }));
+
+test('a node without a seat cannot know what it asks for: members answer it a little in each turn', (t) =>
+  withInside(async (cluster) => {
+    const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
+    const client = await cluster.start(4, { threads: 0, clusterSize: 1, join: [cluster.name(1)] });
+    await client.ready();
+    for (const key of KEYS) await member?.registers.set(key, 'x'.repeat(500_000));
+    let [inTurn, most] = [0, 0];
+    countReplies(t, (bytes) => {
+      if (inTurn === 0) setImmediate(() => (inTurn = 0));
+      most = Math.max(most, (inTurn += bytes));
+    });
+    await Promise.all(KEYS.map((key) => client.registers.delete(key, { timeoutMs: 60_000 })));
+    assert.ok(most > 500_000 && most < 5e6, `${most} bytes in a turn`);
+  }));
+
+test('a steady stream gets through again behind a burst that ran out of time', () =>
+  simulate({ nodes: 3, latencyMs: [10, 10] }, (cluster) =>
+    cluster.node('n2').run(async () => {
+      await Register.set('large', 'x'.repeat(500_000));
+      const read = async (): Promise<boolean> => (await PaxosKV.get('large', { timeoutMs: 300 })).ok;
+      const reads = Array.from({ length: 200 }, read);
+      for (let i = 0; i < 120; i++) {
+        await run((self) => self.receive({ timeoutMs: 15, otherwise: null }));
+        reads.push(read());
+      }
+      const answers = await Promise.all(reads);
+      assert.deepEqual([answers[199], answers.slice(-20).includes(false)], [false, false]);
+    }),
+  ));
+
+test('what is far too large is refused before all of it is encoded', (t) => {
+  const get = t.mock.fn();
+  const sparse = Object.defineProperty([], 5e6, { get, enumerable: true });
+  for (const encode of [encodeKey, encodeValue]) assert.match(JSON.stringify(encode(sparse)), /at most 1048576/);
+  assert.equal(get.mock.callCount(), 0);
+});
+
+test('a member that is a quorum by itself does not answer the burst of another thread in one turn', () =>
+  withInside(async (cluster) => {
+    const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
+    assert.ok(member);
+    await member.registers.set('large', 'x'.repeat(500_000));
+    const proposer = localBucket(member.node.scheduler, 'PaxosKV', 0)?.proposer;
+    const request = { kind: 'get', key: canonicalKey('large'), timeoutMs: 60_000 } as const;
+    let answered = 0;
+    for (const _ of KEYS) proposer?.run(createOperationOf(request, realEnv, realEnv.now(), () => answered++));
+    assert.ok(answered < 10, `${answered} at once`);
+    await until(() => answered === KEYS.length);
+  }));

@@ -1,0 +1,86 @@
+/** When more is asked than can be done, what can be done is. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Admission, AT_ONCE, sized } from '../../../../kv/bucket/admission.ts';
+import { Backlog } from '../../../../kv/bucket/backlog.ts';
+import { PaxosKV } from '../../../../kv/index.ts';
+import type { Operation } from '../../../../kv/paxos/operation.ts';
+import { simulate } from '../../../../kv/testing/index.ts';
+import { run } from '../../../../runtime/index.ts';
+import { timeOf } from '../../../supervisors/linear.ts';
+
+const ROUND_TRIP_MS = 100;
+const PATIENCE_MS = 350;
+
+const pass = (timeoutMs: number): Promise<unknown> => run((self) => self.receive({ timeoutMs, otherwise: null }));
+
+function byAbort(): { readonly signal: AbortSignal } {
+  const stop = new AbortController();
+  void pass(PATIENCE_MS).then(() => stop.abort());
+  return { signal: stop.signal };
+}
+
+for (const [how, optionsOf] of Object.entries({ timeoutMs: () => ({ timeoutMs: PATIENCE_MS }), signal: byAbort }))
+  test(`of twice as many puts as a link takes nearly half get through; callers give up by ${how}`, () =>
+    simulate({ nodes: 3, latencyMs: [ROUND_TRIP_MS / 2, ROUND_TRIP_MS / 2] }, (cluster) =>
+      cluster.node('n2').run(async () => {
+        const puts: Promise<{ readonly ok: boolean }>[] = [];
+        let isPatientServed = false;
+        for (let step = 0; step < 64; step++) {
+          const options = optionsOf();
+          for (let i = 0; i < AT_ONCE / 2; i++)
+            puts.push(PaxosKV.put(puts.length, 1, options).catch(() => ({ ok: false })));
+          if (step === 32) void PaxosKV.put('patient', 1).then(({ ok }) => (isPatientServed = ok));
+          await pass(ROUND_TRIP_MS / 4);
+        }
+        assert.ok(isPatientServed);
+        const later = (await Promise.all(puts)).slice(puts.length / 2, -puts.length / 4);
+        const share = later.filter(({ ok }) => ok).length / later.length;
+        assert.ok(share > 0.35 && share < 0.65, `${share}`);
+        await pass(PATIENCE_MS);
+      }),
+    ));
+
+function served(count: number, isInVain: (turn: number) => boolean, keys: number = count): number[] {
+  const backlog = new Backlog<{ readonly number: number; readonly kind: 'put'; readonly key: string }>();
+  for (let number = 0; number < count; number++) backlog.add({ number, kind: 'put', key: `${number % keys}` });
+  const order: number[] = [];
+  for (let { next } = backlog; next !== undefined; { next } = backlog) {
+    backlog.serve(next);
+    if (isInVain(order.push(next.number))) backlog.onInVain();
+  }
+  return order;
+}
+
+test('one that is given up lets only a few overtake', () =>
+  assert.deepEqual(
+    served(12, (turn) => turn === 1),
+    [0, 1, 11, 10, 9, 8, 7, 6, 5, 2, 3, 4],
+  ));
+
+test('writes of one key keep their order', () =>
+  assert.deepEqual(
+    served(8, () => true, 2),
+    [0, 1, 3, 5, 7, 2, 4, 6],
+  ));
+
+test('a backlog is served from both ends in linear time, each once', async () => {
+  // not against a shorter one, which fits the caches: a search for each would take hundreds of times as long
+  const count = 50_000;
+  const serve = (isInVain: boolean): Promise<number> =>
+    timeOf(async () => assert.equal(new Set(served(count, () => isInVain)).size, count));
+  const [inOrderMs, bothMs] = [await serve(false), await serve(true)];
+  assert.ok(bothMs < 15 * inOrderMs, `${bothMs} ms, and ${inOrderMs} ms from one end`);
+});
+
+test('a large one that was given up has its room until its reply comes, or counts as lost', () => {
+  const large = (round: number): Operation =>
+    sized({ kind: 'put', key: 'key', ballot: { round } } as Operation, 'x'.repeat(5e6));
+  const [first, second, third] = [large(1), large(2), large(3)];
+  const admission = new Admission(() => true);
+  for (const one of [first, second, third]) admission.enter(one, 0);
+  admission.leave(first, { kind: 'no_quorum' }, 0);
+  assert.deepEqual([admission.next(1), admission.onHeard(1), admission.next(1)], [null, true, second]);
+  admission.leave(second, { kind: 'no_quorum' }, 1);
+  assert.deepEqual([admission.next(400), admission.next(600)], [null, third]);
+});

@@ -1,0 +1,72 @@
+/** Requests that wait behind a large answer. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { GO_ON, Pacer } from '../../../../kv/bucket/acceptor/pacer.ts';
+import type { RequestBatch } from '../../../../kv/bucket/wire.ts';
+import { nameAtom, type Atom } from '../../../../runtime/term/atom.ts';
+import { makePid } from '../../../../runtime/term/pid.ts';
+import { inProcess } from '../../../kit/scheduler.ts';
+
+const [ASKER, OTHER] = [nameAtom('asker@h'), nameAtom('other@h')];
+const [LARGE, REST, MALFORMED] = [-1, -2, -3];
+
+const batchOf = (ticket: number, node: Atom = ASKER, bytes = 0): RequestBatch =>
+  ({ ticket, from: makePid(node, 1, 0, 1), bytes: new Uint8Array(bytes) }) as RequestBatch;
+
+function afterLarge(what: string, isConnected: boolean, act: (pacer: Pacer) => void, expected: number[]): void {
+  test(what, (t) =>
+    inProcess((self, { outside }) => {
+      t.mock.method(outside, 'nodes', () => (isConnected ? [ASKER] : []));
+      const answered: number[] = [];
+      const pacer = new Pacer(self, ({ ticket }) => {
+        if (ticket === MALFORMED) throw new Error('malformed');
+        answered.push(ticket);
+        return ticket === LARGE ? batchOf(REST) : undefined;
+      });
+      pacer.take(batchOf(LARGE));
+      act(pacer);
+      assert.deepEqual(answered, [LARGE, ...expected]);
+      return Promise.resolve();
+    })(),
+  );
+}
+
+function askAround(pacer: Pacer): void {
+  pacer.take(batchOf(1));
+  pacer.take(batchOf(2, OTHER));
+  pacer.goOn(ASKER);
+  pacer.take(batchOf(3));
+}
+
+afterLarge('they keep their order, and other nodes do not wait', true, askAround, [2, REST, 1, 3]);
+afterLarge('they go with their connection, and the next are answered', false, askAround, [2, 3]);
+
+function askWrongly(pacer: Pacer): void {
+  for (const ticket of [MALFORMED, 1]) pacer.take(batchOf(ticket));
+  assert.throws(() => pacer.goOn(ASKER), /malformed/);
+  pacer.goOn(ASKER);
+}
+
+afterLarge('a malformed one holds up no other', true, askWrongly, [REST, 1]);
+
+function askMuch(pacer: Pacer): void {
+  const taken = [1, 2, 3].map((ticket) => pacer.take(batchOf(ticket, ASKER, 40e6)));
+  assert.deepEqual(taken, [true, true, false]);
+}
+
+afterLarge('too many are dropped, and hurry none', true, askMuch, []);
+
+for (const hasRoom of [true, false])
+  test(`they go on only ${hasRoom ? 'when the connection has room' : 'after a while, when others keep it full'}`, (t) =>
+    inProcess(async (self, { outside, env }) => {
+      let drain = (): void => undefined;
+      t.mock.method(outside, 'drained', () => new Promise<void>((resolve) => (drain = resolve)));
+      const { mock } = t.mock.method(env, 'setTimer', () => ({ cancel: () => undefined }));
+      new Pacer(self, () => batchOf(REST)).take(batchOf(LARGE));
+      for (let turn = 0; turn < 3; turn++) await new Promise<void>((resolve) => env.yieldTurn(resolve));
+      mock.restore();
+      assert.equal(await self.receive({ timeoutMs: 0, otherwise: null }), null);
+      if (hasRoom) drain();
+      else mock.calls[0]?.arguments[1]?.();
+      assert.deepEqual([...((await self.receive()) as unknown[])], [GO_ON, ASKER]);
+    })());

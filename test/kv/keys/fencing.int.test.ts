@@ -1,0 +1,225 @@
+/**
+ * Writes under a lock: a holder that was away while the next one had the lock overwrites nothing. On three nodes in one
+ * thread, by a plain call and as from a thread that does not run the bucket.
+ */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { CASPaxos, PaxosKV, Paxtor, Register, type Hold, type StoreError } from '../../../kv/index.ts';
+import { localBucket } from '../../../kv/bucket/local.ts';
+import type { Partition } from '../../../kv/bucket/partition.ts';
+import { LOCK_BUCKET, LOCK_SERVER } from '../../../kv/locks/messages.ts';
+import { isForgettable } from '../../../kv/paxos/change.ts';
+import { canonicalKey } from '../../../runtime/codec/canonical.ts';
+import { hasCode } from '../../../runtime/errors.ts';
+import { resume, suspend } from '../../../supervisors/index.ts';
+import { assertAnswer } from '../../kit/answers.ts';
+import { eventually } from '../kit/cluster-inside.ts';
+import { ThreeNodes } from '../kit/three-nodes.ts';
+
+/** Nobody is taken for lost because the machine is busy. */
+const PATIENT = { beatMs: 100, fenceMs: 60_000, stopMs: 50, takeoverMs: 62_000 };
+const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
+
+const cluster = new ThreeNodes({ locks: PATIENT });
+const { on, newKey, going } = cluster;
+
+function fails(code: string): (error: unknown) => boolean {
+  return (error) => hasCode(error, code) && (error as StoreError).outcome === 'not-applied';
+}
+
+/** Takes the lock from whoever has it, and works under it. */
+function steal<T>(number: number, lock: unknown, fn: (hold: Hold) => Promise<T>): Promise<T> {
+  return on(number, () => Paxtor.withLock(lock, { steal: true }, fn));
+}
+
+/**
+ * Node 1 has the lock and hears nothing while node 2 takes it away and does `next`; then node 1 goes on with `late`,
+ * sure of its hold.
+ */
+async function whilePaused<T>(next: (hold: Hold) => Promise<unknown>, late: (hold: Hold) => Promise<T>): Promise<T> {
+  const lock = newKey();
+  const work = async (hold: Hold): Promise<T> => {
+    const member = localBucket(cluster.nodes[0].node.scheduler, LOCK_BUCKET) as Partition;
+    const { locks } = member;
+    await suspend(LOCK_SERVER);
+    Object.assign(member, { locks: null }); // the member on this node would tell it
+    try {
+      await steal(2, lock, next);
+      assert.notEqual(hold.state, 'lost'); // a thread that had to wait for the machine is in doubt
+      return await late(hold);
+    } finally {
+      Object.assign(member, { locks });
+      await resume(LOCK_SERVER);
+    }
+  };
+  return on(1, async () => {
+    let working: Promise<T> | null = null;
+    const locked = Paxtor.withLock(lock, (hold) => (working = work(hold)));
+    // it hears of its loss as soon as it can
+    await locked.catch((error: unknown) => assert.ok(hasCode(error, 'lock_lost') || working !== null, String(error)));
+    return working as unknown as Promise<T>;
+  });
+}
+
+/** Every way to write a register. */
+const writes: Readonly<Record<string, (key: string, holding?: Hold) => Promise<unknown>>> = {
+  set: (key, holding) => Register.set(key, 'late', optionsOf(holding)),
+  change: (key, holding) => Register.change(key, () => 'late', optionsOf(holding)),
+  changeQuery: (key, holding) =>
+    CASPaxos.changeQuery(
+      key,
+      () => 'late',
+      () => null,
+      optionsOf(holding),
+    ),
+  compareAndSet: (key, holding) => Register.compareAndSet(key, 'next', 'late', optionsOf(holding)),
+  delete: (key, holding) => Register.delete(key, optionsOf(holding)),
+  touch: (key, holding) => Register.touch(key, { ...optionsOf(holding), until: PaxosKV.now() + 60_000 }),
+};
+
+function optionsOf(holding: Hold | undefined): { readonly holding?: Hold } {
+  return holding === undefined ? {} : { holding };
+}
+
+for (const way of ['here', 'elsewhere'] as const) {
+  describe(`a holder that wakes up late (${way})`, () => {
+    for (const [name, write] of Object.entries(writes)) {
+      test(`overwrites nothing by ${name}; without the lock as a guard it does`, async () => {
+        const [guarded, bare] = [newKey(), newKey()];
+        await going(way, () =>
+          whilePaused(
+            async (holding) => {
+              await Register.set(guarded, 'next', { holding });
+              await Register.set(bare, 'next', { holding });
+            },
+            async (holding) => {
+              await assert.rejects(write(guarded, holding), fails('fenced'));
+              await write(bare);
+            },
+          ),
+        );
+        assert.equal(await Register.get(guarded), 'next');
+        if (name !== 'touch') assert.notEqual(await Register.get(bare), 'next');
+      });
+    }
+
+    test('is shut out before the next one has written anything, and where nothing is yet', async () => {
+      const [there, fresh] = [newKey(), newKey()];
+      await Register.set(there, 'before');
+      await going(way, () =>
+        whilePaused(
+          async (next) => {
+            await next.fence(there);
+            await next.fence(fresh);
+          },
+          async (holding) => {
+            for (const key of [there, fresh]) {
+              await assert.rejects(Register.set(key, 'late', { holding }), fails('fenced'));
+              await assert.rejects(holding.fence(key), fails('fenced'));
+            }
+            assert.equal(await Register.change(fresh, () => null, { holding }), null, 'nothing is to be written');
+            const put = await PaxosKV.put(fresh, 'late', { holding });
+            assertAnswer(put, { ok: false, error: 'fenced', outcome: 'not-applied' });
+          },
+        ),
+      );
+      assert.equal(await Register.get(there), 'before');
+      assertAnswer(await PaxosKV.get(fresh), NOT_FOUND);
+      assert.ok(!(await PaxosKV.keys()).includes(fresh));
+      assertAnswer(await PaxosKV.put(fresh, 'anybody'), { ok: true, value: 'anybody' });
+    });
+  });
+}
+
+test('each holder writes as often as it likes, and the next one after it', async () => {
+  const [lock, key] = [newKey(), newKey()];
+  for (const number of [1, 2, 3, 1]) {
+    await on(number, async () => {
+      await using holding = await Paxtor.lock(lock);
+      await holding.fence(key);
+      await Register.change<number>(key, (value) => (value ?? 0) + 1, { holding });
+      await Register.change<number>(key, (value) => (value ?? 0) + 1, { holding });
+    });
+  }
+  assert.equal(await Register.get(key), 8);
+});
+
+test('a key that ended remembers its guard, whether it was deleted or its lifetime ended', async () => {
+  const [deleted, ended] = [newKey(), newKey()];
+  await whilePaused(
+    async (holding) => {
+      await Register.set(deleted, 'next', { holding });
+      await Register.delete(deleted);
+      const pid = cluster.nodes[1].node.spawn(async (self) => void (await self.receive()));
+      await PaxosKV.put(ended, 'next', { holding, pid });
+      cluster.nodes[1].node.send(pid, 'end');
+      await eventually(async () => !(await PaxosKV.get(ended)).ok);
+    },
+    async (holding) => {
+      for (const key of [deleted, ended]) {
+        await assert.rejects(Register.set(key, 'late', { holding }), fails('fenced'));
+        const cells = cluster.nodes.map(
+          ({ node }) =>
+            localBucket(node.scheduler, 'PaxosKV')?.acceptor?.core.keys.get(canonicalKey(key))?.cell ?? null,
+        );
+        assert.ok(cells.some((cell) => !isForgettable(cell)));
+      }
+    },
+  );
+});
+
+test('what was put stays what it is, whoever writes, and fencing leaves it', async () => {
+  const key = newKey();
+  await whilePaused(
+    async (holding) => {
+      assertAnswer(await PaxosKV.put(key, 'next', { holding }), { ok: true, value: 'next' });
+      await holding.fence(key);
+    },
+    async (holding) => {
+      assertAnswer(await PaxosKV.put(key, 'late', { holding }), { ok: true, value: 'next' });
+      await assert.rejects(Register.set(key, 'late', { holding }), fails('write_once'));
+    },
+  );
+});
+
+test('a key has one guard: another lock is refused by name, until it takes the key over', async () => {
+  const [key, first, second] = [newKey(), newKey(), newKey()];
+  await on(1, () => Paxtor.withLock(first, (holding) => Register.set(key, 1, { holding })));
+  await on(1, () =>
+    Paxtor.withLock(second, async (holding) => {
+      await assert.rejects(Register.set(key, 2, { holding }), (error: StoreError) => {
+        return fails('fenced')(error) && error.message.includes(first) && error.message.includes(second);
+      });
+      await holding.fence(key);
+      await Register.set(key, 3, { holding });
+    }),
+  );
+  assert.equal(await Register.get(key), 3);
+});
+
+test('a hold that is over, or shared, or none at all, guards nothing', async () => {
+  const key = newKey();
+  const over = await on(1, () => Paxtor.withLock(key, (hold) => Promise.resolve(hold)));
+  await assert.rejects(Register.set(key, 1, { holding: over }), fails('lock_lost'));
+  await assert.rejects(Register.delete(key, { holding: over }), fails('lock_lost'));
+  await assert.rejects(over.fence(key), fails('lock_lost'));
+  assertAnswer(await PaxosKV.put(key, 1, { holding: over }), { ok: false, error: 'lock_lost', outcome: 'not-applied' });
+  await on(1, async () => {
+    const own = await Paxtor.lock(key);
+    await using _other = await Paxtor.lock(key);
+    await own.release();
+    await assert.rejects(Register.set(key, 1, { holding: own }), fails('lock_lost'));
+  });
+  for (const options of [{ mode: 'shared' }, { permits: 2 }] as const) {
+    await on(1, () =>
+      Paxtor.withLock(newKey(), options, async (holding) => {
+        await assert.rejects(Register.set(key, 1, { holding }), /must be an exclusive lock/);
+        await assert.rejects(holding.fence(key), /must be an exclusive lock/);
+        assertAnswer(await PaxosKV.put(key, 1, { holding }), { ok: false, error: 'invalid_value' });
+      }),
+    );
+  }
+  for (const holding of [null, 'lock', {}, { token: 'x' }] as unknown as Hold[])
+    await assert.rejects(Register.set(key, 1, { holding }), fails('invalid_value'));
+  assertAnswer(await PaxosKV.get(key), NOT_FOUND);
+});

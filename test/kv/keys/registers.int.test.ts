@@ -1,0 +1,363 @@
+/**
+ * Registers that change: CASPaxos, last write wins, compare and set; on the bucket's thread and by swaps from another
+ * one.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CASPaxos, PaxosKV, Register, type StoreError } from '../../../kv/index.ts';
+import { localBucket } from '../../../kv/bucket/local.ts';
+import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
+import type { Operation } from '../../../kv/paxos/operation.ts';
+import { hasCode } from '../../../runtime/errors.ts';
+import { Exit } from '../../../runtime/term/exit-reason.ts';
+import type { Pid } from '../../../runtime/term/pid.ts';
+import { tuple } from '../../../runtime/term/tuple.ts';
+import { eventually, InsideCluster } from '../kit/cluster-inside.ts';
+import { ThreeNodes } from '../kit/three-nodes.ts';
+import { assertAnswer } from '../../kit/answers.ts';
+import { readVersioned, VersionConflict, writeVersioned } from '../../kit/versioned.ts';
+
+const cluster = new ThreeNodes();
+const { on, newKey, going } = cluster;
+const ways: readonly ('here' | 'elsewhere')[] = ['here', 'elsewhere'];
+
+const add = (value: number | null): number => (value ?? 0) + 1;
+const same = <T>(value: T): T => value;
+
+function invalidAt(path: string): (error: unknown) => boolean {
+  return (error) => hasCode(error, 'invalid_value') && (error as StoreError).details['path'] === path;
+}
+
+for (const way of ways) {
+  test(`a change gets the present value, null at first, and its query the new one (${way})`, async () => {
+    const key = newKey();
+    await going(way, async () => {
+      assert.deepEqual(await CASPaxos.changeQuery<number>(key, add, same), 1);
+      const double = await on(2, () => CASPaxos.changeQuery<number, string>(key, add, (value) => `now ${value}`));
+      assert.deepEqual(double, 'now 2');
+      assert.deepEqual(await on(3, () => CASPaxos.changeQuery(key, same, same)), 2);
+    });
+    assertAnswer(await PaxosKV.get(key), { ok: true, value: 2 });
+  });
+
+  test(`changes made at once on all nodes are made once each, and each is told its own result (${way})`, async () => {
+    const key = newKey();
+    const results = await going(way, () =>
+      Promise.allSettled(
+        Array.from({ length: 30 }, (_, i) => on(1 + (i % 3), () => CASPaxos.changeQuery<number>(key, add, same))),
+      ),
+    );
+    const told = results.flatMap((r) => (r.status === 'fulfilled' ? [r.value] : []));
+    const unknown = results.filter((r) => r.status === 'rejected' && hasCode(r.reason, 'unknown')).length;
+    assert.equal(new Set(told).size, told.length, 'no result twice');
+    assert.equal(told.length + unknown, 30);
+    const last = await PaxosKV.get<number>(key);
+    assert.ok(
+      last.ok && last.value >= told.length && last.value <= 30,
+      `${told.length} told, at ${JSON.stringify(last)}`,
+    );
+    assert.ok(told.length >= 10, `${unknown} slept through more changes than a cell remembers`);
+  });
+
+  test(`changes are made once each while proposers are killed under them (${way})`, async () => {
+    const key = newKey();
+    let isOver = false;
+    const results: (number | 'unknown')[] = [];
+    const clients = [1, 2, 3].map(async (n) => {
+      while (!isOver) {
+        const made = on(n, () => CASPaxos.changeQuery<number>(key, add, same, { timeoutMs: 5000 }));
+        const result = await made.catch((error: unknown) => {
+          assert.ok(hasCode(error, 'unknown'), String(error));
+          return 'unknown' as const;
+        });
+        if (result === 'unknown') results.push(result);
+        else results.push(Number(result));
+      }
+    });
+    await going(way, async () => {
+      for (const { node } of cluster.nodes) {
+        const before = node.whereis('PaxosKV.Proposer');
+        await node.run((self) => self.exit(before ?? self.pid, Exit.kill));
+        await eventually(() => node.whereis('PaxosKV.Proposer')?.key !== before?.key);
+        const count = results.length;
+        await eventually(() => results.length > count + 10);
+      }
+      isOver = true;
+      await Promise.all(clients);
+    });
+    const told = results.filter((one) => one !== 'unknown');
+    assert.equal(new Set(told).size, told.length, 'no change twice');
+    const last = await PaxosKV.get<number>(key);
+    assert.ok(last.ok && last.value >= told.length && last.value <= results.length);
+  });
+
+  test(`what a change throws rejects as it is, and nothing is written (${way})`, async () => {
+    const [key, fresh] = [newKey(), newKey()];
+    const thrown = new RangeError('no');
+    const refuse = (): never => {
+      throw thrown;
+    };
+    await PaxosKV.put(key, 'kept');
+    await going(way, async () => {
+      await assert.rejects(CASPaxos.changeQuery(key, refuse, same), (error) => error === thrown);
+      await assert.rejects(CASPaxos.changeQuery(fresh, refuse, same), (error) => error === thrown);
+    });
+    assertAnswer(await PaxosKV.get(key), { ok: true, value: 'kept' });
+    assertAnswer(await PaxosKV.get(fresh), { ok: false, error: 'not_found' });
+  });
+
+  test(`a change cannot reach the stored value: it gets a copy, and what it gives is copied (${way})`, async () => {
+    const key = newKey();
+    const kept: string[] = ['a'];
+    await going(way, async () => {
+      await CASPaxos.changeQuery<string[]>(key, () => kept, same);
+      kept.push('later');
+      const seen = await CASPaxos.changeQuery<string[]>(key, same, (list) => list);
+      seen?.push('mine');
+      // a list changed in place and given back is a change
+      const inPlace = (list: string[] | null): string[] => (list?.push('b'), list ?? []);
+      await CASPaxos.changeQuery<string[]>(key, inPlace, same);
+    });
+    assertAnswer(await PaxosKV.get(key), { ok: true, value: ['a', 'b'] });
+  });
+
+  test(`null is nothing: left alone it creates nothing, over a value it ends the register; undefined and promises are refused (${way})`, async () => {
+    const [key, fresh] = [newKey(), newKey()];
+    await going(way, async () => {
+      assert.equal(await CASPaxos.changeQuery(fresh, same, same), null);
+      assertAnswer(await PaxosKV.get(fresh), { ok: false, error: 'not_found' }, 'a read creates nothing');
+      await CASPaxos.changeQuery(key, () => 1, same);
+      for (const bad of [() => undefined as unknown as null, () => Promise.resolve(2), () => () => 2])
+        await assert.rejects(CASPaxos.changeQuery<unknown>(key, bad, same), invalidAt('change()'));
+      const deep = CASPaxos.changeQuery<unknown>(key, () => ({ a: [Symbol('no')] }), same);
+      await assert.rejects(deep, invalidAt('change().a[0]'));
+      assertAnswer(await PaxosKV.get(key), { ok: true, value: 1 });
+      assert.equal(await CASPaxos.changeQuery<number>(key, () => null, same), null);
+      assertAnswer(await PaxosKV.get(key), { ok: false, error: 'not_found' });
+    });
+    const nothing = newKey();
+    await PaxosKV.put(nothing, undefined);
+    assert.equal(await CASPaxos.changeQuery(nothing, same, same), undefined);
+  });
+
+  test(`a key that was put never changes, and a register is not put over; reading reads both (${way})`, async () => {
+    const [once, register] = [newKey(), newKey()];
+    await PaxosKV.put(once, 1);
+    await going(way, async () => {
+      const refused = (error: unknown): boolean =>
+        hasCode(error, 'write_once') && (error as StoreError).outcome === 'not-applied';
+      await assert.rejects(CASPaxos.changeQuery<number>(once, add, same), refused);
+      await assert.rejects(Register.set(once, 2), refused);
+      await assert.rejects(Register.delete(once), refused);
+      await assert.rejects(Register.touch(once, { until: PaxosKV.now() }), refused);
+      assert.equal(await CASPaxos.changeQuery<number>(once, same, same), 1);
+      assert.equal(await Register.get(once), 1);
+      await Register.set(register, 'a');
+      assertAnswer(await PaxosKV.put(register, 'b'), { ok: false, error: 'write_once', outcome: 'not-applied' });
+      assertAnswer(await PaxosKV.get(register), { ok: true, value: 'a' });
+    });
+  });
+
+  test(`a register ends with what it was bound to, and keeps that when it is changed (${way})`, async () => {
+    const key = newKey();
+    const owner = cluster.nodes[0].node;
+    const pid = owner.spawn(async (self) => void (await self.receive()));
+    await going(way, async () => {
+      await Register.set(key, 1, { pid });
+      assert.equal(await on(2, () => Register.change<number>(key, add)), 2);
+      const found = await PaxosKV.pid(key);
+      assert.ok(found.ok && pid.equals(found.value));
+      owner.send(pid, 'end');
+      await eventually(async () => (await Register.get(key)) === null);
+      assert.equal(await Register.change<number>(key, add), 1);
+    });
+  });
+
+  test(`a lifetime is replaced, and what ended before does not end the register any more (${way})`, async () => {
+    const key = newKey();
+    const { node } = cluster.nodes[0];
+    const [old, next] = [1, 2].map(() => node.spawn(async (self) => void (await self.receive()))) as [Pid, Pid];
+    await going(way, async () => {
+      assert.equal(await Register.touch(key, { pid: next }), false, 'there is no such register');
+      await Register.set(key, 'a', { pid: old });
+      assert.equal(await on(2, () => Register.touch(key, { pid: next })), true);
+      const bound = await PaxosKV.pid(key);
+      assert.ok(bound.ok && next.equals(bound.value));
+      node.send(old, 'end');
+      const other = newKey();
+      const short = node.spawn(async (self) => void (await self.receive()));
+      await Register.set(other, 'b', { pid: short });
+      node.send(short, 'end');
+      await eventually(async () => (await Register.get(other)) === null);
+      assert.equal(await Register.get(key), 'a');
+      node.send(next, 'end');
+      await eventually(async () => (await Register.get(key)) === null);
+    });
+  });
+
+  test(`the last write wins, and every write is answered with its value (${way})`, async () => {
+    const key = newKey();
+    await going(way, async () => {
+      assert.equal(await Register.get(key), null);
+      assert.deepEqual(await Register.set(key, 'a'), 'a');
+      assert.deepEqual(await on(2, () => Register.set(key, { b: 1 })), { b: 1 });
+      assert.deepEqual(await on(3, () => Register.get(key)), { b: 1 });
+    });
+  });
+
+  test(`compare and set writes only over the version it knows, and says which one is there (${way})`, async () => {
+    const key = newKey();
+    await going(way, async () => {
+      assert.deepEqual(await readVersioned(key), { ver: 0, val: null });
+      assert.deepEqual(await writeVersioned(key, 0, 'a'), { ver: 1, val: 'a' });
+      assert.deepEqual(await on(2, () => writeVersioned(key, 1, 'b')), { ver: 2, val: 'b' });
+      await assert.rejects(writeVersioned(key, 1, 'c'), (error) => {
+        assert.deepEqual((error as VersionConflict<string>).current, { ver: 2, val: 'b' });
+        return error instanceof VersionConflict;
+      });
+      assert.deepEqual(await readVersioned(key), { ver: 2, val: 'b' });
+    });
+  });
+}
+
+for (const way of ways) {
+  test(`compareAndSet stores over the value that it expects, and over no other (${way})`, async () => {
+    const key = newKey();
+    await going(way, async () => {
+      assert.equal(await Register.compareAndSet(key, null, { a: 1 }), true);
+      assert.equal(await Register.compareAndSet(key, null, 'late'), false);
+      assert.equal(await on(2, () => Register.compareAndSet(key, { a: 1 }, 'b')), true);
+      assert.equal(await Register.compareAndSet(key, { a: 1 }, 'c'), false);
+      assert.equal(await Register.get(key), 'b');
+      assert.equal(await Register.delete(key), true);
+      assert.equal(await Register.delete(key), false);
+      assert.equal(await Register.get(key), null);
+    });
+  });
+}
+
+test('tokens grow with every change, also after the register was gone, and are the same for all', async () => {
+  const key = newKey();
+  const tokens: string[] = [];
+  for (let i = 0; i < 4; i++) {
+    if (i === 2) await Register.delete(key);
+    await on(1 + (i % 3), () => Register.set(key, i));
+    const [here, there] = [await PaxosKV.get(key), await on(2, () => PaxosKV.get(key))];
+    assert.ok(here.ok && there.ok && here.token === there.token);
+    tokens.push(here.token);
+  }
+  assert.deepEqual([...new Set(tokens)].sort(), tokens);
+  const once = newKey();
+  const [first, second] = [await PaxosKV.put(once, 1), await on(2, () => PaxosKV.put(once, 2))];
+  assert.ok(first.ok && second.ok && first.token === second.token);
+});
+
+test('of writers at the same version exactly one succeeds', async () => {
+  const key = newKey();
+  for (const way of ways) {
+    const ver = way === 'here' ? 0 : 1;
+    const writes = await going(way, () =>
+      Promise.allSettled([1, 2, 3, 1, 2, 3].map((n, i) => on(n, () => writeVersioned(key, ver, i)))),
+    );
+    assert.equal(writes.filter(({ status }) => status === 'fulfilled').length, 1);
+    assert.ok(writes.every((w) => w.status === 'fulfilled' || w.reason instanceof VersionConflict));
+  }
+});
+
+test('bad arguments are an invalid_value that names them', async () => {
+  const key = newKey();
+  await assert.rejects(CASPaxos.changeQuery(key, 7 as never, same), /change must be a function/);
+  await assert.rejects(CASPaxos.changeQuery(key, same, 7 as never), /query must be a function/);
+  await assert.rejects(CASPaxos.changeQuery(key, same, same, { pid: 1 } as object), invalidAt('options.pid'));
+  await assert.rejects(CASPaxos.changeQuery(Symbol('no'), same, same), invalidAt('key'));
+  await assert.rejects(
+    Register.set(key, () => 1),
+    invalidAt('value'),
+  );
+  await assert.rejects(Register.set(key, undefined), /undefined/);
+  await assert.rejects(Register.compareAndSet(key, undefined, 1), /expected is undefined/);
+  await assert.rejects(Register.get(key, { pid: 1 } as object), invalidAt('options.pid'));
+});
+
+test('when the query throws the change is done, and the error says so', async () => {
+  const key = newKey();
+  const cause = new Error('cannot show');
+  const failing = CASPaxos.changeQuery(key, add, () => {
+    throw cause;
+  });
+  await assert.rejects(failing, (error) => {
+    assert.equal((error as StoreError).cause, cause);
+    return hasCode(error, 'query_failed') && (error as StoreError).outcome === 'applied';
+  });
+  assertAnswer(await PaxosKV.get(key), { ok: true, value: 1 });
+});
+
+test('a node that changes a key again, long after others did, is told what became of it', async () => {
+  for (const others of [1, 40]) {
+    const key = newKey();
+    await on(1, () => Register.set(key, 'first'));
+    for (let i = 0; i < others; i++) await on(2, () => Register.set(key, i));
+    assert.equal(await on(1, () => Register.set(key, 'again')), 'again');
+    assertAnswer(await on(3, () => PaxosKV.get(key)), { ok: true, value: 'again' });
+  }
+});
+
+test('without a quorum a change says no_quorum, an aborted one aborted, and neither is made', async () => {
+  const key = newKey();
+  await assert.rejects(
+    CASPaxos.changeQuery(key, add, same, { signal: AbortSignal.abort() }),
+    (error) => hasCode(error, 'aborted') && (error as StoreError).outcome === 'not-applied',
+  );
+  const lonely = new InsideCluster();
+  try {
+    const { node } = await lonely.start(1, { name: 'lonely1@127.0.0.1' });
+    await node.run(async () => {
+      await assert.rejects(Register.set(key, 1), (error) => hasCode(error, 'no_quorum'));
+      await assert.rejects(Register.change<number>(key, add), (error) => hasCode(error, 'no_quorum'));
+      const waiting = CASPaxos.changeQuery(key, add, same, { noQuorum: 'retry', timeoutMs: 120 });
+      await assert.rejects(waiting, (error) => hasCode(error, 'timeout'));
+    });
+  } finally {
+    await lonely.end();
+  }
+  assertAnswer(await PaxosKV.get(key), { ok: false, error: 'not_found' });
+});
+
+test('the next change of a key from another thread is one request to the proposer, and one round trip', async () => {
+  const key = newKey();
+  const { node } = cluster.nodes[0];
+  const engine = localBucket(node.scheduler, 'PaxosKV')?.proposer as ProposerEngine;
+  await going('elsewhere', () => CASPaxos.changeQuery(key, add, same));
+  const { run } = engine;
+  const started: Operation[] = [];
+  engine.run = (operation) => (started.push(operation), run.call(engine, operation));
+  try {
+    await going('elsewhere', () => CASPaxos.changeQuery(key, add, same));
+  } finally {
+    engine.run = run;
+  }
+  assert.deepEqual(
+    started.map(({ kind, attempts, isPrepared }) => ({ kind, attempts, isPrepared })),
+    [{ kind: 'change', attempts: 1, isPrepared: true }],
+  );
+});
+
+test('keys are terms: built in another order, or as another kind of number, they are the same', async () => {
+  const one = tuple('user', {
+    name: 'x',
+    at: new Map<unknown, unknown>([
+      ['a', 1],
+      [{ z: 1, y: 2 }, -0],
+    ]),
+  });
+  const two = tuple('user', {
+    at: new Map<unknown, unknown>([
+      [{ y: 2, z: 1n }, 0],
+      ['a', 1n],
+    ]),
+    name: 'x',
+  });
+  assertAnswer(await PaxosKV.put(one, 'first'), { ok: true, value: 'first' });
+  assertAnswer(await on(2, () => PaxosKV.put(two, 'second')), { ok: true, value: 'first' });
+  assert.deepEqual(await PaxosKV.put(-0, 'zero'), await on(3, () => PaxosKV.get(0)));
+});

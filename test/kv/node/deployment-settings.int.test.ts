@@ -1,0 +1,44 @@
+/** What files of variables, secrets and process managers make of the options of a node. */
+import assert from 'node:assert/strict';
+import cluster from 'node:cluster';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { freePort } from '../../kit/ports.ts';
+import { withInside } from '../kit/cluster-inside.ts';
+import { badarg } from '../../kit/errors.ts';
+
+test('an empty host is not all addresses, and ~ is no folder', () =>
+  withInside(async (nodes) => {
+    for (const slip of [
+      { listen: { host: '' } },
+      { epmd: { host: '' } },
+      { health: { port: 0, host: '' } },
+      { stateDir: '~/state', recordStorage: undefined as never },
+    ])
+      await assert.rejects(
+        nodes.start(1, slip),
+        'stateDir' in slip ? { code: 'badarg', message: /only a shell/ } : badarg({ argument: /\.host$/ }),
+      );
+  }));
+
+test('a cookie with a line end, and founders that were guessed wrongly, are named', () =>
+  withInside(async (nodes) => {
+    const web = await nodes.start(1, { name: 'web01@127.0.0.1', cookie: 'secret\n' });
+    assert.ok(nodes.logged.has('cookie_has_whitespace'));
+    await assert.rejects(web.waitForQuorum({ timeoutMs: 1000 }), /none of web1@.* as founders/);
+  }));
+
+test('workers of node:cluster do not answer for each other', async (t) => {
+  cluster.setupPrimary({ exec: fileURLToPath(new URL('../kit/forked-program.js', import.meta.url)), execArgv: [] });
+  const [EPMD, taken] = [await freePort(), await freePort()];
+  const fork = async (HEALTH: number): Promise<unknown> => {
+    const worker = cluster.fork({ EPMD, HEALTH });
+    t.after(() => void worker.process.kill('SIGKILL'));
+    return (await once(worker, 'message'))[0];
+  };
+  const pages = [await fork(taken), await fork(await freePort())];
+  assert.match(pages.join(), /^\d+,\d+$/);
+  assert.notEqual(pages[0], pages[1]);
+  assert.equal(await fork(taken), 'port_in_use');
+});

@@ -1,0 +1,294 @@
+/** What orchestrators and Prometheus are told by a node. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { connect, createServer } from 'node:net';
+import { test } from 'node:test';
+import { statusOf, type ClusterStatus, type MemberStatus } from '../../../kv/cluster/status.ts';
+import { PaxosKV, startQuorate, type Quorate } from '../../../kv/index.ts';
+import { metricsText } from '../../../kv/node/metric-families.ts';
+import { servingUntil, STARTING } from '../../../kv/node/health.ts';
+import { serveHealth } from '../../../kv/node/health-server.ts';
+import { freePort } from '../../kit/ports.ts';
+import { startProgram } from '../../kit/programs.ts';
+import { until } from '../../kit/wait.ts';
+import { assertAnswer } from '../../kit/answers.ts';
+import { settled, withInside } from '../kit/cluster-inside.ts';
+import { World } from '../kit/cluster-world.ts';
+import { withDisks } from '../kit/disks.ts';
+import { reasonMessages } from '../../kit/log.ts';
+
+test('a node without a quorum is live and not ready; with one it is ready, and was started from then on', () =>
+  withInside(async (cluster) => {
+    const first = await cluster.start(1);
+    assert.deepEqual(
+      { ...first.health(), waits: first.health().waits.length > 0 },
+      { live: true, started: false, ready: false, waits: true },
+    );
+    const others = [await cluster.start(2), await cluster.start(3)];
+    await until(() => [first, ...others].every((node) => node.health().ready));
+    for (const other of others) await cluster.crash(other);
+    await until(() => !first.health().ready);
+    const { live, started } = first.health();
+    assert.deepEqual({ live, started }, { live: true, started: true });
+  }));
+
+test('a node for which a seat is free is not ready before it votes', () =>
+  withInside(async (cluster) => {
+    const others = await cluster.startSettled(1, 2);
+    const third = await cluster.start(3);
+    const whenStarted = new Set<boolean>();
+    const look = (): unknown =>
+      third.health().started && whenStarted.add(third.status?.members.includes(cluster.name(3)) === true);
+    third.on('status', look);
+    look();
+    await settled(third, ...others);
+    await until(() => third.health().ready);
+    assert.deepEqual([...whenStarted], [true]);
+  }));
+
+test('but it does not wait for that seat while its own disk is full, or that of a member that has to agree', () => {
+  for (const full of ['nobody', 'n2', 'n3']) {
+    const world = new World({ seed: 1, isOrdered: true });
+    for (const name of ['n1', 'n2']) world.start(name);
+    world.run(5000);
+    world.start('n3');
+    const state = world.nodes.get('n3')?.state;
+    assert.ok(state);
+    world.runUntil(() => statusOf(state).takesSeat === true);
+    world.input(full, { kind: 'unsaved', why: 'its disk is full' });
+    world.run(5000);
+    const { takesSeat, members } = statusOf(state);
+    assert.deepEqual([takesSeat, members.includes('n3')], [undefined, full === 'nobody'], full);
+  }
+});
+
+test('a new client that is not ready names the member that it misses', () =>
+  withInside(async (cluster) => {
+    const [third] = await cluster.startSettled(3, 1, 2);
+    await cluster.crash(third as Quorate);
+    const client = await cluster.start(4);
+    await until(() => reasonMessages(client).includes(`does not reach ${cluster.name(3)}: if it is not ready`));
+    assert.equal(client.health().ready, false);
+  }));
+
+test('the others stay ready while a member restarts', () =>
+  withInside(async (cluster) => {
+    const [third, ...others] = (await cluster.startSettled(3, 1, 2)) as [Quorate, ...Quorate[]];
+    await until(() => others.every((node) => node.health().ready));
+    const seen = new Set<boolean>();
+    for (const node of others) node.on('status', () => seen.add(node.health().ready));
+    await cluster.crash(third);
+    await settled(await cluster.start(3), ...others);
+    assert.deepEqual([...seen], [true]);
+  }));
+
+test('but not for longer than three seconds while too few vote, and not at all when they are gone', () =>
+  withInside(async (cluster) => {
+    const [first] = await cluster.startSettled(1, 2, 3);
+    const status = first?.status as ClusterStatus;
+    const untilMs = (state: MemberStatus['state'], formerMs: number, nowMs: number): number => {
+      const buckets = status.buckets.map((one) => ({
+        ...one,
+        members: one.members.map(({ name }) => ({ name, state })),
+      }));
+      return servingUntil({ ...status, buckets }, [{ bucket: 'PaxosKV' }], formerMs, nowMs);
+    };
+    assert.equal(untilMs('merging', Infinity, 0), 3000);
+    assert.equal(untilMs('merging', 3000, 2000), 3000, 'news do not prolong it');
+    assert.equal(untilMs('restarted', Infinity, 0), -Infinity);
+    assert.equal(untilMs('merging', -Infinity, 0), -Infinity, 'who did not serve does not begin to');
+    assert.equal(untilMs('active', -Infinity, 0), Infinity);
+  }));
+
+test('a node whose disk is full says what it cannot write, how much that needs and what helps, and so do the others', () =>
+  withInside(async (cluster) => {
+    const { disks, options } = withDisks();
+    const first = await cluster.start(1, options);
+    const others = await Promise.all([2, 3].map((number) => cluster.start(number, withDisks().options)));
+    await settled(first, ...others);
+    for (const disk of disks.values()) disk.freeBytes = disk.bytes;
+    assertAnswer(await others[0]?.kv.put('k', 'v'), { ok: true, value: 'v' });
+    const says = (node: Quorate | undefined, pattern: RegExp) => (): boolean =>
+      node?.health().waits.some(({ message }) => pattern.test(message)) === true;
+    const name = cluster.name(1);
+    await until(
+      says(
+        first,
+        /n1@\S+ does not vote, it cannot write to \S+ \(no space left\): it needs \d+ KB there, free some space/,
+      ),
+    );
+    await until(says(others[1], new RegExp(`${name} cannot write to the disk there`)));
+    assert.ok(!says(first, /merge/)() && !says(others[1], /merge/)());
+    for (const disk of disks.values()) disk.freeBytes = Infinity;
+    await settled(first, ...others);
+  }));
+
+test('metrics tell how long each connected node takes to answer, and how late the event loop was', () =>
+  withInside(async (cluster) => {
+    const [first] = (await cluster.startSettled(1, 2)) as [Quorate, Quorate];
+    let before = await first.metrics();
+    // members talk now and then
+    await until(async () => (before = await first.metrics()).peers[0]?.queuedBytes === 0);
+    assert.deepEqual(
+      before.peers.map(({ node, queuedBytes }) => [node, queuedBytes]),
+      [[cluster.name(2), 0]],
+    );
+    assert.ok((before.peers[0]?.roundTripMs ?? Infinity) < 1000);
+    const busyUntil = performance.now() + 200;
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    while (performance.now() < busyUntil);
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    assert.ok(((await first.metrics()).threads[0]?.loopDelayMs ?? 0) > 50);
+    const peers = before.peers.map((peer) => ({ ...peer, node: 'a\t"\\' }));
+    assert.ok(
+      metricsText({ ...before, peers }).includes(String.raw`{node="a\\u0009\"\\"}`),
+      'only escapes of the format',
+    );
+    assert.match(await first.metricsText(), /^quorate_peer_round_trip_seconds\{node="n2@127\.0\.0\.1"\} 0\.\d+$/m);
+  }));
+
+async function withServed(
+  fn: (quorate: Quorate, ask: (path: string) => Promise<Response>) => Promise<void>,
+): Promise<void> {
+  const port = await freePort();
+  const quorate = await startQuorate({
+    name: 'n1@127.0.0.1',
+    cookie: 'secret',
+    clusterSize: 1,
+    stateDir: null,
+    bootstrap: 'new',
+    threads: 0,
+    epmd: { port: await freePort() },
+    logger: false,
+    health: { port, host: '127.0.0.1' },
+  });
+  try {
+    await fn(quorate, (path) => fetch(`http://127.0.0.1:${port}${path}`));
+  } finally {
+    await quorate.stop();
+  }
+}
+
+test('who connects and says nothing takes few file handles, and for seconds only', () =>
+  withServed(async (_quorate, ask) => {
+    const { port } = new URL((await ask('/live')).url);
+    const silent = Array.from({ length: 300 }, () =>
+      connect(Number(port), '127.0.0.1')
+        .on('error', () => undefined)
+        .resume(),
+    );
+    await until(() => silent.filter((socket) => socket.closed).length >= 200);
+    assert.equal((await ask('/live')).status, 200);
+    await until(() => silent.every((socket) => socket.closed));
+  }));
+
+/** Resolves to what came until the connection was closed. */
+function exchange(port: number, request: string): Promise<string> {
+  return new Promise((resolve) => {
+    let text = '';
+    const socket = connect(port, '127.0.0.1').on('error', () => undefined);
+    socket.on('close', () => resolve(text)).on('data', (data) => (text += data.toString()));
+    socket.write(request);
+  });
+}
+
+test('many are answered from one measurement, a connection as often as it likes, and a flood is not even parsed', async (t) => {
+  const port = await freePort();
+  let [parsed, measurements] = [0, 0];
+  const count = (): number => (parsed += 1);
+  subscribe('http.server.request.start', count);
+  t.after(() => unsubscribe('http.server.request.start', count));
+  const measure = async (): Promise<string> => {
+    measurements += 1;
+    await until(() => parsed >= 6);
+    return 'measured';
+  };
+  const server = await serveHealth({ port, host: '127.0.0.1' }, { health: () => STARTING, metricsText: measure });
+  t.after(() => server.close());
+  const head = 'GET /metrics HTTP/1.1\r\nHost: x\r\n';
+  const twice = `${head}\r\n${head}Connection: close\r\n\r\n`;
+  for (const text of await Promise.all([1, 2, 3].map(() => exchange(port, twice))))
+    assert.deepEqual(text.match(/measured/g), ['measured', 'measured']);
+  assert.equal(measurements, 1);
+  await exchange(port, 'GET / HTTP/1.1\r\n\r\n'.repeat(3000));
+  await exchange(port, `POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(3000)}`);
+  assert.equal(parsed, 6);
+  assert.equal(await exchange(port, `${head}\r\n`.repeat(11)), '');
+  // blanks do not count for Node's own bound on headers
+  assert.equal(await exchange(port, `GET /live HTTP/1.0\r\nA:${' '.repeat(200_000)}b\r\n\r\n`), '');
+  for (let i = 0; i < 100; i++) await (await fetch(`http://127.0.0.1:${port}/live`)).text();
+});
+
+test('probes and scrapes are answered over HTTP', () =>
+  withServed(async (quorate, ask) => {
+    await quorate.ready();
+    await until(async () => (await ask('/ready')).status === 200);
+    for (const probe of ['live', 'started']) assert.equal((await ask(`/${probe}`)).status, 200);
+    assert.equal((await ask('/other')).status, 404);
+    for (let i = 0; i < 5; i++) await quorate.kv.put(`key ${i}`, i);
+    await quorate.node.run(async (self) => PaxosKV.put('of a process', String(self.pid)));
+    const text = await (await ask('/metrics')).text();
+    assert.match(text, /^quorate_quorum 1$/m);
+    assert.match(text, /^quorate_members\{bucket="PaxosKV",state="active"\} 1$/m);
+    const count = /^quorate_operation_seconds_count\{bucket="PaxosKV",partition="0",kind="put",outcome="ok"\} (\d+)$/m;
+    assert.equal(Number(count.exec(text)?.[1]), 6);
+    assert.match(text, /^quorate_keys\{bucket="Paxtor",partition="0"\} \d+$/m);
+    // every line is a sample of a family that was declared, and a class of durations holds the ones below it
+    const families = new Set(Array.from(text.matchAll(/^# TYPE (\w+)/gm), (match) => match[1]));
+    for (const line of text
+      .trimEnd()
+      .split('\n')
+      .filter((one) => !one.startsWith('#'))) {
+      const [, name = ''] = /^(\w+)(?:\{(?:\w+="[^"]*",?)+\})? \d+(?:\.\d+)?(?:e-?\d+)?$/.exec(line) ?? [];
+      assert.ok(families.has(name.replace(/_(?:bucket|sum|count)$/, '')) || families.has(name), line);
+    }
+    const classes = Array.from(text.matchAll(/_bucket\{.*kind="put",outcome="ok",le=.*\} (\d+)$/gm), (m) =>
+      Number(m[1]),
+    );
+    assert.deepEqual(
+      classes,
+      classes.toSorted((a, b) => a - b),
+    );
+    assert.equal(classes.at(-1), 6);
+  }));
+
+test('a port that is taken refuses the start, and says which', () =>
+  withServed(async (quorate) => {
+    const { port } = quorate.node;
+    const options = { name: 'n2@127.0.0.1', cookie: 'secret', health: { port, host: '127.0.0.1' } };
+    await assert.rejects(startQuorate(options), { code: 'port_in_use', message: new RegExp(`:${port} `) });
+  }));
+
+test('a port that the former life of the program still has is waited for', async () => {
+  const listen = { port: await freePort(), host: '127.0.0.1' };
+  const former = createServer().listen(listen);
+  await once(former, 'listening');
+  const served = serveHealth(listen, { health: () => STARTING, metricsText: () => Promise.resolve('') });
+  setTimeout(() => former.close(), 300);
+  (await served).close();
+});
+
+test('a connection that says nothing does not keep the program alive', async (t) => {
+  const text = `
+    import { connect } from 'node:net';
+    import { serveHealth } from '${new URL('../../../kv/node/health-server.js', import.meta.url).href}';
+    const server = await serveHealth({ port: 0, host: '127.0.0.1' }, {});
+    const silent = connect(server.address().port, '127.0.0.1');
+    server.once('connection', () => (silent.unref(), server.close()));
+    setTimeout(() => console.log('kept alive') ?? process.exit(), 20_000).unref();
+  `;
+  const program = startProgram(t, process.execPath, ['--input-type=module', '-e', text]);
+  assert.deepEqual([await program.ended(), program.output()], [0, '']);
+});
+
+test('a stop of the node alone closes the port, and ends the waits', () =>
+  withServed(async (quorate, ask) => {
+    await quorate.ready();
+    const port = Number(new URL((await ask('/ready')).url).port);
+    await quorate.node.stop();
+    const next = createServer().listen(port, '127.0.0.1');
+    await once(next, 'listening');
+    next.close();
+    await assert.rejects(quorate.waitForQuorum(), { code: 'stopped' });
+  }));

@@ -1,0 +1,340 @@
+/** The thread with the store and the connections dies, and the program goes on. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import {
+  startQuorate,
+  Cluster,
+  Paxtor,
+  Schedule,
+  type Quorate,
+  type QuorateOptions,
+  type StoreError,
+} from '../../../kv/index.ts';
+import { realEnv } from '../../../runtime/env.ts';
+import { atom, LocalNode } from '../../../runtime/index.ts';
+import { freePort } from '../../kit/ports.ts';
+import { hasErlang, runWithFewHandles, startErlang } from '../../kit/programs.ts';
+import { until } from '../../kit/wait.ts';
+import { errorWith } from '../../kit/errors.ts';
+import { LogRecorder, reasonCodes, reasonMessages } from '../../kit/log.ts';
+
+const PLACED = new URL('../../fixtures/placed.js', import.meta.url).href;
+const NODE = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
+const ALONE = { ...NODE, name: 'a@127.0.0.1', clusterSize: 1, stateDir: null, bootstrap: 'new' } as const;
+
+async function start(t: TestContext, options: QuorateOptions = {}): Promise<Quorate> {
+  const quorate = await startQuorate({ ...ALONE, ...options });
+  t.after(() => quorate.stop());
+  await quorate.ready();
+  return quorate;
+}
+
+async function loseThread(quorate: Quorate): Promise<void> {
+  quorate.node.killThread(quorate.node.systemThread);
+  await until(() => !quorate.health().live);
+}
+
+test('a node without a state folder founds no second cluster', async (t) => {
+  const a = await start(t);
+  const joining = { founders: [ALONE.name], bootstrap: 'join', threads: 0 } as const;
+  for (const name of ['b@127.0.0.1', 'c@127.0.0.1']) await start(t, { ...joining, name });
+  await a.node.run(() => Cluster.resizeCluster(3));
+  await a.ready();
+  await a.kv.put('key', 'first');
+  await loseThread(a);
+  await a.ready();
+  assert.deepEqual(await a.kv.put('key', 'second'), { ok: true, value: 'first' });
+});
+
+test('a node that cannot save its record meanwhile names the file, before that start has failed', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const a = await start(t, { stateDir });
+  t.after(() => rmSync(stateDir, { recursive: true }));
+  const inTheWay = join(stateDir, 'record.json.new');
+  mkdirSync(join(inTheWay, 'below'), { recursive: true });
+  a.node.killThread(a.node.systemThread);
+  await until(() => reasonCodes(a).includes('store_restarting') && reasonMessages(a).includes('record.json'));
+  rmSync(inTheWay, { recursive: true });
+  await until(() => a.health().ready);
+});
+
+test('a node whose port was taken meanwhile says what it waits for', async (t) => {
+  const port = await freePort();
+  const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 1000))')];
+  const a = await start(t, { listen: { port }, preload });
+  const thief = createServer();
+  t.after(() => thief.close());
+  await loseThread(a);
+  await until(() => once(thief.listen(port, '127.0.0.1'), 'listening').then(Boolean, () => false));
+  await until(() => reasonCodes(a).includes('store_thread_down') && reasonMessages(a).includes(String(port)));
+  thief.close();
+  await until(() => a.health().ready);
+});
+
+test('one that was always alone begins anew, and still knows the cookies that it was given', async (t) => {
+  const a = await start(t);
+  const other = await LocalNode.start({ ...NODE, name: 'other@127.0.0.1', cookie: 'its own', threads: 0 });
+  t.after(() => other.stop());
+  await a.node.setCookie(other.name, 'its own');
+  await loseThread(a);
+  await a.ready();
+  assert.equal(await a.node.connect(other.name), true);
+});
+
+test('the store waits for a folder that cannot be used just then, says so, and its watches go on', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const [stateDir, aside] = [join(folder, 'state'), join(folder, 'aside')];
+  const a = await start(t, { stateDir, storage: 'disk' });
+  t.after(() => rmSync(folder, { recursive: true }));
+  await a.registers.set('key', 1);
+  const seen: unknown[] = [];
+  a.node.spawn(async () => {
+    for await (const event of a.kv.watch('key')) seen.push(event.kind === 'value' ? event.value : event.kind);
+    seen.push('ended');
+  });
+  await until(() => seen.length > 0);
+  renameSync(stateDir, aside);
+  writeFileSync(stateDir, '');
+  await loseThread(a);
+  await until(() => reasonMessages(a).includes(`${stateDir} is gone`));
+  rmSync(stateDir);
+  renameSync(aside, stateDir);
+  await a.ready();
+  await a.registers.set('key', 2);
+  await until(() => seen.includes(2) || seen.includes('ended'));
+  assert.deepEqual([...new Set(seen)], [1, 'gap', 2]);
+});
+
+test('who wants a lock meanwhile waits for the store, as long as he said', async (t) => {
+  const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 400))')];
+  const a = await start(t, { preload });
+  await loseThread(a);
+  const never = (): never => assert.fail('it was given up');
+  const [patient, ...others] = await a.node.run(() =>
+    Promise.allSettled([
+      Paxtor.withLock('key', () => 'held'),
+      Paxtor.withLock('key', { timeoutMs: 10 }, never),
+      Paxtor.withLock('key', { ifAvailable: true }, never),
+    ]),
+  );
+  assert.deepEqual(patient, { status: 'fulfilled', value: 'held' });
+  const codes = others.map((other) => other.status === 'rejected' && (other.reason as StoreError).code);
+  assert.deepEqual(codes, ['timeout', 'no_quorum']);
+  assert.equal(await a.node.run(() => Paxtor.withLock('key', { ifAvailable: true }, () => 'free')), 'free');
+});
+
+test('while it stands still the node is not ready, and then not live', async (t) => {
+  const a = await start(t);
+  assert.ok(a.health().ready);
+  const { systemThread: thread } = a.node;
+  await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread }));
+  await until(() => !a.health().ready);
+  assert.deepEqual(
+    a.health().waits.map((reason) => reason.code === 'store_thread_blocked' && reason.thread),
+    [1],
+  );
+  assert.equal(a.health().live, true);
+  const later = t.mock.method(realEnv, 'now', () => performance.now() + 30_000);
+  assert.equal(a.health().live, false);
+  later.mock.restore();
+  a.node.killThread(thread);
+  await until(() => a.health().ready);
+});
+
+test('a stop does not wait for it for long, and says why', async (t) => {
+  const log = new LogRecorder();
+  const a = await start(t, { logger: log.logger });
+  await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread: a.node.systemThread }));
+  await until(() => reasonCodes(a).includes('store_thread_blocked'));
+  t.mock.method(realEnv, 'now', () => performance.now() + 10_000);
+  const beganMs = performance.now();
+  await a.stop();
+  assert.ok(log.has('store_thread_killed', { thread: 1 }));
+  assert.ok(performance.now() - beganMs < 20_000);
+});
+
+const WITHOUT_HANDLES = `
+  import { closeSync, openSync } from 'node:fs';
+  import { startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
+  import { offload } from '${new URL('../../../runtime/index.js', import.meta.url).href}';
+  let logger;
+  const said = new Promise((resolve) => (logger = (_, text, { code }) => code === 'thread_restart_failed' && resolve(text)));
+  const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, logger });
+  await quorate.ready();
+  const handles = [];
+  const takeAll = () => { try { for (;;) handles.push(openSync('/dev/null')); } catch {} };
+  const taking = setInterval(takeAll, 1);
+  takeAll();
+  const basename = () => offload('node:path', 'basename', ['a/b']).catch(({ code }) => code);
+  console.log(await basename());
+  quorate.node.killThread(1);
+  await said;
+  clearInterval(taking);
+  handles.forEach((handle) => closeSync(handle));
+  console.log((await quorate.ready()).role, await basename());
+  await quorate.stop();
+`;
+
+test('a thread that cannot start for want of file handles does when there are some again', async (t) => {
+  assert.equal(await runWithFewHandles(t, WITHOUT_HANDLES), 'thread_ended\nmember b\n');
+});
+
+const SPOILT = `
+  import { closeSync, openSync } from 'node:fs';
+  import { startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
+  const handles = [];
+  const logger = (_, text, { code }) => {
+    if (code !== 'store_restart_failed' || !text.includes('EMFILE')) return;
+    console.log('not loaded');
+    handles.splice(0).forEach((handle) => closeSync(handle));
+  };
+  const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, logger });
+  await quorate.ready();
+  quorate.node.killThread(1);
+  await new Promise((resolve) => {
+    let isTaken = false;
+    quorate.node.on('thread', (_, what) => {
+      if (what === 'lost' || isTaken) return;
+      isTaken = true;
+      try { for (;;) handles.push(openSync('/dev/null')); } catch { resolve(); }
+    });
+  });
+  console.log((await quorate.ready({ timeoutMs: 20_000 })).role);
+  await quorate.stop();
+`;
+
+test('a thread that could not load the store for want of file handles is replaced', async (t) => {
+  assert.equal(await runWithFewHandles(t, SPOILT), 'not loaded\nmember\n');
+});
+
+test('a thread that dies again while it dials leaves one store, and its peers are dialled again', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const other = await LocalNode.start({ ...NODE, name: 'other@127.0.0.1', threads: 0 });
+  t.after(() => other.stop());
+  let dials = 0;
+  const resolve = (): { host: string; port: number } | Promise<never> => {
+    if (++dials !== 2) return { host: '127.0.0.1', port: other.port };
+    a.node.killThread(1);
+    return new Promise(() => undefined);
+  };
+  const { epmd: _, ...options } = ALONE;
+  const a = await startQuorate({ ...options, stateDir, resolve });
+  t.after(() => a.stop().then(() => rmSync(stateDir, { recursive: true })));
+  await a.ready();
+  // those are dialled again of which the program was told
+  await Promise.all([new Promise((told) => a.node.on('nodeup', told)), a.node.connect(other.name)]);
+  const told: string[] = [];
+  a.node.on('thread', (_, what) => told.push(what));
+  await loseThread(a);
+  await until(() => told.length >= 3 && a.health().ready);
+  assert.deepEqual([told, a.node.nodes()], [['lost', 'lost', 'replaced'], [other.name]]);
+});
+
+for (const first of [1, 2]) {
+  test(`a thread dies while thread ${first} comes back: they find each other, and so do the parts of a bucket`, async (t) => {
+    // a thread that takes long to load hears of the other's end meanwhile
+    const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 400))')];
+    const a = await start(t, { threads: 3, preload, buckets: [{ bucket: 'PaxosKV', partitions: 3 }] });
+    let back = 0;
+    a.node.on('thread', (thread, what) => {
+      if (what !== 'lost') back += 1;
+      else if (thread === first) a.node.killThread(3);
+    });
+    a.node.killThread(first);
+    await until(() => back === 2);
+    await a.ready({ timeoutMs: 20_000 });
+    for (let key = 0; key < 10; key++) assert.deepEqual(await a.kv.put(key, 1), { ok: true, value: 1 });
+  });
+}
+
+const ONE_HANDLE = `
+  import { closeSync, mkdtempSync, openSync, readdirSync, rmSync } from 'node:fs';
+  import { lockFolder } from '${new URL('../../../kv/cluster/record/folder-lock.js', import.meta.url).href}';
+  const folder = mkdtempSync('${join(tmpdir(), 'quorate-lock-')}');
+  await (await lockFolder(folder)).release();
+  const handles = [];
+  try { for (;;) handles.push(openSync('/dev/null')); } catch { closeSync(handles.pop()); }
+  const code = await lockFolder(folder).catch((error) => error.code);
+  handles.forEach((handle) => closeSync(handle));
+  console.log(code, readdirSync(folder));
+  rmSync(folder, { recursive: true });
+`;
+
+test('who runs out of file handles while it takes a folder does not keep itself out', async (t) => {
+  assert.equal(await runWithFewHandles(t, ONE_HANDLE), 'EMFILE []\n');
+});
+
+test('who is no node of ours gets no proof from the new thread under a name that was reserved, or ours', async (t) => {
+  if (!hasErlang(t)) return;
+  const node = await LocalNode.start({ ...NODE, name: ALONE.name });
+  t.after(() => node.stop());
+  const names = ['reserved@127.0.0.1', 'former@127.0.0.1', 'free@127.0.0.1'] as const;
+  await node.scheduler.outside.reserveNames([atom(names[0])]);
+  const former = await LocalNode.start({ ...NODE, name: names[1], threads: 0 });
+  assert.ok(await node.connect(former.name));
+  await former.stop();
+  const erlang = { cookie: NODE.cookie, epmdPort: NODE.epmd.port, run: 'io:format("up~n").' };
+  await Promise.all(names.map((name) => startErlang(t, { ...erlang, name }).printed(/up/)));
+  const replaced = new Promise((resolve) => node.on('thread', (_, what) => what !== 'lost' && resolve(null)));
+  node.killThread(node.systemThread);
+  await replaced;
+  const refused = new Set<string>();
+  node.on('unreachable', (name, reason) => reason === 'reserved_name' && refused.add(name));
+  await until(async () => {
+    const connected = await Promise.all(names.map((name) => node.connect(name)));
+    assert.deepEqual(connected.slice(0, 2), [false, false]);
+    return connected[2] === true && refused.size === 2;
+  });
+});
+
+test('nodes that were looked up are dialled by the new thread too', async (t) => {
+  const name = 'found@127.0.0.1';
+  const a = await start(t, { join: () => [name] });
+  await loseThread(a);
+  const found = await LocalNode.start({ ...NODE, name, threads: 0 });
+  t.after(() => found.stop());
+  await until(() => found.nodes().includes(ALONE.name), 'its dial', 60_000);
+});
+
+test('while it is away there is no quorum', async (t) => {
+  const a = await start(t);
+  await loseThread(a);
+  assert.equal(a.status?.hasQuorum, false);
+  assert.match(String(a.status?.waits), /has ended/);
+  assert.ok((await a.waitForQuorum()).hasQuorum);
+});
+
+test('a resize that was under way says that it was stopped', async (t) => {
+  const a = await start(t);
+  const resizing = a.node.run(() => Cluster.resizeCluster(3));
+  await until(() => a.status?.waits.some((text) => text.includes('resizing')) === true);
+  await Promise.all([
+    assert.rejects(resizing, errorWith('stopped', { condition: 'service_exited_during_request' })),
+    loseThread(a),
+  ]);
+});
+
+test('a schedule goes on whose job ran just then', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const a = await start(t, { stateDir, storage: 'disk' });
+  t.after(() => rmSync(stateDir, { recursive: true }));
+  let runs = 0;
+  await a.node.run(() => void Schedule.start('s', 1000, ({ signal }) => ++runs === 1 && once(signal, 'abort')));
+  await until(() => runs === 1);
+  await loseThread(a);
+  await a.ready();
+  await until(() => runs > 1);
+});
+
+test('ready() waits on when the thread is lost under its question', async (t) => {
+  const a = await start(t);
+  const { status } = Cluster;
+  const lose = (): ReturnType<typeof status> => loseThread(a).then(() => status());
+  t.mock.method(Cluster, 'status', lose, { times: 1 });
+  assert.deepEqual(await a.ready(), { role: 'member' });
+});

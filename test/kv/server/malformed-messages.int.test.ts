@@ -1,0 +1,161 @@
+/** A peer that has the cookie is trusted, but its mistakes must not crash the store or make it load code. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { PROTOCOL_VERSION } from '../../../kv/cluster/messages/system-messages.ts';
+import { PaxosKV, Paxtor, type Quorate } from '../../../kv/index.ts';
+import { CLUSTER } from '../../../kv/server/cast.ts';
+import { REFUSED } from '../../../kv/server/store-server.ts';
+import { NAMES_SERVER } from '../../../kv/singletons/messages.ts';
+import { type LocalNode, type Self, isPid } from '../../../runtime/index.ts';
+import type { ProcessState } from '../../../runtime/process/process-state.ts';
+import { nameAtom } from '../../../runtime/term/atom.ts';
+import type { Pid } from '../../../runtime/term/pid.ts';
+import { tuple } from '../../../runtime/term/tuple.ts';
+import { GenServer, Supervisor } from '../../../supervisors/index.ts';
+import { eventually, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+
+const a = nameAtom;
+/** More than any supervisor forgives. */
+const TIMES = 8;
+const OF_THE_RUNTIME: readonly unknown[] = ['rex', 'net_kernel'];
+
+/** The processes of the store on a node, by what they are called. */
+function storeProcesses({ node }: Quorate): Map<string, ProcessState> {
+  const found = new Map<string, ProcessState>();
+  for (const process of node.scheduler.processes()) {
+    const { registeredName, initialCall } = process.info();
+    if (OF_THE_RUNTIME.includes(registeredName?.name)) continue;
+    found.set(registeredName?.name ?? `${initialCall} ${process.pid.id}`, process);
+  }
+  return found;
+}
+
+async function startAlone(cluster: InsideCluster): Promise<Quorate> {
+  const quorate = await cluster.start(1, { clusterSize: 1, join: () => [] });
+  await quorate.node.run(() => PaxosKV.waitForBucket('PaxosKV'));
+  assert.equal((await quorate.node.run(() => PaxosKV.put('kept', 1))).ok, true);
+  return quorate;
+}
+
+/** Messages that no correct process sends. */
+function wrongTerms(self: Self, to: ProcessState): unknown[] {
+  const from = tuple(self.pid, self.makeRef());
+  const requests = [null, 5, 'text', [], {}, { kind: 'status ' }, { kind: 'keys' }, { kind: 'request' }, tuple(1, 2)];
+  return [
+    ...requests,
+    ...requests.map((request) => tuple(a('$gen_call'), from, request)),
+    ...requests.map((message) => tuple(a('$gen_cast'), message)),
+    ...['figures', 'status'].map((kind) => tuple(a('$gen_call'), from, { kind, more: 2n ** 70n })),
+    tuple(a('$gen_call'), 1, 2),
+    tuple(a('$gen_call'), tuple(to.pid, 1), { kind: 'status' }),
+    tuple(a('DOWN'), self.makeRef(), a('process'), self.pid, a('gone')),
+    tuple(a('nodedown'), 7),
+    tuple(a('$run'), self.pid, [1, 'put', 5, 6, 7, 8, 9]),
+    tuple(a('$run'), 1, 2),
+    tuple(a('$cancel'), 1, 2),
+    tuple(a('$outcomes'), [1, 'ok', 1, 5]),
+    tuple(a('$learned'), 1, 5),
+    tuple(a('$taken'), self.pid, 1, -1),
+    tuple(a('$keyAsk'), self.pid, 'key', 5),
+    tuple(a('$keyGone'), 'key', [1]),
+    ...['request', 'reply', 'snapshotAsk', 'snapshot', 'hello', 'vote'].flatMap((kind) => [
+      tuple(PROTOCOL_VERSION, a(kind)),
+      tuple(PROTOCOL_VERSION, a(kind), self.pid, 1, 1, 1, [1, 2]),
+      tuple(PROTOCOL_VERSION, a(kind), self.pid, { config: {} }),
+    ]),
+  ];
+}
+
+async function assertWhole(
+  t: TestContext,
+  quorate: Quorate,
+  stranger: LocalNode,
+  before: Map<string, ProcessState>,
+): Promise<void> {
+  const server = before.get('$cluster.Acceptor')?.pid as Pid;
+  // after everything that was sent, as it comes by the same connection
+  const status = await stranger.run((self) => GenServer.call(server, { kind: 'status' }, { self, timeoutMs: 30_000 }));
+  assert.equal((status as { hasQuorum: boolean }).hasQuorum, true);
+  const ended = [...before].filter(([, process]) => !process.alive).map(([name]) => name);
+  t.diagnostic(`${before.size} processes: ${[...before.keys()].join(', ')}`);
+  assert.deepEqual(ended, []);
+  assert.deepEqual(await quorate.node.run(() => PaxosKV.get('kept')), { ok: true, value: 1 });
+  assert.equal((await quorate.node.run(() => PaxosKV.put('more', 2))).ok, true);
+}
+
+test('malformed messages from another node end no registered process of the store', async (t) => {
+  await withInside(async (cluster) => {
+    const quorate = await startAlone(cluster);
+    const stranger = await cluster.stranger('stranger@127.0.0.1');
+    try {
+      const all = new Map([...storeProcesses(quorate)].filter(([, process]) => process.named));
+      for (let i = 0; i < TIMES; i++) {
+        for (const target of all.values())
+          await stranger.run((self) => wrongTerms(self, target).forEach((term) => self.send(target.pid, term)));
+      }
+      await assertWhole(t, quorate, stranger, all);
+      await eventually(() => cluster.log.some((line) => line.includes('PaxosKV.Acceptor refused')));
+      assert.ok(
+        cluster.log.filter((line) => line.includes('PaxosKV.Acceptor refused')).length < 6,
+        'log of what is refused',
+      );
+    } finally {
+      await stranger.stop();
+    }
+  });
+});
+
+test('calls and casts of an unknown shape are refused from this node too, and calls are answered', async () => {
+  await withInside(async (cluster) => {
+    const quorate = await startAlone(cluster);
+    const names = [...storeProcesses(quorate)].filter(([, { server }]) => server?.kind === 'server');
+    assert.ok(names.length >= 9);
+    for (const [name, { pid }] of names) {
+      for (let i = 0; i < TIMES; i++) {
+        const answer = await quorate.node.run((self) => GenServer.call(pid, { kind: 'nonsense', i }, { self }));
+        assert.deepEqual(answer, tuple(a('error'), a('badarg')), name);
+        await quorate.node.run((self) => GenServer.cast(pid, i, { self }));
+        quorate.node.send(pid, tuple(a('$run'), pid, [1, 'put', 5, 6, 7, 8, 9]));
+        quorate.node.send(pid, tuple(a('nodedown'), 7));
+      }
+    }
+    for (const [name, { alive }] of names) assert.ok(alive, name);
+    assert.deepEqual(await quorate.node.run(() => PaxosKV.get('kept')), { ok: true, value: 1 });
+  });
+});
+
+test('no peer that does not read holds back a process of the store', () =>
+  withInside(async (cluster) => {
+    const all = [...storeProcesses(await startAlone(cluster))];
+    assert.deepEqual(
+      all.filter(([name, { asyncDist }]) => !asyncDist && !name.startsWith('keep ')).map(([name]) => name),
+      [],
+    );
+  }));
+
+test('a size that no cluster can have is refused where it arrives', (t) =>
+  withInside(async (cluster) => {
+    await startAlone(cluster);
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    for (const clusterSize of [0, 2 ** 50]) {
+      const call = { kind: 'request', request: { kind: 'resize', clusterSize }, timeoutMs: 100 };
+      assert.deepEqual(await peer.run(() => GenServer.call(tuple(CLUSTER, a(cluster.name(1))), call)), REFUSED);
+    }
+  }));
+
+test('a peer cannot choose the children of a singleton that is a plain supervisor', (t) =>
+  withInside(async (cluster) => {
+    const { node } = await startAlone(cluster);
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    // Naming a singleton lets other nodes start its class here.
+    await node.run(() => Paxtor.name('pool', Supervisor.childSpec({ children: [] })));
+    const start = (children: readonly unknown[]): Promise<unknown> => {
+      const job = { key: 'pool', module: '$startable', exported: 'Supervisor', args: [{ children }] };
+      const request = { kind: 'start', ...job, shutdown: 'brutalKill', idleMs: null, isNext: false };
+      return peer.run((self) => GenServer.call(tuple(NAMES_SERVER, node.nodeAtom), request, { self }));
+    };
+    assert.equal(await start([{ id: 1, start: { module: 'data:text/javascript,', exported: 'f' } }]), null);
+    assert.ok(isPid(await start([])));
+  }));

@@ -1,0 +1,45 @@
+/** Two nodes under one name, as when a container is scaled with its variables. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { startQuorate } from '../../../kv/index.ts';
+import { LocalNode } from '../../../runtime/index.ts';
+import type { Address } from '../../../runtime/transport/transport.ts';
+import { until } from '../../kit/wait.ts';
+import { LogRecorder } from '../../kit/log.ts';
+
+test('two nodes of one name are named in the log; a new life that takes over is not', async (t) => {
+  const log = new LogRecorder();
+  const start = async (name: string): Promise<LocalNode> => {
+    const resolve = (): { host: string; port: number } => ({ host: '127.0.0.1', port: hub.port as number });
+    const node = await LocalNode.start({ name, cookie: 's', threads: 0, resolve, logger: log.logger });
+    t.after(() => node.stop());
+    return node;
+  };
+  const hub = await start('hub@127.0.0.1');
+  const [first, second] = [await start('web@127.0.0.1'), await start('web@127.0.0.1')];
+  for (const node of [first, second]) assert.ok(await node.connect(hub.name));
+  await until(() => first.nodes().length === 0);
+  assert.ok(!log.has('name_twice'));
+  assert.ok(await first.connect(hub.name));
+  assert.ok(log.has('name_twice', { peer: 'web@127.0.0.1', remote: /^127/, otherRemote: /^127/ }), log.describe());
+});
+
+test('the status of a member names them, and so does their own, until one is stopped', async (t) => {
+  const [hub, web] = ['n1@127.0.0.1', 'n2@127.0.0.1'];
+  const resolve = (to: string): Address | null =>
+    to === hub ? { host: '127.0.0.1', port: member.node.port ?? 0 } : null;
+  const node = { cookie: 's', threads: 0, resolve, logger: false } as const;
+  const cluster = { ...node, founders: [hub], join: [hub, web], clusterSize: 1, stateDir: null };
+  const member = await startQuorate({ ...cluster, name: hub, bootstrap: 'new' });
+  const client = await startQuorate({ ...cluster, name: web, bootstrap: 'join' });
+  const twin = await LocalNode.start({ ...node, name: web });
+  t.after(() => Promise.all([twin, client, member].map((one) => one.stop())));
+  await client.ready();
+  assert.deepEqual(member.status?.waits, []);
+  assert.ok(await twin.connect(hub));
+  const isNamed = (): boolean => /two nodes run as n2@127.0.0.1/.test(String(member.status?.waits));
+  await until(() => member.status?.clients.length === 1 && isNamed(), 'the twins to be named', 30_000);
+  await until(() => /another node runs as n2@127.0.0.1 too/.test(String(client.status?.waits)), 'it to know');
+  await twin.stop();
+  await until(() => !/oust/.test(String([member.status?.waits, client.status?.waits])), 'the lines to go', 60_000);
+});

@@ -1,0 +1,264 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { joinBytes } from '../../../runtime/dist/byte-fields.ts';
+import { asOwnChallenge, boundDigest, challengeDigest } from '../../../runtime/dist/digest.ts';
+import {
+  decideAcceptor,
+  startAcceptor,
+  startDialler,
+  stepAcceptor,
+  stepDialler,
+} from '../../../runtime/dist/handshake.ts';
+import type { AcceptorState, DiallerState, HandshakeEffect, HandshakeLocal } from '../../../runtime/dist/handshake.ts';
+import {
+  encodeAck,
+  encodeChallenge,
+  encodeName,
+  encodeReply,
+  encodeStatus,
+  helloOf,
+  NONCE_BYTES,
+  parseChallenge,
+  parseName,
+  parseReply,
+  sameDigest,
+} from '../../../runtime/dist/handshake-messages.ts';
+
+const FLAG_A = 1n;
+const FLAG_B = 2n;
+const MANDATORY = 4n;
+const HELLO = joinBytes(helloOf(5000), new Uint8Array(NONCE_BYTES));
+
+function local(name: string, cookie = 'secret', flags = FLAG_A | FLAG_B | MANDATORY): HandshakeLocal {
+  return {
+    name,
+    creation: 7,
+    flags,
+    hello: new Uint8Array([1, 2, 3]),
+    cookieOf: () => cookie,
+    isReserved: () => false,
+    missingFlags: (others) => ((others & MANDATORY) === 0n ? ['MANDATORY'] : []),
+  };
+}
+
+const a = local('a@h');
+const b = local('b@h');
+
+function sent(effects: readonly HandshakeEffect[]): readonly Uint8Array[] {
+  return effects.flatMap((effect) => (effect.kind === 'send' ? [effect.body] : []));
+}
+
+function failureOf(effects: readonly HandshakeEffect[]): string | undefined {
+  return effects.map((effect) => (effect.kind === 'failed' ? effect.failure.code : undefined)).find(Boolean);
+}
+
+/** Runs both sides to the end; gives all effects of both. */
+function run(dialler: HandshakeLocal, acceptor: HandshakeLocal, verdict: 'ok' | 'ok_simultaneous' | 'alive') {
+  let near: DiallerState = { phase: 'status' };
+  let far: AcceptorState = startAcceptor().state;
+  const start = startDialler(dialler);
+  const effects = { dialler: [...start.effects], acceptor: [] as HandshakeEffect[] };
+  const toAcceptor = [...sent(start.effects)];
+  const toDialler: Uint8Array[] = [];
+  while (toAcceptor.length + toDialler.length > 0) {
+    const inbound = toAcceptor.shift();
+    if (inbound !== undefined) {
+      let step = stepAcceptor(far, inbound, acceptor, 22);
+      effects.acceptor.push(...step.effects);
+      if (step.effects.some((effect) => effect.kind === 'claimed')) {
+        step = decideAcceptor(step.state, verdict, acceptor, 22);
+        effects.acceptor.push(...step.effects);
+      }
+      far = step.state;
+      toDialler.push(...sent(step.effects));
+      continue;
+    }
+    const step = stepDialler(near, toDialler.shift() as Uint8Array, dialler, acceptor.name, 11);
+    near = step.state;
+    effects.dialler.push(...step.effects);
+    toAcceptor.push(...sent(step.effects));
+  }
+  return effects;
+}
+
+test('the digest is the MD5 of the cookie and the decimal challenge', () => {
+  // md5("cookie123")
+  assert.equal(Buffer.from(challengeDigest('cookie', 123)).toString('hex'), '538d8614340a769da7ef34a8d2e0938a');
+});
+
+test('digests are compared as a whole', () => {
+  const digest = challengeDigest('x', 1);
+  const other = digest.slice();
+  assert.equal(sameDigest(digest, other), true);
+  other[15] = (other[15] as number) ^ 1;
+  assert.equal(sameDigest(digest, other), false);
+  assert.equal(sameDigest(digest, digest.subarray(0, 15)), false);
+  assert.equal(sameDigest(digest.subarray(0, 15), digest), false);
+});
+
+for (const verdict of ['ok', 'ok_simultaneous', 'alive'] as const) {
+  test(`two nodes with one cookie prove themselves to each other after the status ${verdict}`, () => {
+    const effects = run(ours('a@h'), { ...ours('b@h'), flags: FLAG_B | MANDATORY | 8n }, verdict);
+    const proved = (side: readonly HandshakeEffect[]) => side.flatMap((e) => (e.kind === 'proved' ? [e.peer] : []));
+    assert.deepEqual(proved(effects.dialler), [{ name: 'b@h', creation: 7, flags: FLAG_B | MANDATORY, hello: HELLO }]);
+    assert.equal(proved(effects.acceptor)[0]?.name, 'a@h');
+    assert.equal(proved(effects.acceptor)[0]?.flags, FLAG_B | MANDATORY);
+  });
+}
+
+test('with another cookie the acceptor says nothing more and fails', () => {
+  const effects = run(ours('a@h', 'wrong'), ours('b@h'), 'ok');
+  assert.equal(failureOf(effects.acceptor), 'bad_cookie');
+  assert.equal(effects.acceptor.filter((effect) => effect.kind === 'proved').length, 0);
+  assert.equal(effects.dialler.filter((effect) => effect.kind === 'proved').length, 0);
+});
+
+test('a dialler refuses an acceptor that does not prove the cookie', () => {
+  const step = stepDialler(
+    { phase: 'ack', peer: b, digest: challengeDigest('secret', 11) },
+    encodeAck(challengeDigest('wrong', 11)),
+    a,
+    'b@h',
+    11,
+  );
+  assert.equal(failureOf(step.effects), 'bad_cookie');
+});
+
+test('a node without a mandatory flag is told not_allowed', () => {
+  const step = stepAcceptor({ phase: 'name' }, encodeName(local('a@h', 'secret', FLAG_A)), b, 22);
+  assert.deepEqual(sent(step.effects), [encodeStatus('not_allowed')]);
+  assert.equal(failureOf(step.effects), 'missing_flags');
+});
+
+test('a dialler gives up an acceptor without a mandatory flag', () => {
+  const challenge = encodeChallenge({ ...local('b@h', 'secret', FLAG_A), challenge: 22 });
+  assert.equal(failureOf(stepDialler({ phase: 'challenge' }, challenge, a, 'b@h', 11).effects), 'missing_flags');
+});
+
+test('a node that wants its name from us is told not_allowed', () => {
+  const step = stepAcceptor({ phase: 'name' }, encodeName({ ...local('h'), flags: (1n << 33n) | MANDATORY }), b, 22);
+  assert.deepEqual(sent(step.effects), [encodeStatus('not_allowed')]);
+});
+
+test('names that are none are refused without an answer', () => {
+  for (const name of ['noat', '@x', 'x@', 'a@b@c', 'a b@h', '\u00e4@h', '']) {
+    const step = stepAcceptor({ phase: 'name' }, encodeName(local(name)), b, 22);
+    assert.equal(failureOf(step.effects), 'bad_name', name);
+    assert.deepEqual(sent(step.effects), [], name);
+  }
+});
+
+test('the node at the address must be the one that was dialled', () => {
+  const challenge = encodeChallenge({ ...local('c@h'), challenge: 22 });
+  assert.equal(failureOf(stepDialler({ phase: 'challenge' }, challenge, a, 'b@h', 11).effects), 'bad_name');
+});
+
+test('nok makes the dialler wait instead of fail', () => {
+  const step = stepDialler({ phase: 'status' }, encodeStatus('nok'), a, 'b@h', 11);
+  assert.deepEqual(step.effects, [{ kind: 'yield' }]);
+});
+
+test('alive is answered with true, and an acceptor that hears false gives way', () => {
+  const step = stepDialler({ phase: 'status' }, encodeStatus('alive'), a, 'b@h', 11);
+  assert.deepEqual(sent(step.effects), [encodeStatus('true')]);
+  const waiting = { phase: 'stillAlive', claim: a } as const;
+  assert.deepEqual(stepAcceptor(waiting, encodeStatus('false'), b, 22).effects, [{ kind: 'outdone' }]);
+});
+
+test('not_allowed, named: and unknown statuses end the dialler', () => {
+  const named = new Uint8Array([0x73, ...Buffer.from('named:\0\x03a@h')]);
+  assert.equal(failureOf(stepDialler({ phase: 'status' }, named, a, 'b@h', 1).effects), 'bad_handshake');
+  const refused = stepDialler({ phase: 'status' }, encodeStatus('not_allowed'), a, 'b@h', 1);
+  assert.equal(failureOf(refused.effects), 'refused_by_peer');
+});
+
+test('bytes behind the name are the hello; without them it is empty', () => {
+  assert.deepEqual(parseName(encodeName(a))?.hello, new Uint8Array([1, 2, 3]));
+  const plain = encodeChallenge({ ...a, hello: new Uint8Array(0), challenge: 5 });
+  assert.deepEqual(parseChallenge(plain)?.hello, new Uint8Array(0));
+  assert.equal(parseChallenge(plain)?.challenge, 5);
+});
+
+test('every message out of turn, cut short or of the old kind ends the handshake', () => {
+  const messages = [
+    new Uint8Array(0),
+    new Uint8Array([0x6e, 0, 5, 0, 0, 0, 0]),
+    encodeReply(1, new Uint8Array(16)).subarray(0, 20),
+    encodeAck(new Uint8Array(15)),
+    encodeName(a).subarray(0, 16),
+  ];
+  for (const message of messages) {
+    for (const phase of ['status', 'challenge', 'done'] as const) {
+      const step = stepDialler({ phase }, message, a, 'b@h', 11);
+      assert.ok(failureOf(step.effects), `dialler in ${phase}`);
+      assert.equal(step.state.phase, 'done');
+    }
+    for (const state of [{ phase: 'name' }, { phase: 'reply', claim: a }, { phase: 'done' }] as const) {
+      assert.ok(failureOf(stepAcceptor(state, message, b, 22).effects), `acceptor in ${state.phase}`);
+    }
+  }
+});
+
+/** As a node of our kind. */
+function ours(name: string, cookie = 'secret'): HandshakeLocal {
+  return { ...local(name, cookie), hello: HELLO };
+}
+
+test('nodes of our kind prove the cookie for these names, challenges and roles, and for no others', () => {
+  const effects = run(ours('a@h'), ours('b@h'), 'ok');
+  assert.equal(effects.dialler.at(-1)?.kind, 'proved');
+  const [, reply = new Uint8Array(0)] = sent(effects.dialler);
+  const hellos = { diallerHello: HELLO, acceptorHello: HELLO };
+  const exchange = { dialler: 'a@h', acceptor: 'b@h', diallerChallenge: 11, acceptorChallenge: 22, ...hellos };
+  const digest = boundDigest('secret', 'dialler', exchange);
+  assert.deepEqual(parseReply(reply)?.digest, digest);
+  const others = [
+    boundDigest('other', 'dialler', exchange),
+    boundDigest('secret', 'acceptor', exchange),
+    boundDigest('secret', 'dialler', { ...exchange, dialler: 'c@h' }),
+    boundDigest('secret', 'dialler', { ...exchange, acceptor: 'c@h' }),
+    boundDigest('secret', 'dialler', { ...exchange, diallerChallenge: 12 }),
+    boundDigest('secret', 'dialler', { ...exchange, acceptorChallenge: 23 }),
+    challengeDigest('secret', 22),
+  ];
+  for (const other of others) {
+    assert.notDeepEqual(other, digest);
+    const step = stepAcceptor({ phase: 'reply', claim: ours('a@h') }, encodeReply(11, other), ours('b@h'), 22);
+    assert.equal(failureOf(step.effects), 'bad_cookie');
+  }
+});
+
+test('a reserved name without our hello is refused, by who dials it before any proof', () => {
+  const wary = { ...ours('b@h'), isReserved: (name: string) => name === 'a@h' };
+  const claimed = stepAcceptor({ phase: 'name' }, encodeName(a), wary, 22);
+  assert.equal(failureOf(claimed.effects), 'reserved_name');
+  assert.deepEqual(sent(claimed.effects), [encodeStatus('not_allowed')]);
+  const dialled = stepDialler({ phase: 'challenge' }, encodeChallenge({ ...a, challenge: 5 }), wary, 'a@h', 11);
+  assert.equal(failureOf(dialled.effects), 'reserved_name');
+  assert.deepEqual(sent(dialled.effects), []);
+  assert.equal(failureOf(stepAcceptor({ phase: 'name' }, encodeName(ours('a@h')), wary, 22).effects), undefined);
+  assert.equal(failureOf(stepAcceptor({ phase: 'name' }, encodeName(local('c@h')), wary, 22).effects), undefined);
+});
+
+test("a challenge that a node of ours may have given out does not get OTP's proof", () => {
+  const effectsOf = (challenge: number, hello: Uint8Array): unknown =>
+    stepDialler({ phase: 'challenge' }, encodeChallenge({ ...a, hello, challenge }), b, 'a@h', 11).effects.map(
+      ({ kind }) => kind,
+    );
+  assert.deepEqual(effectsOf(asOwnChallenge(5), new Uint8Array(0)), ['failed']);
+  assert.deepEqual(effectsOf(5, new Uint8Array(0)), ['send']);
+  assert.deepEqual(effectsOf(asOwnChallenge(5), HELLO), ['send']);
+});
+
+for (const side of ['dialler', 'acceptor'] as const) {
+  test(`the ${side} refuses OTP's proof under a name that was reserved during the handshake`, () => {
+    const wary = { ...b, isReserved: () => true };
+    const digest = challengeDigest('secret', asOwnChallenge(22));
+    const { effects } =
+      side === 'dialler'
+        ? stepDialler({ phase: 'ack', peer: a, digest }, encodeAck(digest), wary, 'a@h', 22)
+        : stepAcceptor({ phase: 'reply', claim: a }, encodeReply(11, digest), wary, 22);
+    assert.equal(failureOf(effects), 'reserved_name');
+    assert.deepEqual(sent(effects), []);
+  });
+}

@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FRAGMENT_FIRST, FragmentAssembler, PART_BYTES, type Fragment } from '../../../runtime/codec/fragments.ts';
+import { PartQueue } from '../../../runtime/dist/part-queue.ts';
+import type { EncodedSignal } from '../../../runtime/dist/part-queue.ts';
+
+function signal(sender: string | null, label: string, parts = 0): EncodedSignal {
+  return { control: new Uint8Array(Buffer.from(label)), payload: new Uint8Array(parts * PART_BYTES), sender };
+}
+
+/** Runs rounds until idle; gives one line per thing that went out. */
+function drain(queue: PartQueue): readonly string[] {
+  const out: string[] = [];
+  const names = new Map<number, string>();
+  for (let round = 0; !queue.idle; round++) {
+    assert.ok(round < 100, 'does not end');
+    queue.round({
+      onPart: ({ head }) => {
+        const sequence = head[9] as number;
+        if (head[1] === FRAGMENT_FIRST) names.set(sequence, Buffer.from(head.subarray(19)).toString());
+        out.push(`${names.get(sequence)}/${head[17]}`);
+      },
+      onSignal: ({ control }) => out.push(Buffer.from(control).toString()),
+    });
+  }
+  assert.equal(queue.bytes, 0);
+  return out;
+}
+
+test('small signals go out at once while nothing waits', () => {
+  const queue = new PartQueue();
+  assert.equal(queue.admit(signal('a', 'small')), false);
+  assert.equal(queue.admit(signal(null, 'small')), false);
+  assert.equal(queue.idle, true);
+});
+
+test('a large signal goes out in parts that count down to 1', () => {
+  const queue = new PartQueue();
+  assert.equal(queue.admit(signal('a', 'big', 3)), true);
+  assert.deepEqual(drain(queue), ['big/3', 'big/2', 'big/1']);
+});
+
+test('other senders pass a large signal, the same sender waits behind it', () => {
+  const queue = new PartQueue();
+  queue.admit(signal('a', 'big', 2));
+  assert.equal(queue.admit(signal('b', 'other')), false);
+  assert.equal(queue.admit(signal('a', 'after')), true);
+  assert.deepEqual(drain(queue), ['big/2', 'big/1', 'after']);
+});
+
+test('two large signals take turns', () => {
+  const queue = new PartQueue();
+  queue.admit(signal('a', 'A', 2));
+  queue.admit(signal('b', 'B', 3));
+  assert.deepEqual(drain(queue), ['A/2', 'B/3', 'A/1', 'B/2', 'B/1']);
+});
+
+test('a large signal behind a large one of the same sender starts when that is done', () => {
+  const queue = new PartQueue();
+  for (const [label, parts] of [
+    ['A', 2],
+    ['x', 0],
+    ['B', 2],
+    ['y', 0],
+  ] as const)
+    queue.admit(signal('a', label, parts));
+  assert.deepEqual(drain(queue), ['A/2', 'A/1', 'x', 'B/2', 'B/1', 'y']);
+});
+
+test('a signal whose sender cannot be told overtakes nothing, and nothing overtakes it', () => {
+  const queue = new PartQueue();
+  queue.admit(signal('a', 'A', 2));
+  queue.admit(signal('b', 'B', 3));
+  queue.admit(signal('a', 'a1'));
+  assert.equal(queue.admit(signal(null, 'unknown')), true);
+  assert.equal(queue.admit(signal('c', 'c1')), true);
+  assert.deepEqual(drain(queue), ['A/2', 'B/3', 'A/1', 'B/2', 'a1', 'B/1', 'unknown', 'c1']);
+});
+
+test('a large signal whose sender cannot be told holds up everything behind it', () => {
+  const queue = new PartQueue();
+  queue.admit(signal(null, 'U', 2));
+  assert.equal(queue.admit(signal('c', 'c1')), true);
+  assert.deepEqual(drain(queue), ['U/2', 'U/1', 'c1']);
+});
+
+test('no more is under way than the other side puts together, and small signals pass all the same', () => {
+  const queue = new PartQueue(5 * PART_BYTES);
+  queue.admit(signal('a', 'A', 2));
+  queue.admit(signal('b', 'B', 4));
+  queue.admit(signal('c', 'C', 1.5));
+  assert.equal(queue.admit(signal('d', 'small')), false);
+  assert.equal(queue.admit(signal('b', 'after')), true);
+  assert.deepEqual(drain(queue), ['A/2', 'A/1', 'B/4', 'B/3', 'B/2', 'B/1', 'after', 'C/2', 'C/1']);
+});
+
+test('a crowd of senders is taken by the other side, and costs each of them the same', () => {
+  const [queue, assembler] = [new PartQueue(), new FragmentAssembler({ bytesMax: Infinity })];
+  const count = 5000;
+  const { payload } = signal(null, '', 1.2);
+  for (let i = 0; i < count; i++) queue.admit({ control: new Uint8Array(1), payload, sender: `${i}` });
+  let whole = 0;
+  const onPart = ({ head, part }: Fragment): void => {
+    if (assembler.add(Buffer.concat([head, part])) !== null) whole += 1;
+  };
+  while (!queue.idle) queue.round({ onPart, onSignal: () => assert.fail('nothing small was sent') });
+  assert.equal(whole, count);
+});
+
+for (const sender of ['a', null]) {
+  test(`what waits behind many large signals of ${sender} is not looked at for each of them, and keeps its order`, () => {
+    const queue = new PartQueue();
+    const labels = Array.from({ length: 1000 }, (_, i) => String(i));
+    let looks = 0;
+    const counted = { get: (one: EncodedSignal, field: keyof EncodedSignal): unknown => (looks++, one[field]) };
+    for (const label of labels) queue.admit(new Proxy(signal(sender, label, label.endsWith('0') ? 2 : 0), counted));
+    const out: string[] = [];
+    const sink = {
+      onPart: ({ head }: Fragment) => head[1] === FRAGMENT_FIRST && out.push(Buffer.from(head.subarray(19)).toString()),
+      onSignal: ({ control }: EncodedSignal) => out.push(Buffer.from(control).toString()),
+    };
+    while (!queue.idle) queue.round(sink);
+    assert.deepEqual([out, queue.bytes], [labels, 0]);
+    assert.ok(looks < 30 * labels.length, `${looks} looks`);
+  });
+}

@@ -1,0 +1,56 @@
+/** References and pids are easy to guess: an answer counts only when it comes from the node that was asked. */
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { atom, isTuple, LocalNode, type Pid } from '../../../runtime/index.ts';
+import type { Signal } from '../../../runtime/term/signal.ts';
+import { freePort } from '../../kit/ports.ts';
+
+const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
+const PATIENCE = { timeoutMs: 20_000 };
+
+let node: LocalNode;
+let asked: LocalNode;
+let forger: LocalNode;
+
+before(async () => {
+  const all = { cookie: 'C', epmd: { port: await freePort() }, logger: false } as const;
+  // so that signals come to the tests by way of another thread
+  node = await LocalNode.start({ ...all, name: 'a@127.0.0.1', threads: 2 });
+  asked = await LocalNode.start({ ...all, name: 'b@127.0.0.1', threads: 0 });
+  forger = await LocalNode.start({ ...all, name: 'c@127.0.0.1', threads: 0 });
+  await Promise.all([asked, forger].map((other) => other.connect(node.name)));
+});
+after(() => Promise.all([node, asked, forger].map((one) => one.stop())));
+
+/** Resolves when the node has dealt with it. */
+function say(from: LocalNode, signal: (own: Pid) => Signal): Promise<void> {
+  return node.run(async (self) => {
+    await from.run((far) => {
+      from.scheduler.routeToNode(self.nodeAtom, signal(far.pid));
+      far.send(self.pid, 'said');
+    });
+    await self.receive(PATIENCE);
+  });
+}
+
+for (const forged of ['an error', 'its own process']) {
+  test(`another node cannot answer a spawn on a thread of this one with ${forged}`, () =>
+    node.run(async (self) => {
+      // loading this takes until it is told
+      const channel = new BroadcastChannel(`load ${forged}`);
+      const code = `const channel = new BroadcastChannel('load ${forged}');
+        channel.postMessage('loading');
+        await new Promise((resolve) => (channel.onmessage = resolve));
+        channel.close();
+        export { waitFor } from '${placed}';`;
+      const isLoading = new Promise((resolve) => (channel.onmessage = resolve));
+      const ref = self.spawnRequest(`data:text/javascript,${encodeURIComponent(code)}`, 'waitFor', [], { thread: 2 });
+      await isLoading;
+      const reply = { kind: 'spawnReply', ref, to: self.pid, linked: false, monitored: false } as const;
+      await say(forger, (own) => ({ ...reply, result: forged === 'an error' ? atom('forged') : own }));
+      channel.postMessage('go on');
+      channel.close();
+      const answer = await self.receive(isTuple, PATIENCE);
+      assert.deepEqual([answer[2], (answer[3] as Pid).node], [atom('ok'), node.name]);
+    }));
+}

@@ -1,0 +1,156 @@
+/**
+ * Applications with this package installed from its tarball, as users have it: in JavaScript, and in TypeScript that
+ * tsx runs.
+ */
+import assert from 'node:assert/strict';
+import { cpSync, mkdtempSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test, type TestContext } from 'node:test';
+import { installPackage, type Installed } from '../../kit/installed.ts';
+import { freePort } from '../../kit/ports.ts';
+import { startProgram, type Program } from '../../kit/programs.ts';
+
+/**
+ * A server that is known by its class, its atoms and the process that runs it: each would be a stranger to a second
+ * copy of the library.
+ */
+const COUNTER = `
+import { atom, self } from 'quorate/runtime';
+import { GenServer, Next, type CallResult, type From, type InitResult } from 'quorate/supervisors';
+
+const { [Symbol.for('quorate.copies')]: copies } = globalThis as unknown as Record<symbol, string[]>;
+
+export class Counter extends GenServer<number> {
+  static readonly module: string = import.meta.url;
+  override init(start: number): InitResult<number> { return Next.ok(start); }
+  override handleCall(request: unknown, _from: From, count: number): CallResult<number> {
+    return Next.reply([request === atom('next'), self().pid === this.self.pid, count + 1, copies.length], count + 1);
+  }
+}
+export const isRed = (colour: unknown): boolean => colour === atom('red');
+`;
+
+const APP = `
+import { PaxosKV, startQuorate } from 'quorate';
+import { atom } from 'quorate/runtime';
+import { GenServer } from 'quorate/supervisors';
+import { Counter } from './counter.ts';
+
+async function main(): Promise<void> {
+  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, stateDir: process.argv[2], logger: false });
+  await PaxosKV.waitForBucket();
+  await PaxosKV.put('apple', atom('red'));
+  console.log('store', (await PaxosKV.get('apple')).value === atom('red'));
+  for (const thread of [0, 1]) {
+    const counter = await quorate.node.run(() => Counter.start(1, { thread }));
+    console.log('server', thread, ...(await quorate.node.run(() => GenServer.call(counter, atom('next')))) as unknown[]);
+  }
+  console.log('offload', await quorate.node.offload(Counter.module, 'isRed', [atom('red')]));
+  await quorate.stop();
+  console.log('stopped');
+}
+void main();
+`;
+
+/**
+ * All that this library itself starts on other threads by the URL of a module: its bundles must have each of them at
+ * its place.
+ */
+const PLACES = `
+import { isMainThread } from 'node:worker_threads';
+import { PaxosKV, startQuorate } from 'quorate';
+import { Registry, Task, TaskSupervisor } from 'quorate/supervisors';
+export class Tasks extends TaskSupervisor { static module = import.meta.url; }
+export const place = () => (isMainThread ? 'main' : 'worker');
+if (isMainThread) {
+  const buckets = [{ bucket: 'Wide', partitions: 2 }];
+  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, stateDir: process.argv[2], threads: 2, buckets, logger: false });
+  await quorate.ready();
+  console.log('partitions', (await PaxosKV.put('apple', 1, { bucket: 'Wide' })).ok);
+  await quorate.node.run(async () => {
+    const start = { module: import.meta.url, exported: 'place' };
+    console.log('task', await Task.await(await Task.asyncPlaced(start, { thread: 2 })));
+    await Registry.startLink({ name: 'names', keys: 'unique' });
+    const name = Registry.via('names', 'tasks');
+    await Tasks.startLink(undefined, { thread: 1, name });
+    console.log('supervised task', await Task.await(await TaskSupervisor.async(name, start)));
+  });
+  await quorate.stop();
+  console.log('stopped');
+}
+`;
+
+/** Goes on running, as a service does. */
+const WATCHED = `
+import { LocalNode } from 'quorate/runtime';
+const node: LocalNode = await LocalNode.start();
+`;
+
+const DONE = /^store true\nserver 0 true true 2 1\nserver 1 true true 2 1\noffload true\nstopped$/m;
+const TSX = join('node_modules', 'tsx', 'dist', 'cli.mjs');
+/** Each thread compiles what it loads, on a machine that may have much else to do. */
+const PATIENCE_MS = 120_000;
+
+let application: Installed;
+before(async () => {
+  application = await installPackage(['tsx']);
+  for (const type of ['module', 'commonjs']) {
+    application.write(`${type}/package.json`, JSON.stringify(type === 'module' ? { type } : {}));
+    application.write(`${type}/counter.ts`, COUNTER);
+    application.write(`${type}/app.ts`, APP);
+  }
+});
+after(() => application.remove());
+
+async function start(t: TestContext, ...args: readonly string[]): Promise<Program> {
+  const { folder } = application;
+  const env = { ERL_EPMD_PORT: String(await freePort()) };
+  return startProgram(t, process.execPath, [...args, mkdtempSync(join(folder, 'state-'))], env, folder);
+}
+
+test('node app.js, with all that the library starts on other threads', async (t) => {
+  application.write('module/places.js', PLACES);
+  const done = /^partitions true\ntask worker\nsupervised task worker\nstopped$/m;
+  await (await start(t, 'module/places.js')).printed(done, PATIENCE_MS);
+});
+
+for (const type of ['module', 'commonjs']) {
+  test(`tsx app.ts, where package.json says ${type}`, async (t) => {
+    const program = await start(t, TSX, `${type}/app.ts`);
+    await program.printed(DONE, PATIENCE_MS);
+    assert.doesNotMatch(program.output(), /QUORATE_COPIES/);
+  });
+}
+
+test('node --import tsx app.ts', async (t) => {
+  await (await start(t, '--import', 'tsx', 'module/app.ts')).printed(DONE, PATIENCE_MS);
+});
+
+test('app.mts beside a counter.ts that is CommonJS is told what helps, and that does', async (t) => {
+  for (const type of ['module', 'commonjs']) application.write(`${type}/app.mts`, APP);
+  const mixed = await start(t, '--import', 'tsx', 'commonjs/app.mts');
+  await mixed.printed(/QUORATE_COPIES.*put "type": "module" into package\.json/, PATIENCE_MS);
+  await mixed.printed(/It may be of another copy.*put "type": "module"/, PATIENCE_MS);
+  await (await start(t, '--import', 'tsx', 'module/app.mts')).printed(DONE, PATIENCE_MS);
+});
+
+test('an example that was copied out of the package', async (t) => {
+  const { folder } = application;
+  cpSync(join(folder, 'node_modules', 'quorate', 'examples'), join(folder, 'module', 'examples'), { recursive: true });
+  await (await start(t, TSX, 'module/examples/lock/main.ts')).printed(/^seat 1 sold by /m, PATIENCE_MS);
+});
+
+test('tsx watch runs a node again when its program has changed', async (t) => {
+  const write = (word: string): string =>
+    application.write('module/watched.ts', `${WATCHED}console.log('${word}', node.threads);`);
+  const program = await start(t, TSX, 'watch', '--clear-screen=false', write('first'));
+  try {
+    await program.printed(/^first 1$/m, PATIENCE_MS);
+    write('second');
+    await program.printed(/^second 1$/m, PATIENCE_MS);
+  } finally {
+    // tsx takes the node along only when it is asked to end.
+    program.kill('SIGTERM');
+    await program.ended();
+  }
+});

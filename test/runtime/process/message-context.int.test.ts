@@ -1,0 +1,78 @@
+/** What goes along with messages, for who follows a request from process to process. */
+import assert from 'node:assert/strict';
+import { afterEach, test } from 'node:test';
+import { setFollower, type Step } from '../../../runtime/process/follower.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
+import { nameAtom } from '../../../runtime/term/atom.ts';
+import { makePid } from '../../../runtime/term/pid.ts';
+import type { Signal } from '../../../runtime/term/signal.ts';
+import { tuple } from '../../../runtime/term/tuple.ts';
+import { inProcess } from '../../kit/scheduler.ts';
+
+afterEach(() => setFollower(null));
+
+/** Notes the steps, and sends `carried` along. */
+function followWith(carried: unknown): Step[] {
+  const steps: Step[] = [];
+  setFollower({
+    follow(step, fn) {
+      steps.push(step);
+      return fn();
+    },
+    carry: () => carried,
+  });
+  return steps;
+}
+
+test(
+  'a message has what its sender sends along, in whichever order messages are taken, and a timeout has nothing',
+  inProcess(async (self) => {
+    const inner = innerOf(self);
+    followWith('one');
+    self.send(self.pid, 1);
+    followWith('two');
+    self.send(self.pid, 2);
+    setFollower(null);
+    self.send(self.pid, 3);
+    assert.deepEqual([await self.receive((message) => message === 2), inner.context], [2, 'two']);
+    assert.deepEqual([await self.receive(), inner.context], [1, 'one']);
+    assert.deepEqual([await self.receive(), inner.context], [3, undefined]);
+    followWith('late');
+    const waiting = self.receive();
+    self.send(self.pid, 4);
+    assert.deepEqual([await waiting, inner.context], [4, 'late']);
+    assert.deepEqual([await self.receive({ timeoutMs: 0, otherwise: null }), inner.context], [null, undefined]);
+  }),
+);
+
+test(
+  'what leaves the thread is as ever unless something goes along',
+  inProcess(async (self, scheduler) => {
+    const sent: Signal[] = [];
+    scheduler.outside = { ...scheduler.outside, toNode: (_node, signal) => sent.push(signal) > 0 };
+    const [name, far] = [nameAtom('name'), nameAtom('far@host')];
+    const to = makePid(far, 5, 0, 1);
+    const send = (): void => {
+      self.send(to, 1);
+      self.send(tuple(name, far), 1);
+    };
+    const plain = [
+      { kind: 'send', from: self.pid, to, message: 1 },
+      { kind: 'sendName', from: self.pid, name, message: 1 },
+    ];
+    send();
+    const steps = followWith(undefined);
+    send();
+    assert.deepEqual(sent.splice(0), [...plain, ...plain]);
+    assert.deepEqual(steps, [
+      { kind: 'send', of: to, what: 1 },
+      { kind: 'send', of: tuple(name, far), what: 1 },
+    ]);
+    followWith('mine');
+    send();
+    assert.deepEqual(
+      sent,
+      plain.map((signal) => ({ ...signal, context: 'mine' })),
+    );
+  }),
+);

@@ -1,0 +1,31 @@
+/** A message is read while it is written into a buffer that all processes of a thread share. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LocalNode } from '../../../runtime/index.ts';
+import { freePort } from '../../kit/ports.ts';
+import { until } from '../../kit/wait.ts';
+
+for (const threads of [0, 1])
+  test(`a getter that sends costs no message: ${threads} threads`, async (t) => {
+    const common = { cookie: 's', epmd: { port: await freePort() }, logger: false } as const;
+    const near = await LocalNode.start({ ...common, name: 'near@127.0.0.1', threads });
+    const far = await LocalNode.start({ ...common, name: 'far@127.0.0.1', threads: 0 });
+    t.after(() => Promise.all([near.stop(), far.stop()]));
+    assert.ok(await near.connect(far.name));
+    const got: unknown[] = [];
+    const pid = far.spawn(async (self) => {
+      for (;;) got.push(await self.receive());
+    });
+    const sending = (value: unknown): object => ({
+      get field() {
+        near.send(pid, 'inner');
+        near.scheduler.outside.hurry(far.nodeAtom);
+        return value;
+      },
+    });
+    near.send(pid, 'first');
+    near.send(pid, sending(1));
+    assert.throws(() => near.send(pid, sending(Symbol())), { code: 'not_sendable' });
+    await until(() => got.length >= 4);
+    assert.deepEqual(got.slice(0, 4), ['first', { field: 1 }, 'inner', 'inner']);
+  });

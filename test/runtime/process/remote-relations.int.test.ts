@@ -1,0 +1,24 @@
+/** What other nodes are told in the place of a thread that is gone. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { TermReader } from '../../../runtime/codec/term-reader.ts';
+import { atom } from '../../../runtime/term/atom.ts';
+import { Exit } from '../../../runtime/term/exit-reason.ts';
+import { Pid } from '../../../runtime/term/pid.ts';
+import { Ref } from '../../../runtime/term/ref.ts';
+import { FarRelations } from '../../../runtime/thread/far-relations.ts';
+
+test('who links to or monitors a process that has ended before its thread gets noproc, and not the reason of the thread', () => {
+  const [here, there] = [atom('here@host'), atom('there@host')];
+  const [living, dead, from] = [new Pid(here, 1, 1, 1), new Pid(here, 2, 1, 1), new Pid(there, 1, 0, 1)];
+  const relations = new FarRelations((pid) => pid === living);
+  for (const to of [living, dead]) {
+    relations.onIncoming(1, there, { kind: 'link', from, to });
+    relations.onIncoming(1, there, { kind: 'monitor', from, to, ref: new Ref(there, 1, to.id, 0, 0) });
+  }
+  const reasons = Array.from(
+    relations.take(1, Exit.killed),
+    ({ payload }) => payload && new TermReader(payload).term(),
+  );
+  assert.deepEqual(reasons, [Exit.killed, Exit.noproc, Exit.killed, Exit.noproc]);
+});

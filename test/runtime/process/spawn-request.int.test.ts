@@ -1,0 +1,202 @@
+/** Spawning by module without waiting, and what `spawnMonitor` sets up together with the process. */
+import assert from 'node:assert/strict';
+import { after, before, describe, test } from 'node:test';
+import { hasCode } from '../../../runtime/errors.ts';
+import {
+  atom,
+  Exit,
+  Float,
+  float,
+  isDown,
+  isExit,
+  isTagged,
+  isTuple,
+  LocalNode,
+  type Pid,
+  tuple,
+  type Self,
+} from '../../../runtime/index.ts';
+import { dispatchForeign } from '../../../runtime/process/dispatch.ts';
+import { makePid } from '../../../runtime/term/pid.ts';
+import type { Signal, SpawnRequestSignal } from '../../../runtime/term/signal.ts';
+import { inProcess } from '../../kit/scheduler.ts';
+
+const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
+const PATIENCE = { timeoutMs: 60_000 };
+
+for (const threads of [0, 2]) {
+  describe(`spawn requests, ${threads} worker threads`, () => {
+    const thread = threads;
+    let node: LocalNode;
+    before(async () => {
+      node = await LocalNode.start({ threads });
+    });
+    after(() => node.stop());
+
+    test('a linked child outlives a parent that ended normally before the answer', () =>
+      node.run(async (self) => {
+        self.spawn(
+          (own) => void own.spawnRequest(placed, 'blockWhenTold', [self.pid], { thread, link: true, name: 'left' }),
+        );
+        assert.equal(await self.receive(PATIENCE), atom('ready'));
+        const isEnd = isDown(self.monitor('left'));
+        self.send('left', 0);
+        self.send('left', 'end');
+        assert.equal((await self.receive(isEnd, PATIENCE)).reason, Exit.normal);
+      }));
+
+    test('the answer comes before the DOWN and the EXIT of a child that ends at once', () =>
+      node.run(async (self) => {
+        self.trapExit(true);
+        const options = { thread, link: true, monitor: { tag: atom('gone') } };
+        const ref = self.spawnRequest(placed, 'exitNow', [atom('quick')], options);
+        const answer = await self.receive(PATIENCE);
+        assert.ok(isTagged(answer, atom('spawn_reply'), 4));
+        const pid = answer[3] as Pid;
+        assert.deepEqual([...answer], [atom('spawn_reply'), ref, atom('ok'), pid]);
+        const rest = [await self.receive(PATIENCE), await self.receive(PATIENCE)];
+        const down = rest.find((message) => isDown(ref)(message));
+        assert.ok(isTuple(down) && down[0] === atom('gone') && down[4] === atom('quick'));
+        assert.equal(rest.find(isExit(pid))?.reason, atom('quick'));
+      }));
+
+    test('reply and replyTag choose whether and how to be told', () =>
+      node.run(async (self) => {
+        self.spawnRequest(placed, 'waitFor', [], { thread, reply: 'no' });
+        self.spawnRequest(placed, 'waitFor', [], { thread, reply: 'errorOnly' });
+        self.spawnRequest(placed, 'not there', [], { thread, reply: 'successOnly' });
+        const failed = self.spawnRequest(placed, 'not there', [], { thread, reply: 'errorOnly', replyTag: 'mine' });
+        assert.deepEqual(await self.receive(PATIENCE), tuple('mine', failed, atom('error'), atom('undef')));
+        const told = self.spawnRequest(placed, 'waitFor', [], { thread });
+        const answer = (await self.receive(PATIENCE)) as readonly unknown[];
+        assert.equal(told.equals(answer[1]), true);
+        assert.equal(self.processInfo().messageQueueLen, 0);
+      }));
+
+    test('an option that does not exist is answered, what is no function of a module throws', () =>
+      node.run(async (self) => {
+        for (const wrong of [{ reply: 'maybe' }, { monitor: { alias: 'sometimes' } }] as unknown as { reply: 'no' }[]) {
+          const ref = self.spawnRequest(placed, 'waitFor', [], wrong);
+          const refused = tuple(atom('spawn_reply'), ref, atom('error'), atom('badopt'));
+          assert.deepEqual(await self.receive(PATIENCE), refused);
+        }
+        assert.throws(
+          () => self.spawnRequest(5 as unknown as string, 'waitFor'),
+          (error) => hasCode(error, 'badarg'),
+        );
+        assert.throws(
+          () => self.spawnRequest(placed, 'waitFor', [() => 1], { thread }),
+          (error) => hasCode(error, 'not_sendable'),
+        );
+      }));
+
+    test('spawnMonitor by module never misses the end of the child', () =>
+      node.run(async (self) => {
+        const [pid, ref] = await self.spawnMonitor(placed, 'exitNow', [atom('quick')], { thread });
+        const down = await self.receive(isDown(ref), PATIENCE);
+        assert.equal(down.reason, atom('quick'));
+        assert.ok(pid.equals(down.object));
+        assert.deepEqual(self.processInfo().monitors, []);
+      }));
+
+    test('the monitor of a spawn can be an alias that its first reply ends', () =>
+      node.run(async (self) => {
+        const monitor = { alias: 'replyDemonitor' } as const;
+        const [pid, ref] = await self.spawnMonitor(placed, 'waitFor', [], { thread, monitor });
+        assert.equal(self.processInfo().monitors.length, 1);
+        self.send(ref, 'reply');
+        self.send(ref, 'late');
+        assert.equal(await self.receive(PATIENCE), 'reply');
+        self.exit(pid, Exit.kill);
+        assert.equal(await self.processInfo(pid), undefined);
+        assert.equal(self.processInfo().messageQueueLen, 0);
+      }));
+  });
+}
+
+describe('between threads', () => {
+  let node: LocalNode;
+  before(async () => {
+    node = await LocalNode.start({ threads: 2 });
+  });
+  after(() => node.stop());
+
+  test('processInfo counts what was sent before, messages and an exit signal; isAlive looks', () =>
+    node.run(async (self) => {
+      const pid = await self.spawn(placed, 'waitForNothing', [], { thread: 2 });
+      for (let i = 0; i < 100; i++) self.send(pid, i);
+      assert.equal((await self.processInfo(pid))?.messageQueueLen, 100);
+      assert.equal(self.isAlive(pid), true);
+      self.exit(pid, Exit.kill);
+      assert.equal(self.isAlive(pid), true, 'the signal leaves when this code has finished');
+      assert.equal(await self.processInfo(pid), undefined);
+      assert.equal(self.isAlive(pid), false);
+    }));
+
+  test('a float that is whole stays one on its way through another thread', () =>
+    node.run(async (self) => {
+      const pid = await self.spawn(placed, 'echo', [self.pid], { thread: 1 });
+      self.send(pid, [float(2), 2, 2.5]);
+      const [, values] = (await self.receive(isTuple, PATIENCE)) as unknown as readonly [Pid, unknown[]];
+      assert.ok(values[0] instanceof Float && values[0].value === 2);
+      assert.deepEqual(values.slice(1), [2, 2.5]);
+      self.exit(pid, Exit.kill);
+    }));
+
+  test('a child elsewhere that is linked to a parent which has failed meanwhile does not outlive it', () =>
+    node.run(async (self) => {
+      self.spawn((parent: Self) => {
+        parent.spawnRequest(placed, 'waitForNothing', [], { thread: 2, link: true });
+        parent.exit(atom('boom'));
+      });
+      const children = async (): Promise<number> =>
+        (await node.processes()).filter(({ initialCall }) => initialCall === 'waitForNothing').length;
+      // What follows on the same way has arrived after the request: the child was there by then.
+      const after = await self.spawn(placed, 'waitForNothing', [], { thread: 2 });
+      while ((await children()) > 1);
+      assert.equal(self.isAlive(after), true);
+      self.exit(after, Exit.kill);
+    }));
+
+  test('when the thread that was asked ends, the answer is that nobody is there', async () => {
+    await node.run(async (self) => {
+      const busy = await self.spawn(placed, 'loopForEver', [self.pid], { thread: 2 });
+      await self.receive((message) => message === atom('looping'), PATIENCE);
+      const asked = self.processInfo(busy);
+      node.killThread(2);
+      assert.equal(await asked, undefined);
+    });
+  });
+});
+
+test(
+  'only the node that was asked can say that it started a process, or that it did not',
+  inProcess(async (self, scheduler) => {
+    const sent: Signal[] = [];
+    scheduler.outside = { ...scheduler.outside, toNode: (_node, signal) => sent.push(signal) > 0 };
+    const started = self.spawn('module', 'fn', [], { node: 'asked@h' });
+    const { ref } = sent[0] as SpawnRequestSignal;
+    const reply = { kind: 'spawnReply', ref, to: self.pid, linked: false, monitored: false } as const;
+    const [other, asked] = [atom('other@h'), atom('asked@h')];
+    dispatchForeign(scheduler, { ...reply, result: atom('notsup') }, other);
+    for (const node of [other, asked]) dispatchForeign(scheduler, { ...reply, result: makePid(node, 1, 0, 5) }, node);
+    assert.equal((await started).nodeAtom, atom('asked@h'));
+  }),
+);
+
+test(
+  'a linked child is sent the reason of a parent that ended before the answer',
+  inProcess(async (self, scheduler) => {
+    const sent: Signal[] = [];
+    scheduler.outside = { ...scheduler.outside, toNode: (_node, signal) => sent.push(signal) > 0 };
+    const [node, reason] = [atom('asked@h'), atom('boom')];
+    const to = self.spawn((own) => {
+      own.spawnRequest('module', 'fn', [], { node, link: true });
+      own.exit(reason);
+    });
+    await self.receive(isDown(self.monitor(to)));
+    const [{ ref }, result] = [sent[0] as SpawnRequestSignal, makePid(node, 1, 0, 5)];
+    dispatchForeign(scheduler, { kind: 'spawnReply', ref, to, linked: true, monitored: false, result }, node);
+    assert.deepEqual(sent[1], { kind: 'linkExit', from: to, to: result, reason });
+  }),
+);

@@ -1,0 +1,53 @@
+/** Where a term that nobody has thought of would cost a thread, it costs a reason or a report. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import { crashChannel, subscribe, type CrashReport } from '../../../runtime/channels.ts';
+import { atom, isExit, LocalNode, type Self } from '../../../runtime/index.ts';
+import { ExportFun } from '../../../runtime/term/opaque.ts';
+import { freePort } from '../../kit/ports.ts';
+
+const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
+
+test('an end whose reason cannot be sent is told to another thread in words', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    self.trapExit(true);
+    const far = await self.spawn(placed, 'waitFor', [], { thread: 1, link: true });
+    self.spawn((own: Self) => {
+      own.link(far);
+      node.scheduler.terminate(node.scheduler.find(own.pid) ?? assert.fail(), ['odd', Symbol('no term')]);
+    });
+    assert.match((await self.receive(isExit(far), { timeoutMs: 30_000 })).reason as string, /odd/);
+  });
+});
+
+test('a report that the log cannot put into words is a warning', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: () => undefined });
+  t.after(() => node.stop());
+  crashChannel.publish({} as CrashReport);
+  assert.match(String(await once(process, 'warning')), /a report on quorate:crash was lost/);
+});
+
+test('why a message could not be read is said also when it was for another thread', async (t) => {
+  const options = { cookie: 'why', epmd: { port: await freePort() }, logger: false } as const;
+  const a = await LocalNode.start({ ...options, name: 'a@127.0.0.1', threads: 1 });
+  const b = await LocalNode.start({ ...options, name: 'b@127.0.0.1', threads: 0 });
+  t.after(() => Promise.all([a.stop(), b.stop()]));
+  const refused = new Promise((resolve) => a.on('refused', resolve));
+  const pid = a.spawn((self) => self.receive());
+  await b.run((self) => self.send(pid, new ExportFun(atom('m'), atom('f'), 256)));
+  assert.match(String(await refused), /the arity of a fun/);
+});
+
+test('an error with the body of a request is still that error in the report of another thread', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  t.after(() => node.stop());
+  const report = new Promise<CrashReport>((resolve) => t.after(subscribe(crashChannel, resolve)));
+  await node.run(async (self) => {
+    const far = await self.spawn(placed, 'throwMessage', [], { thread: 1 });
+    for (const message of [new TypeError('upload', { cause: new Uint8Array(1e6) }), 'now']) self.send(far, message);
+  });
+  assert.ok((await report).error instanceof TypeError);
+});

@@ -1,0 +1,89 @@
+/** The first and the last moments of a thread, and what others can do while one is stuck. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Exit, isDown, LocalNode, type Self } from '../../../runtime/index.ts';
+import { createSharedTable, isAliveIn, ProcessTable } from '../../../runtime/process/table.ts';
+import { pidThread } from '../../../runtime/term/pid.ts';
+import { beforeTimer, until } from '../../kit/wait.ts';
+
+const LEAVING = new URL('../../fixtures/leaving.js', import.meta.url).href;
+const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
+const ISOLATED = { isolated: true };
+const SOON_MS = 20_000;
+
+async function onNode(fn: (self: Self, node: LocalNode) => Promise<unknown>, preload: string[] = []): Promise<void> {
+  const node = await LocalNode.start({ threads: 1, logger: false, preload });
+  await node.run((self) => fn(self, node), { trapExit: true }).finally(() => node.stop());
+}
+
+test('a monitor that is made while a thread dies fires with the others, when the name is free', () =>
+  onNode(async (self) => {
+    const pid = await self.spawn(LEAVING, 'quit', [], { thread: 1, name: 'quits' });
+    self.send(pid, 'go');
+    do {
+      await nextTurn();
+      self.monitor(pid);
+    } while ((await self.receive(isDown(), { timeoutMs: 0, otherwise: null })) === null);
+    assert.equal(self.whereis('quits'), undefined);
+  }));
+
+test('the thread of an isolated process does not outlast it in a loop that its last message has begun', () =>
+  onNode(async (self) => {
+    const pid = await self.spawn(LEAVING, 'spin', [], ISOLATED);
+    await until(async () => (await self.processInfo(pid))?.status === 'waiting');
+    const ref = self.monitor(pid);
+    self.send(pid, 'go');
+    self.exit(pid, Exit.shutdown);
+    await self.receive(isDown(ref));
+    assert.equal(await beforeTimer(SOON_MS, self.processInfo(pid)), undefined);
+  }));
+
+test('an isolated process that returns does not cost the child that it has just asked for', (t) =>
+  onNode(async (self, node) => {
+    const folder = mkdtempSync(join(tmpdir(), 'quorate-'));
+    t.after(() => rmSync(folder, { recursive: true }));
+    await self.spawn(RACING, 'holdThread', [join(folder, 'one')], { thread: 1 });
+    const [parent, ref] = await self.spawnMonitor(LEAVING, 'leaveChild', [], ISOLATED);
+    await self.receive(isDown(ref));
+    await self.processInfo(parent);
+    writeFileSync(join(folder, 'one.go'), '');
+    await until(async () => (await node.stats()).map(({ thread }) => thread).join() === '0,1');
+    assert.ok((await node.processes()).some(({ registeredName }) => registeredName?.name === 'child'));
+  }));
+
+test('beside a thread that is stuck processes are listed, and the numbers of threads come back after it', () =>
+  onNode(async (self, node) => {
+    const stuck = await self.spawn(RACING, 'holdFor', [Infinity], ISOLATED);
+    const brief = await self.spawn(RACING, 'one', [], ISOLATED);
+    await until(async () => (await node.stats()).length === 2);
+    const killed = await self.spawn(RACING, 'holdFor', [Infinity], ISOLATED);
+    const lost = (): Promise<unknown> => new Promise((resolve) => node.on('thread', resolve));
+    await until(() => node.silentMs(pidThread(killed)) >= 1000);
+    self.exit(killed, Exit.kill);
+    await lost();
+    assert.ok((await beforeTimer(SOON_MS, node.processes())).length > 0);
+    self.exit(stuck, Exit.kill);
+    await lost();
+    const next = await Promise.all([1, 2, 3].map(() => self.spawn(LEAVING, 'stay', [], ISOLATED)));
+    assert.deepEqual(next.map(pidThread).sort(), [stuck, brief, killed].map(pidThread));
+  }));
+
+test('the end of a process that a module has spawned while it loads is not that of an isolated thread', async () => {
+  for (const preload of [[], [LEAVING]]) await onNode((self) => self.spawn(LEAVING, 'stay', [], ISOLATED), preload);
+});
+
+test('a process is seen alive from another thread while its table grows', () => {
+  const shared = createSharedTable();
+  const [table, view] = [new ProcessTable(shared), new Float64Array(shared)];
+  const size = view[0] as number;
+  table.add({ count: size });
+  const get = (_: unknown, at: string): unknown => {
+    while (at !== '0' && view[0] === size) table.add({ count: table.reserve() as number });
+    return view[Number(at)];
+  };
+  assert.ok(isAliveIn(new Proxy<Float64Array>(view, { get }), size));
+});

@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  atom,
+  Exit,
+  isDown,
+  LocalNode,
+  longScheduleChannel,
+  type LongScheduleReport,
+  type Self,
+} from '../../../runtime/index.ts';
+import { LogRecorder } from '../../kit/log.ts';
+
+const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
+const PATIENCE = { timeoutMs: 60_000 };
+
+/** Collects reports; `next` resolves to the first one, past or to come, that is wanted. */
+function collect(node: LocalNode): {
+  reports: LongScheduleReport[];
+  next(wanted: (r: LongScheduleReport) => boolean): Promise<LongScheduleReport>;
+} {
+  const reports: LongScheduleReport[] = [];
+  const waiting = new Set<() => void>();
+  node.on('longSchedule', (report) => {
+    reports.push(report);
+    for (const look of waiting) look();
+  });
+  return {
+    reports,
+    next: (wanted) =>
+      new Promise((resolve, reject) => {
+        const timer = setTimeout(() => reject(new Error(`no such report: ${JSON.stringify(reports)}`)), 10_000);
+        const look = (): void => {
+          const found = reports.find(wanted);
+          if (found === undefined) return;
+          waiting.delete(look);
+          clearTimeout(timer);
+          resolve(found);
+        };
+        waiting.add(look);
+        look();
+      }),
+  };
+}
+
+test('a thread that is held up is reported while it is, with the process and how long, and again when it goes on', async (t) => {
+  const log = new LogRecorder();
+  const node = await LocalNode.start({ threads: 2, longScheduleMs: 400, logger: log.logger });
+  t.after(() => node.stop());
+  const published: unknown[] = [];
+  const onReport = (report: unknown): void => void published.push(report);
+  longScheduleChannel.subscribe(onReport);
+  t.after(() => longScheduleChannel.unsubscribe(onReport));
+  const { next, reports } = collect(node);
+  await node.run(async (self: Self) => {
+    const pid = await self.spawn(placed, 'blockWhenTold', [self.pid], { thread: 2 });
+    await self.receive((message) => message === atom('ready'), PATIENCE);
+    self.send(pid, 1600);
+    const begun = await next((report) => report.thread === 2 && !report.ended);
+    assert.ok(pid.equals(begun.pid), 'the only process of its thread');
+    assert.ok(begun.durationMs >= 400 && begun.durationMs < 1500, `${begun.durationMs} ms`);
+    await self.receive((message) => message === atom('unblocked'), PATIENCE);
+    const ended = await next((report) => report.thread === 2 && report.ended);
+    assert.ok(ended.durationMs > 900 && ended.durationMs < 3000, `${ended.durationMs} ms`);
+    assert.deepEqual(reports.filter((report) => report.thread === 2).length, 2);
+    assert.deepEqual(published, reports);
+    assert.equal(ended.node, 'nonode@nohost');
+    const blocked = { thread: 2, durationMs: Math.round(begun.durationMs), blockedBy: pid.toString() };
+    assert.equal(log.all('event_loop_blocked', blocked).length, 1, log.describe());
+    assert.equal(log.all('event_loop_resumed', { thread: 2, durationMs: Math.round(ended.durationMs) }).length, 1);
+  });
+});
+
+test('a turn that is over before anybody has noticed is reported then', async (t) => {
+  const node = await LocalNode.start({ threads: 1, longScheduleMs: 400 });
+  t.after(() => node.stop());
+  const { next } = collect(node);
+  await node.run(async (self) => {
+    const pid = await self.spawn(placed, 'blockWhenTold', [self.pid], { thread: 1 });
+    await self.receive((message) => message === atom('ready'), PATIENCE);
+    self.send(pid, 550);
+    const { durationMs } = await next((report) => report.thread === 1 && report.ended);
+    assert.ok(durationMs >= 400 && durationMs < 2000, `${durationMs} ms`);
+  });
+});
+
+test('a process that never gets to its first await is named, though others live on its thread', async (t) => {
+  // on a busy machine the loading of the module and the loop would be one standstill
+  const node = await LocalNode.start({ preload: [placed], threads: 1, longScheduleMs: 100 });
+  t.after(() => node.stop());
+  const { next } = collect(node);
+  await node.run(async (self) => {
+    await self.spawn(placed, 'waitFor', [], { thread: 1 });
+    await self.spawn(placed, 'waitFor', [], { thread: 1 });
+    const pid = await self.spawn(placed, 'loopAtOnce', [], { thread: 1 });
+    // on a busy machine others may have been slow before it
+    await next(({ thread, ended, pid: found }) => thread === 1 && !ended && pid.equals(found));
+    const ref = self.monitor(pid);
+    node.killThread(1);
+    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.killed);
+  });
+});
+
+test('an isolated process that is stuck is named, and can be killed for it', async (t) => {
+  const node = await LocalNode.start({ threads: 1, longScheduleMs: 100 });
+  t.after(() => node.stop());
+  const { next } = collect(node);
+  await node.run(async (self) => {
+    const pid = await self.spawn(placed, 'loopForEver', [self.pid], { isolated: true });
+    const { pid: found } = await next(({ pid: stuck }) => pid.equals(stuck));
+    const ref = self.monitor(found!);
+    self.exit(found!, Exit.kill);
+    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.killed);
+  });
+});
+
+test('the thread that started the node notices its own long turn when it is over', async (t) => {
+  const node = await LocalNode.start({ threads: 1, longScheduleMs: 200 });
+  t.after(() => node.stop());
+  const { next, reports } = collect(node);
+  const until = Date.now() + 600;
+  while (Date.now() < until);
+  const report = await next(({ thread }) => thread === 0);
+  assert.equal(report.ended, true);
+  assert.ok(report.durationMs > 300 && report.durationMs < 1500, `${report.durationMs} ms`);
+  assert.deepEqual(
+    reports.filter(({ thread }) => thread === 1),
+    [],
+    'nobody else is accused',
+  );
+});
+
+test('threads that are busy but get to their event loop are not reported', async (t) => {
+  const node = await LocalNode.start({ threads: 1, longScheduleMs: 2000 });
+  t.after(() => node.stop());
+  const { reports } = collect(node);
+  await node.run(async (self) => {
+    for (let busyMs = 0; busyMs < 2500; busyMs += 100) {
+      const pid = await self.spawn(placed, 'blockWhenTold', [self.pid], { thread: 1 });
+      await self.receive((message) => message === atom('ready'), PATIENCE);
+      self.send(pid, 100);
+      await self.receive((message) => message === atom('unblocked'), PATIENCE);
+    }
+  });
+  assert.deepEqual(
+    reports.filter(({ thread }) => thread === 1),
+    [],
+  );
+});

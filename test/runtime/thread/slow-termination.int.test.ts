@@ -1,0 +1,35 @@
+/** A thread that is dead, and that the system does not let go yet: its end is told all the same. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { Exit, isDown, LocalNode } from '../../../runtime/index.ts';
+
+const MODULE = new URL('../../fixtures/at-a-pipe.js', import.meta.url).href;
+const PATIENCE = { timeoutMs: 30_000 };
+
+for (const [exported, reason] of Object.entries({ blocks: /^killed$/, fillsHeap: /^thread_exit.*out of memory/ })) {
+  test(`a process that ${exported} at a pipe ends with ${reason.source}`, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'quorate-pipe-'));
+    const pipe = join(folder, 'pipe');
+    execFileSync('mkfifo', [pipe]);
+    const node = await LocalNode.start({ threads: 1, logger: false });
+    t.after(() => {
+      closeSync(openSync(pipe, 'r+'));
+      rmSync(folder, { recursive: true });
+      return node.stop();
+    });
+    await node.run(async (self) => {
+      const [pid, ref] = await self.spawnMonitor(MODULE, exported, [pipe, self.pid], {
+        isolated: true,
+        memoryLimitMb: 64,
+      });
+      self.send(pid, 'now');
+      assert.equal(await self.receive(PATIENCE), 'reads');
+      if (exported === 'blocks') self.exit(pid, Exit.kill);
+      assert.match(String((await self.receive(isDown(ref), PATIENCE)).reason), reason);
+    });
+  });
+}

@@ -1,0 +1,156 @@
+/**
+ * The thread that holds the connections is lost: the node registers again, connects again, and its other processes
+ * never notice more than `noconnection`.
+ */
+import assert from 'node:assert/strict';
+import { createServer, type AddressInfo } from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { atom, Exit, isDown, isExit, isTuple, LocalNode, Pid, tuple, type Self } from '../../../runtime/index.ts';
+import { freePort } from '../../kit/ports.ts';
+import { hasErlang, startErlang } from '../../kit/programs.ts';
+import { until } from '../../kit/wait.ts';
+
+const cookie = 'system-thread';
+const PATIENCE = { timeoutMs: 60_000 };
+
+async function start(t: TestContext, name: string, port: number, threads: number): Promise<LocalNode> {
+  const node = await LocalNode.start({ name, cookie, threads, epmd: { port } });
+  t.after(() => node.stop());
+  return node;
+}
+
+/** As another node would name it. */
+const afar = ({ nodeAtom, id, serial, creation }: Pid): Pid => new Pid(nodeAtom, id, serial, creation);
+
+/** What becomes of its connections from now on. */
+function eventsOf(node: LocalNode): string[] {
+  const events: string[] = [];
+  node.on('nodeup', () => events.push('up'));
+  node.on('nodedown', () => events.push('down'));
+  node.on('unreachable', (_name, reason) => events.push(reason));
+  return events;
+}
+
+for (const served of ['by another node', 'by the thread that dies']) {
+  test(`the system thread dies, EPMD being served ${served}: the node is found and connected again`, async (t) => {
+    const port = await freePort();
+    const names = ['quiet@127.0.0.1', 'loud@127.0.0.1'];
+    if (served === 'by the thread that dies') names.reverse();
+    const nodes = [];
+    for (const name of names) nodes.push(await start(t, name, port, name.startsWith('loud') ? 2 : 0));
+    const [quiet, loud] = (served === 'by another node' ? nodes : nodes.reverse()) as [LocalNode, LocalNode];
+    const echo = loud.spawn(
+      async (self) => {
+        for (;;) {
+          const [from, what] = (await self.receive(isTuple)) as unknown as [Pid, unknown];
+          self.send(from, what);
+        }
+      },
+      { name: 'echo' },
+    );
+    const isUp = new Promise((resolve) => loud.on('nodeup', resolve));
+    await quiet.run(async (self) => {
+      self.send(tuple(atom('echo'), loud.nodeAtom), tuple(self.pid, 'before'));
+      assert.equal(await self.receive(PATIENCE), 'before');
+      // the message may be there before the event, and only nodes that were told of are dialled again
+      await isUp;
+      const ref = self.monitor(echo);
+      const events = [quiet, loud].map(eventsOf);
+      loud.killThread(1);
+      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+      const isBack = (): boolean => events.every((own) => /down.*up/.test(own.join()));
+      await until(isBack, 'both', PATIENCE.timeoutMs).catch(() => assert.fail(JSON.stringify(events)));
+      self.send(echo, tuple(self.pid, 'after, by the same pid'));
+      assert.equal(await self.receive(PATIENCE), 'after, by the same pid');
+      assert.equal(await quiet.disconnect(loud.nodeAtom), true);
+      assert.equal(await quiet.connect(loud.nodeAtom), true, 'found by name again');
+    });
+  });
+}
+
+test('an Erlang node finds a node of ours again whose system thread died', async (t) => {
+  if (!hasErlang(t)) return;
+  const port = await freePort();
+  const keeper = await start(t, 'keeper@127.0.0.1', port, 0);
+  const loud = await start(t, 'loud@127.0.0.1', port, 1);
+  const run = `
+    Ping = fun Ping(0) -> pang; Ping(N) -> case net_adm:ping('loud@127.0.0.1') of pong -> pong; pang -> timer:sleep(100), Ping(N - 1) end end,
+    pong = Ping(50), monitor_node('loud@127.0.0.1', true), io:format("up~n"),
+    receive {nodedown, _} -> io:format("down~n") end, pong = Ping(100), io:format("up again~n").`;
+  const erlang = startErlang(t, { name: 'e@127.0.0.1', cookie, epmdPort: port, run });
+  await erlang.printed(/^up$/m);
+  loud.killThread(1);
+  await erlang.printed(/^up again$/m);
+  assert.match(erlang.output(), /^down$/m);
+  assert.ok(keeper.nodeAtom);
+});
+
+test('a link that is made before its thread has heard of a lost connection is not left over on the next one', async (t) => {
+  const port = await freePort();
+  const [busy, other] = [await start(t, 'busy@127.0.0.1', port, 1), await start(t, 'other@127.0.0.1', port, 0)];
+  const far = afar(
+    other.spawn(async (own) => {
+      for (;;) own.send((await own.receive()) as Pid, tuple(own.processInfo().links.length));
+    }),
+  );
+  await busy.run(async (self) => {
+    self.trapExit(true);
+    assert.equal(await busy.connect(other.nodeAtom), true);
+    // the link is written behind this question, and long before its answer is read
+    const ended = busy.disconnect(other.nodeAtom);
+    self.link(far);
+    assert.equal((await self.receive(isExit(far), PATIENCE)).reason, Exit.noconnection);
+    await ended;
+    for (const links of [0, 1]) {
+      self.send(far, self.pid);
+      assert.deepEqual(await self.receive(isTuple, PATIENCE), tuple(links));
+      self.link(far);
+    }
+  });
+});
+
+test('a thread that begins later knows the nodes that are connected, and loses them with the system thread', async (t) => {
+  const port = await freePort();
+  const [other, node] = [await start(t, 'other@127.0.0.1', port, 0), await start(t, 'late@127.0.0.1', port, 1)];
+  const far = afar(other.spawn((self) => self.receive()));
+  assert.equal(await node.connect(other.nodeAtom), true);
+  await node.run(async (self) => {
+    const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
+    await self.spawn(placed, 'watchFar', [far, self.pid], { isolated: true });
+    assert.equal(await self.receive(PATIENCE), atom('seen'));
+    node.killThread(1);
+    assert.equal(await self.receive(PATIENCE), Exit.noconnection);
+  });
+});
+
+test('who waits for a node that is being dialled hears when the system thread dies', async (t) => {
+  const silent = createServer((socket) => socket.on('error', () => undefined).resume());
+  await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
+  t.after(() => silent.close());
+  const address = { host: '127.0.0.1', port: (silent.address() as AddressInfo).port };
+  const node = await LocalNode.start({ name: 'dials@127.0.0.1', cookie, resolve: () => address, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    const ref = self.monitor(tuple(atom('anybody'), atom('silent@127.0.0.1')));
+    await new Promise((resolve) => silent.once('connection', resolve));
+    node.killThread(1);
+    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+  });
+});
+
+test('processes that end with a connection do not have its node dialled again', async (t) => {
+  const port = await freePort();
+  const [other, node] = [await start(t, 'other@127.0.0.1', port, 0), await start(t, 'linked@127.0.0.1', port, 0)];
+  const far = [1, 2].map(() => afar(other.spawn((self) => self.receive(() => false), { trapExit: true })));
+  const linkToAll = async (self: Self): Promise<void> => {
+    for (const pid of far) self.link(pid);
+    await self.receive();
+  };
+  await node.run(async (self) => {
+    const [, ref] = self.spawnMonitor((own) => (own.spawnLink(linkToAll), linkToAll(own)));
+    assert.equal(await node.connect(other.nodeAtom), true);
+    await node.disconnect(other.nodeAtom);
+    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+    assert.deepEqual([await node.connecting(), node.nodes()], [[], []]);
+  });
+});

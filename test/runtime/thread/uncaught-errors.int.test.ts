@@ -1,0 +1,102 @@
+/** Whatever ends a thread, its end is told, and the program goes on. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { test } from 'node:test';
+import { inspect } from 'node:util';
+import { describeTerm, isDown, LocalNode, offload } from '../../../runtime/index.ts';
+import { LISTENERS, ODD } from '../../fixtures/odd-throws.ts';
+import { until } from '../../kit/wait.ts';
+
+const odd = new URL('../../fixtures/odd-throws.js', import.meta.url).href;
+
+for (const kind of Object.keys(ODD))
+  test(kind, async (t) => {
+    const node = await LocalNode.start({ threads: 1, logger: false });
+    t.after(() => node.stop());
+    await node.run(async (self) => {
+      for (const place of [{ isolated: true }, { thread: 1 }]) {
+        const pid = await self.spawn(odd, 'throwWhenTold', [], place);
+        const ref = self.monitor(pid);
+        self.send(pid, [kind, self.pid]);
+        assert.equal(await self.receive(), 'last words');
+        assert.match(describeTerm((await self.receive(isDown(ref))).reason), /thread_exit.*(odd|Error|shown)/);
+      }
+      await assert.rejects(offload(odd, 'throwLater', [kind]), { code: 'thread_ended' });
+    });
+  });
+
+test('causes go along, and the errors of one that has several', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  t.after(() => node.stop());
+  const error = await node.run(() => offload(odd, 'throwLater', ['the errors of a cause']).catch((e: unknown) => e));
+  assert.match(inspect(error, { depth: 6 }), /AggregateError.?: all[^]*Error: refused/);
+});
+
+test('an error whose cause cannot be sent keeps its code as a reason', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    const error = Object.assign(new Error('failed', { cause: new WeakMap() }), { code: 'ECONNRESET' });
+    const ref = self.monitor(self.spawn(() => Promise.reject(error)));
+    assert.match(inspect((await self.receive(isDown(ref))).reason), /code: 'ECONNRESET'/);
+  });
+});
+
+test('a handler that takes the error gets all of it, and its thread goes on', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  t.after(() => node.stop());
+  await node.run(async (self) => {
+    const [pid] = await self.spawnMonitor(odd, 'throwAndGoOn', [self.pid], { thread: 1 });
+    assert.equal(await self.receive(), true);
+    self.send(pid, 'again');
+    assert.equal(await self.receive(), true);
+  });
+});
+
+test('an exit is told while a worker of that thread is blocked', async (t) => {
+  const node = await LocalNode.start({ threads: 1, logger: false });
+  const server = createServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const blocked = once(server, 'connection') as Promise<[Socket]>;
+  t.after(async () => {
+    (await blocked)[0].end();
+    server.close();
+    await node.stop();
+  });
+  await node.run(async (self) => {
+    const { port } = server.address() as AddressInfo;
+    const [pid, ref] = await self.spawnMonitor(odd, 'exitBesideWorker', [port], { isolated: true });
+    await blocked;
+    self.send(pid, 'exit');
+    await self.receive(isDown(ref), { timeoutMs: 30_000 });
+  });
+});
+
+for (const kind of Object.keys(LISTENERS))
+  for (const isHooked of [false, true])
+    test(`an exit is told although its very first listener ${kind}; signal-exit: ${isHooked}`, async (t) => {
+      const entry = isHooked ? { threadEntry: new URL('../../fixtures/hooked-entry.js', import.meta.url).href } : {};
+      const node = await LocalNode.start({ threads: 1, logger: false, ...entry });
+      t.after(() => node.stop());
+      await node.run(async (self) => {
+        const [pid, ref] = await self.spawnMonitor(isHooked ? 'hooked' : odd, 'exitWhenTold', [self.pid], {
+          thread: 1,
+        });
+        self.send(pid, kind);
+        const down = await self.receive(isDown(ref), { timeoutMs: 30_000 });
+        assert.match(describeTerm(down.reason), /thread_exit/);
+        assert.equal(await self.receive(), 'last words');
+      });
+    });
+
+test('offloaded work that exits leaves no half-ended thread to the next', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  t.after(() => node.stop());
+  const { mock } = t.mock.method(process.stderr, 'write', () => true);
+  await assert.rejects(
+    node.run(() => offload(odd, 'exitPast', ['throws'])),
+    { code: 'thread_ended' },
+  );
+  await until(() => mock.calls.some((call) => /exit listener.*a listener that fails/.test(String(call.arguments))));
+});

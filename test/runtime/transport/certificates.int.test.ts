@@ -1,0 +1,184 @@
+/** Certificates that expire, are renewed, or were never of use. */
+import assert from 'node:assert/strict';
+import { generateKeyPairSync } from 'node:crypto';
+import { appendFileSync, readFileSync } from 'node:fs';
+import { describe, test, type TestContext } from 'node:test';
+import { realEnv } from '../../../runtime/env.ts';
+import { LocalNode, type TlsOptions } from '../../../runtime/index.ts';
+import { readPems, watchPems } from '../../../runtime/transport/certificates.ts';
+import { crossSigned, makeCertificate, makeCertificates, skipWithoutOpenssl } from '../../kit/certificates.ts';
+import { freePort } from '../../kit/ports.ts';
+import { until } from '../../kit/wait.ts';
+import { badarg, errorWith } from '../../kit/errors.ts';
+import { LogRecorder } from '../../kit/log.ts';
+
+const HERE = 'IP:127.0.0.1';
+
+/** The node's certificate by that issuer, with an authority behind it that has expired. */
+function makeChained(folder: string, issuer: 'expired' | 'authority'): void {
+  makeCertificate(folder, 'expired', 'authority', HERE, { days: 0, more: 'basicConstraints=CA:TRUE' });
+  makeCertificate(folder, 'node', issuer, HERE);
+  appendFileSync(`${folder}/node.pem`, readFileSync(`${folder}/expired.pem`));
+}
+
+async function startTwo(
+  t: TestContext,
+  first: TlsOptions,
+  second: TlsOptions,
+): Promise<[LocalNode, LocalNode, LogRecorder]> {
+  const log = new LogRecorder();
+  const common = { cookie: 'secret', epmd: { port: await freePort() }, threads: 1 };
+  const start = async (name: string, tls: TlsOptions): Promise<LocalNode> => {
+    const node = await LocalNode.start({ ...common, name, tls, logger: log.logger });
+    t.after(() => node.stop());
+    return node;
+  };
+  return [await start('a@127.0.0.1', first), await start('b@127.0.0.1', second), log];
+}
+
+describe('certificates', { skip: skipWithoutOpenssl() }, () => {
+  test('an expired one is named; renewed files count without a restart, spoilt ones do not', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    await until(() => log.has('tls_expired', { ca: null, file: nodePaths.cert }), log.describe);
+    makeCertificate(folder, 'node', 'authority', HERE);
+    await until(() => b.connect(a.name), log.describe);
+    makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
+    await b.disconnect(a.name);
+    await until(() => log.has('tls_unreadable'), log.describe);
+    assert.equal(await a.connect(b.name), true);
+    a.killThread(a.systemThread);
+    await until(() => b.nodes().length === 0);
+    await until(() => b.connect(a.name), log.describe);
+  });
+
+  test('a renewed one that is good for less is not taken, nor one whose authority has expired or is missing: each is said', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
+    await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
+    makeChained(folder, 'expired');
+    await until(() => log.has('tls_unreadable', { detail: /CN=expired behind it is valid only/ }), log.describe);
+    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    await until(() => log.has('tls_unreadable', { detail: /cert or ca lacks an authority/ }), log.describe);
+    assert.equal(await a.connect(b.name), true);
+  });
+
+  test('nor one that brings its own root, until that is trusted', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    const root = readFileSync(`${folder}/stranger-authority.pem`, 'utf8');
+    const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
+    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    appendFileSync(nodePaths.cert, root);
+    await until(() => log.has('tls_unreadable', { detail: /its root is not in ca/ }), log.describe);
+    assert.equal(await b.connect(a.name), false);
+    appendFileSync(nodePaths.ca, root);
+    await until(() => b.connect(a.name), log.describe);
+  });
+
+  test('nor one whose authority may not vouch for it, while an authority that a stranger has signed too is no fault', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    makeCertificate(folder, 'between', 'authority', HERE, { usage: 'serverAuth', more: 'basicConstraints=CA:TRUE' });
+    makeCertificate(folder, 'node', 'between', HERE);
+    appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
+    await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
+    appendFileSync(nodePaths.ca, crossSigned(folder, 'authority', 'stranger-authority'));
+    // by its host the new one is told from the former
+    makeCertificate(folder, 'node', 'authority', 'DNS:elsewhere.example');
+    await until(async () => {
+      await b.disconnect(a.name);
+      return !(await b.connect(a.name)) && log.has('tls_unreadable', { detail: /tls_wrong_host/ });
+    }, log.describe);
+  });
+
+  test('an expired one is neither kept nor taken in the place of one that only others trust', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
+    const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${folder}/stranger-authority.pem` });
+    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    await until(() => b.connect(a.name), log.describe);
+    makeCertificate(folder, 'node', 'stranger-authority', HERE, { days: 0 });
+    await until(() => log.has('tls_unreadable', { detail: /it is valid only from/ }), log.describe);
+  });
+
+  test('the end of an authority is told before it has come', async (t) => {
+    const { folder, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'between', 'authority', HERE, { days: 1, more: 'basicConstraints=CA:TRUE' });
+    makeCertificate(folder, 'node', 'between', HERE);
+    appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
+    const pems = await readPems(nodePaths);
+    const toldAfter = (hours: number): string => {
+      const told: string[] = [];
+      const clock = t.mock.method(realEnv, 'systemTime', () => Date.now() + hours * 3_600_000);
+      watchPems(
+        pems,
+        () => undefined,
+        (event) => told.push(event.code, 'ca' in event ? String(event.ca) : ''),
+      ).cancel();
+      clock.mock.restore();
+      return told.join(': ');
+    };
+    assert.equal(toldAfter(21), '');
+    assert.equal(toldAfter(22), 'tls_expires: CN=between');
+  });
+
+  test('an expired authority is named, and does no harm where nothing rests on it', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeChained(folder, 'expired');
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    await until(() => log.has('tls_expired', { ca: 'CN=expired' }), log.describe);
+    makeChained(folder, 'authority');
+    await until(() => b.connect(a.name), log.describe);
+  });
+
+  test('what OpenSSL reads beside plain certificates is no fault, also at a renewal', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    appendFileSync(nodePaths.cert, readFileSync(`${folder}/node.csr`));
+    const marked = `\uFEFF${node.ca.replaceAll(' CERTIFICATE', ' TRUSTED CERTIFICATE')}`;
+    const ca = marked + readFileSync(`${folder}/stranger-authority.pem`, 'utf8');
+    const [a, b, log] = await startTwo(t, { ...nodePaths, ca }, node);
+    makeCertificate(folder, 'node', 'authority', HERE);
+    await until(() => b.connect(a.name), log.describe);
+  });
+
+  test('slips in the options are named, and switch nothing off', async (t) => {
+    const { node } = makeCertificates(t);
+    const slips: [object, (error: unknown) => true][] = [
+      [{ verifyHost: '' }, badarg({ argument: 'verifyHost' })],
+      [{ passphrase: 987654 }, badarg({ argument: 'tls.passphrase', received: 'a number' })],
+      [{ ca: undefined }, badarg({ requires: 'tls.ca' })],
+      [{ ca: `\n\n  ${node.ca}${node.ca}` }, errorWith('bad_certificate', { option: 'tls.ca', why: /line 3/ })],
+      [{ ca: [node.ca] }, badarg({ argument: 'tls.ca', received: 'an array' })],
+      [{ key: node.key.replaceAll('\n', '\\n') }, errorWith('bad_certificate', { condition: 'pem_escaped_newlines' })],
+    ];
+    for (const [slip, refusal] of slips) await assert.rejects(startTwo(t, { ...node, ...slip }, node), refusal);
+  });
+
+  test('one that is not for servers is named by who dials', async (t) => {
+    const { folder, node, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'node', 'authority', HERE, { usage: 'clientAuth' });
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    assert.equal(await b.connect(a.name), false);
+    await until(() => log.has('tls_unreadable', { detail: /has to be for serverAuth and clientAuth/ }), log.describe);
+  });
+
+  test('an authority without its root is named', async (t) => {
+    const { folder, nodePaths } = makeCertificates(t);
+    makeCertificate(folder, 'between', 'authority', HERE, { more: 'basicConstraints=CA:TRUE' });
+    makeCertificate(folder, 'node', 'between', HERE);
+    const tls = { ...nodePaths, ca: `${folder}/between.pem` };
+    const [a, b, log] = await startTwo(t, tls, tls);
+    assert.equal(await b.connect(a.name), false);
+    await until(() => log.has('tls_unreadable', { detail: /ca needs the root too/ }), log.describe);
+  });
+
+  test('a key of another type, and an authority that has lost its line ends or is cut off, refuse the start', async (t) => {
+    const { node } = makeCertificates(t);
+    const key = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
+    for (const spoilt of [{ key }, { ca: node.ca.replaceAll('\n', ' ') }, { ca: node.ca + node.ca.slice(0, 200) }])
+      await assert.rejects(startTwo(t, { ...node, ...spoilt }, node), { code: 'bad_certificate' });
+  });
+});

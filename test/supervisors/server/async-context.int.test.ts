@@ -1,0 +1,34 @@
+/**
+ * What a web request keeps in an AsyncLocalStorage is not seen by a process that was started while it was served, and
+ * goes with the request.
+ */
+import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { after, test } from 'node:test';
+import { currentSelf, LocalNode, spawn, type Self } from '../../../runtime/index.ts';
+import { Agent } from '../../../supervisors/index.ts';
+
+const request = new AsyncLocalStorage<string>();
+
+const node = await LocalNode.start({ threads: 0 });
+after(() => node.stop());
+
+test('neither a server nor a process sees the request that started it; each finds its own self', async () => {
+  const agent = await request.run('mine', () => Agent.start(() => [request.getStore()]));
+  await request.run('other', () => Agent.update(agent, (seen) => [...seen, request.getStore()]));
+  assert.deepEqual(await Agent.get(agent, (seen) => seen), [undefined, undefined]);
+  const seen = await new Promise<unknown[]>((resolve) => {
+    const look = async (self: Self): Promise<void> => {
+      await self.receive({ timeoutMs: 1, otherwise: null });
+      resolve([request.getStore(), currentSelf() === self]);
+    };
+    request.run('mine', () => spawn(look));
+  });
+  assert.deepEqual(seen, [undefined, true]);
+});
+
+test('what is awaited belongs to the request: run sees it, and has its own self', () =>
+  request.run('mine', async () => {
+    const seen = await node.run(async (self) => [request.getStore(), currentSelf() === self]);
+    assert.deepEqual([seen, request.getStore(), currentSelf()], [['mine', true], 'mine', undefined]);
+  }));

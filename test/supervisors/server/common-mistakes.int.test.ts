@@ -1,0 +1,147 @@
+/** What is easily typed, and compiles, ends nobody and is not passed over in silence. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Exit, isDown, tuple, type Pid } from '../../../runtime/index.ts';
+import {
+  Agent,
+  DynamicSupervisor,
+  GenServer,
+  Next,
+  Pg,
+  Registry,
+  Supervisor,
+  Task,
+} from '../../../supervisors/index.ts';
+import type { CastResult, InitResult } from '../../../supervisors/index.ts';
+import { askToHandOver } from '../../../supervisors/server/hand-over.ts';
+import { startable, STARTABLE } from '../../../supervisors/start/start-class.ts';
+import { createTestNode } from '../kit.ts';
+import { badarg, errorWith } from '../../kit/errors.ts';
+import * as placed from '../placed-counter.ts';
+
+const node = createTestNode();
+
+class Telling extends GenServer<Pid, never, never, unknown, Pid> {
+  override init = (to: Pid): InitResult<Pid> => Next.ok(to, { continue: 'continued', timeoutMs: 1 });
+  override handleContinue = (term: unknown, to: Pid): CastResult<Pid> => this.handleInfo(term, to);
+  override handleInfo(message: unknown, to: Pid): CastResult<Pid> {
+    this.self.send(to, message);
+    return Next.noreply(to, message === Exit.timeout ? { continue: undefined, timeoutMs: 60_000 } : undefined);
+  }
+}
+
+test('options in the place of the reason of a stop', () =>
+  node.run(async () => {
+    const agent = await Agent.start(() => 1);
+    for (const options of [{ timeoutMs: 100 }, {}])
+      await assert.rejects(Agent.stop(agent, options), { code: 'badarg' });
+    await Agent.stop(agent, undefined, { timeoutMs: 60_000 });
+  }));
+
+test('a subclass is not taken for its base class elsewhere', () =>
+  node.run(async () => {
+    class PlacedEcho extends placed.PlacedEcho {
+      static readonly exported: string = 'PlacedEcho';
+    }
+    class Other extends PlacedEcho {}
+    await assert.rejects(PlacedEcho.start(1, { thread: 0 }), badarg({ condition: 'class_without_module' }));
+    assert.deepEqual(Object.keys(startable(Other)[STARTABLE] ?? {}), ['Other']);
+  }));
+
+test('Registry itself as via, as Elixir has it', () =>
+  node.run(async () => {
+    const name = { via: Registry, name: tuple('rooms', 'lobby') } as never;
+    const refusal = badarg({ argument: 'via' });
+    await assert.rejects(
+      Agent.start(() => 1, { name }),
+      refusal,
+    );
+    await assert.rejects(Agent.get(name, String), refusal);
+    assert.throws(() => Agent.cast(name, String), refusal);
+  }));
+
+test('a continuation and a timeout at once', () =>
+  node.run(async (self) => {
+    const server = await Telling.startLink(self.pid);
+    assert.equal(await self.receive(), 'continued');
+    assert.equal(await self.receive(), Exit.timeout);
+    self.send(server, 'next');
+    assert.equal(await self.receive(), 'next');
+  }));
+
+test('shutdown as a string in a tuple', () =>
+  node.run(async (self) => {
+    const [, ref] = self.spawnMonitor((own) => own.exit(tuple('shutdown', 'done')));
+    assert.deepEqual((await self.receive(isDown(ref))).reason, tuple(Exit.shutdown, 'done'));
+  }));
+
+test('the name of a supervisor for that of a registry', () =>
+  node.run(async () => {
+    await DynamicSupervisor.startLink({}, { name: 'rooms' });
+    const refused = badarg({ condition: 'wrong_server_kind', name: 'rooms' });
+    await assert.rejects(Registry.lookup('rooms', 1), refused);
+    await assert.rejects(
+      Agent.start(() => 1, { name: Registry.via('rooms', 1) }),
+      refused,
+    );
+    await assert.rejects(Pg.whichGroups({ scope: 'rooms' }), refused);
+  }));
+
+test('a child spec for a supervisor with a template', () =>
+  node.run(async () => {
+    const spec = Agent.childSpec(() => 1);
+    const tree = await Supervisor.startLink({ strategy: 'simpleOneForOne', children: [spec] });
+    await assert.rejects(Supervisor.startChild(tree, spec), badarg({ condition: 'needs_child_arguments' }));
+  }));
+
+test('arguments for a supervisor without a template', () =>
+  node.run(async () => {
+    for (const tree of [await DynamicSupervisor.startLink({}), await Supervisor.startLink({ children: [] })])
+      await assert.rejects(
+        Supervisor.startDynamicChild(tree, ['lobby']),
+        errorWith('start_failed', { condition: 'needs_child_spec' }),
+      );
+  }));
+
+test('the name of a registry for that of a scope or a supervisor, and the other way round', () =>
+  node.run(async () => {
+    await Registry.startLink({ name: 'names', keys: 'unique' });
+    await Pg.startLink('groups');
+    const slips = [
+      () => Registry.register('groups', 1),
+      () => Registry.lookup('groups', 1),
+      () => Pg.getMembers(1, { scope: 'names' }),
+      () => Supervisor.whichChildren('names'),
+      () => Supervisor.countChildren('names'),
+    ];
+    for (const slip of slips) await assert.rejects(slip, { code: 'badarg' });
+  }));
+
+test('a task that exits with undefined has not timed out', () =>
+  node.run(async (self) => {
+    self.trapExit(true);
+    const begin = (): Task => Task.async((own) => own.exit(undefined));
+    await assert.rejects(Task.await(begin()), { code: 'exit' });
+    await assert.rejects(Task.awaitMany([begin()]), { code: 'exit' });
+  }));
+
+test('a continuation beside a timeout that is undefined', () =>
+  node.run(async (self) => {
+    class Untimed extends Telling {
+      override init = (to: Pid): InitResult<Pid> =>
+        Next.ok(to, { continue: 'continued', timeoutMs: undefined as never });
+    }
+    await Untimed.startLink(self.pid);
+    assert.equal(await self.receive(), 'continued');
+  }));
+
+class Leaving extends GenServer<null> {
+  override init = (): InitResult<null> => Next.ok(null);
+  override handOver = (): unknown => ({ at: new URL('http://host') });
+}
+
+test('an instance of a class in what is handed over', () =>
+  node.run(async (self) => {
+    const { reason } = await self.receive(isDown(askToHandOver(self, await Leaving.start(), 0, 5000)));
+    assert.match(String((reason as unknown[])[0]), /handOver\(\)\.at/);
+  }));

@@ -1,0 +1,264 @@
+/** Calls, starts and stops of one process that JavaScript lets overlap: with each other, and with its receive. */
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { AsyncResource } from 'node:async_hooks';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { atom, Exit, isDown, isPid, type Pid, type Self } from '../../../runtime/index.ts';
+import { innerOf } from '../../../runtime/process/inner.ts';
+import type { Receiver } from '../../../runtime/process/receiver.ts';
+import { Agent, GenServer, Next, replyTo, Supervisor, Task, type Call, type From } from '../../../supervisors/index.ts';
+import { createTestNode } from '../kit.ts';
+import { assertLinear, assertLinearFar } from '../linear.ts';
+import { PlacedCounter } from '../placed-counter.ts';
+import { badarg, errorWith } from '../../kit/errors.ts';
+
+const node = createTestNode();
+
+/** Answers when it has so many calls, the last first. */
+class Gatherer extends GenServer<(readonly [From, number])[], Call<number, number>, never, unknown, number> {
+  #count = 0;
+  override init(count: number) {
+    this.#count = count;
+    return Next.ok([]);
+  }
+  override handleCall(request: number, from: From, calls: (readonly [From, number])[]) {
+    if (calls.push([from, request]) < this.#count) return Next.noreply(calls);
+    for (const [caller, asked] of calls.reverse()) replyTo(this.self, caller, asked * 2);
+    return Next.noreply([]);
+  }
+}
+
+/** Runs `fn` as a handler of a socket would: in a process that waits for any message. Gives what that has got, too. */
+async function besideReceive<T>(fn: (self: Self) => Promise<T>): Promise<readonly [T, unknown[]]> {
+  const events = new EventEmitter();
+  const got: unknown[] = [];
+  void node
+    .run(async (self) => {
+      self.trapExit(false);
+      setImmediate(AsyncResource.bind(() => events.emit('begun', fn(self))));
+      for (;;) got.push(await self.receive());
+    })
+    .catch(() => undefined);
+  const [begun] = (await once(events, 'begun')) as [Promise<T>];
+  const result = await begun;
+  await node.run((self) => self.receive({ timeoutMs: 1, otherwise: null }));
+  return [result, got];
+}
+
+test('calls that a process makes at once are all answered, in whatever order', () =>
+  node.run(async (self) => {
+    const server = await Gatherer.startLink(3);
+    self.send(self.pid, 'mail');
+    assert.deepEqual(await Promise.all([1, 2, 3].map((n) => GenServer.call(server, n))), [2, 4, 6]);
+    assert.deepEqual(self.processInfo().messages, ['mail']);
+    assert.deepEqual(self.processInfo().monitors, []);
+  }));
+
+test('twice as many of them take twice as long, also when the last is answered first', () =>
+  assertLinear(5000, (count) =>
+    node.run(async () => {
+      const server = await Gatherer.startLink(count);
+      await Promise.all(Array.from({ length: count }, (_, n) => GenServer.call(server, n, { timeoutMs: Infinity })));
+    }),
+  ));
+
+test('a call that is not awaited makes way for a receive, and keeps its deadline', () =>
+  node.run(async (self) => {
+    const [two, never] = await Promise.all([Gatherer.startLink(2), Gatherer.startLink(9)]);
+    const first = GenServer.call(two, 1);
+    const mail = self.receive();
+    assert.deepEqual([await GenServer.call(two, 2), await first], [4, 2]);
+    self.send(self.pid, 'mail');
+    assert.equal(await mail, 'mail');
+    const late = GenServer.call(never, 1, { timeoutMs: 20 });
+    void self.receive();
+    await assert.rejects(late, { code: 'timeout' });
+  }));
+
+test('beside a receive calls, starts and stops end as they do elsewhere, and it gets none of their mail', async () => {
+  const [codes, got] = await besideReceive(async () => {
+    const agent = await Agent.start(() => 1);
+    const count = await Agent.get(agent, (state) => state);
+    await Agent.stop(agent);
+    const never = await Gatherer.start(9);
+    const failing = [
+      Agent.get(agent, (state) => state),
+      GenServer.call(never, 1, { timeoutMs: 1 }),
+      Agent.start(() => Promise.reject(new Error('no'))),
+      Agent.start(() => new Promise(() => undefined), { timeoutMs: 1 }),
+    ];
+    return [count, ...(await Promise.all(failing.map((one) => one.catch(({ code }: { code: string }) => code))))];
+  });
+  assert.deepEqual([codes, got], [[1, 'noproc', 'timeout', 'start_failed', 'timeout'], []]);
+});
+
+test('so do calls to many nodes, requests, tasks, and starts that load their module', async () => {
+  const [results, got] = await besideReceive(async (self) => {
+    const server = await Gatherer.start(1, { name: 'doubles' });
+    const many = () => GenServer.multiCall('doubles', 1, { nodes: [self.node, self.node] });
+    const begun = [
+      Promise.all([many(), many()]).then((all) => all.map(({ replies }) => replies.length)),
+      GenServer.receiveResponse(GenServer.sendRequest(server, 2)),
+      Task.await(Task.async(() => 'done')),
+      PlacedCounter.start(0, { thread: 0 }).then(isPid),
+    ];
+    return Promise.all(begun);
+  });
+  assert.deepEqual([results, got], [[[2, 2], { kind: 'reply', reply: 4 }, 'done', true], []]);
+});
+
+test('so do many tasks, and one that has a result when it is shut down', async () => {
+  const [results, got] = await besideReceive(async () => {
+    const many = await Task.awaitMany([1, 2, 3].map((n) => Task.async(() => n)));
+    const slow = Task.async((own) => (own.trapExit(true), own.receive().then(() => 'partial')));
+    return [many, (await Task.yield(slow, { timeoutMs: 1 })) ?? (await Task.shutdown(slow))];
+  });
+  assert.deepEqual([results, got], [[[1, 2, 3], { kind: 'ok', value: 'partial' }], []]);
+});
+
+test('a task that is being awaited can be shut down, also twice, and all who wait hear of it', async () => {
+  const forever = { timeoutMs: Infinity };
+  const cancel = async (): Promise<void> => {
+    for (const wait of [(task: Task) => Task.await(task, forever), (task: Task) => Task.awaitMany([task], forever)]) {
+      const task = Task.async((own) => own.receive());
+      const told = assert.rejects(wait(task), { code: 'exit', message: /shutdown/ });
+      const [first] = await Promise.all([Task.shutdown(task), Task.shutdown(task), told]);
+      assert.equal(first, undefined);
+    }
+  };
+  await node.run(cancel);
+  assert.deepEqual((await besideReceive(cancel))[1], []);
+});
+
+test('all who wait for one task hear how it ends, or that it was given up', async () => {
+  const forever = { timeoutMs: Infinity };
+  const waits = [
+    (task: Task) => Task.await(task, forever),
+    (task: Task) => Task.awaitMany([task], forever).then(([value]) => value),
+    (task: Task) => Task.yield(task, forever).then((end) => (end?.kind === 'ok' ? end.value : end?.reason)),
+  ];
+  const ends: (readonly [unknown, (task: Task, self: Self) => unknown])[] = [
+    ['result', (task, self) => self.send(task.pid, 'result')],
+    [Exit.shutdown, (task) => Task.shutdown(task)],
+    [atom('abandoned'), (task) => Task.ignore(task)],
+    [atom('abandoned'), (task) => assert.rejects(Task.await(task, { timeoutMs: 1 }), { code: 'timeout' })],
+    [atom('abandoned'), (task) => assert.rejects(Task.awaitMany([task], { timeoutMs: 1 }), { code: 'timeout' })],
+  ];
+  const tryAll = async (self: Self): Promise<void> => {
+    self.trapExit(false);
+    for (const [expected, end] of ends)
+      for (const some of waits.flatMap((one) => [[one], ...waits.map((other) => [one, other])])) {
+        const task = Task.async((own) => own.receive());
+        const heard = some.map((wait) => wait(task).catch(({ why }: { why: unknown }) => why));
+        await end(task, self);
+        for (const one of heard) assert.equal(await one, expected);
+      }
+    assert.deepEqual(self.processInfo().messages, []);
+  };
+  await node.run(tryAll);
+  assert.deepEqual((await besideReceive(tryAll))[1], []);
+});
+
+test('so do all who wait for a request that one of them gives up', () =>
+  node.run(async () => {
+    const server = await Gatherer.startLink(9);
+    const request = GenServer.sendRequest(server, 1);
+    const heard = [Infinity, 1].map((timeoutMs) => GenServer.receiveResponse(request, { timeoutMs }));
+    assert.deepEqual(await Promise.all(heard), [{ kind: 'failed', reason: atom('abandoned'), server }, undefined]);
+  }));
+
+test('nobody waits for ever for a result that he has had, and the results of other tasks are kept then', () =>
+  node.run(async () => {
+    const [kept, had] = [Task.async(() => 1), Task.async(() => 2)];
+    await Task.await(had);
+    await assert.rejects(Task.await(had, { timeoutMs: Infinity }), { code: 'receive_pending' });
+    await assert.rejects(Task.awaitMany([kept, had], { timeoutMs: Infinity }), { code: 'receive_pending' });
+    assert.equal(await Task.await(kept), 1);
+  }));
+
+test('starts side by side cost as much as there are, also when the last is done first', () =>
+  assertLinearFar(2000, (count) =>
+    node.run(async () => {
+      const server = await Gatherer.startLink(count);
+      const init = () => GenServer.call(server, 1, { timeoutMs: Infinity });
+      const agents = await Promise.all(Array.from({ length: count }, () => Agent.start(init)));
+      await Promise.all(agents.map((agent) => Agent.stop(agent)));
+    }),
+  ));
+
+test('who awaits an answer that the receive has taken already is told so, and does not hang', async () => {
+  const [, got] = await besideReceive(async () => {
+    const request = GenServer.sendRequest(await Gatherer.start(1), 1);
+    const task = Task.async(() => 1);
+    await nextTurn();
+    await assert.rejects(Task.awaitMany([task]), { code: 'receive_pending' });
+    await assert.rejects(
+      GenServer.receiveResponse(request),
+      errorWith('receive_pending', { condition: 'answer_taken' }),
+    );
+  });
+  assert.equal(got.length, 2);
+});
+
+test('a receive that a slow node has held back does not take the reply to a call that came later', (t) =>
+  node.run(async (self) => {
+    const server = await Gatherer.startLink(1);
+    const events = new EventEmitter();
+    t.mock.method(innerOf(self).scheduler.outside, 'drained', () => once(events, 'drained'));
+    (self as unknown as Receiver).heldBy = new Set([atom('slow@host')]);
+    const [mail, call] = [self.receive(), GenServer.call(server, 1)];
+    await nextTurn();
+    self.send(self.pid, 'mail');
+    events.emit('drained');
+    assert.deepEqual([await mail, await call], ['mail', 2]);
+  }));
+
+test('what a process asks of a supervisor at once is done in that order', () =>
+  node.run(async () => {
+    const tree = await Supervisor.startLink({ children: [] });
+    const child = Agent.childSpec(() => 0, { id: 'a' });
+    await Promise.all([Supervisor.startChild(tree, child), Supervisor.terminateChild(tree, 'a')]);
+  }));
+
+test('a wrong timeout, or what is no server, is refused before anything is sent', () =>
+  node.run(async (self) => {
+    const agent = await Agent.startLink(() => 0);
+    const wrong = { timeoutMs: '5000' as never };
+    await assert.rejects(
+      Agent.update(agent, () => 1, wrong),
+      badarg({ operation: 'Agent', argument: 'timeoutMs' }),
+    );
+    await assert.rejects(Agent.stop(agent, Exit.normal, wrong), { code: 'badarg' });
+    await assert.rejects(
+      Agent.start(() => 0, { ...wrong, name: 'early' }),
+      { code: 'badarg' },
+    );
+    assert.deepEqual([await Agent.get(agent, (state) => state), self.whereis('early')], [0, undefined]);
+    const task = Task.async(() => 1);
+    await assert.rejects(Task.shutdown(task, { timeoutMs: 1 } as never), { code: 'badarg' });
+    await assert.rejects(
+      Task.await(Promise.resolve(task) as never),
+      badarg({ argument: 'task', received: 'a promise' }),
+    );
+    await assert.rejects(
+      GenServer.call(Promise.resolve(agent) as unknown as Pid, 1),
+      badarg({ argument: 'server', received: 'a promise' }),
+    );
+    await assert.rejects(GenServer.stop(Promise.resolve(agent) as unknown as Pid), { code: 'badarg' });
+    for (const none of [undefined, null, { name: 'early' }])
+      await assert.rejects(GenServer.call(none as unknown as Pid, 1), badarg({ argument: 'server' }));
+  }));
+
+test('a process that ends while it waits for several replies leaves no timer', (t) =>
+  node.run(async (self) => {
+    const never = await Gatherer.startLink(9);
+    const added = t.mock.method(innerOf(self).scheduler.timers, 'add');
+    const running = (): number => added.mock.calls.filter(({ result }) => result?.fire !== null).length;
+    const [caller, ref] = self.spawnMonitor(() => Promise.all([1, 2, 3].map((n) => GenServer.call(never, n))));
+    await nextTurn();
+    assert.equal(running(), 3);
+    self.exit(caller, Exit.kill);
+    await self.receive(isDown(ref));
+    assert.equal(running(), 0);
+  }));

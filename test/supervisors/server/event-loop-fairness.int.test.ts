@@ -1,0 +1,91 @@
+/** Loops that need no message still leave turns to timers and sockets. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  Action,
+  GenServer,
+  GenStateMachine,
+  Next,
+  Registry,
+  Transition,
+  type CastResult,
+  type EnterResult,
+  type InitResult,
+  type MachineInit,
+  type StepResult,
+} from '../../../supervisors/index.ts';
+import { Exit } from '../../../runtime/index.ts';
+import { createTestNode } from '../kit.ts';
+
+const node = createTestNode();
+const STEPS_MAX = 20_000;
+
+let [steps, hadTurn] = [0, false];
+/** Until the event loop has had a turn since the first step. */
+function goesOn(): boolean {
+  if (steps === 0) setImmediate(() => (hadTurn = true));
+  return ++steps < STEPS_MAX && !hadTurn;
+}
+
+class Batches extends GenServer<null> {
+  override init(): InitResult<null> {
+    return Next.ok(null, { continue: 'next' });
+  }
+  override handleContinue(): CastResult<null> {
+    return goesOn() ? Next.noreply(null, { continue: 'next' }) : Next.noreply(null);
+  }
+}
+
+class Driven extends GenStateMachine<string, null> {
+  override init(): MachineInit<string, null> {
+    return Transition.start('busy', null, [Action.stateTimeout(0, 'next')]);
+  }
+  override handleEvent(): StepResult<string, null> {
+    return Transition.keep(null, goesOn() ? [Action.stateTimeout(0, 'next')] : []);
+  }
+}
+
+class Entering extends GenStateMachine<string, null> {
+  override init = (): MachineInit<string, null> => Transition.start('busy', null, Action.stateTimeout(Infinity, 0));
+  override handleEnter = (): EnterResult<null> => (goesOn() ? Transition.repeatAll() : Transition.keepAll());
+}
+
+async function poll(ask: () => Promise<unknown>): Promise<void> {
+  while (goesOn()) await ask();
+}
+
+const LOOPS: Record<string, () => Promise<unknown>> = {
+  'calls of a name that nobody has': () => poll(() => GenServer.call('nobody', 1).catch(() => null)),
+  'calls of a process that has ended': async () => {
+    const self = await node.run(async (own) => own);
+    await new Promise(setImmediate);
+    await poll(() => GenServer.call('nobody', 1, { self }).catch(() => null));
+  },
+  whereis: () => poll(() => GenServer.whereis('nobody')),
+  lookups: () =>
+    Registry.startLink({ name: 'polled', keys: 'unique' }).then(() => poll(() => Registry.lookup('polled', 1))),
+  continuations: async () => Batches.stop(await Batches.startLink()),
+  'entering again, with an action that is in no list': async () => Entering.stop(await Entering.startLink()),
+  'state timeouts of 0': async () => Driven.stop(await Driven.startLink()),
+};
+
+for (const [name, loop] of Object.entries(LOOPS))
+  test(`a loop gives way: ${name}`, async () => {
+    await new Promise(setImmediate);
+    [steps, hadTurn] = [0, false];
+    await node.run(loop);
+    assert.ok(steps > 0 && steps < STEPS_MAX, `${steps} steps`);
+  });
+
+test('who is killed while he gives way does not go on', () =>
+  node.run(async (self) => {
+    let count = 0;
+    const pid = self.spawn(async () => {
+      while (++count < 100 * STEPS_MAX) await GenServer.whereis('nobody');
+    });
+    await new Promise((resolve) => setTimeout(resolve));
+    self.exit(pid, Exit.kill);
+    const before = count;
+    await new Promise(setImmediate);
+    assert.equal(count, before);
+  }));
