@@ -189,6 +189,6 @@ function refusedError(keeper: EpmdKeeper, name: string, isFree: boolean): Quorat
   const { host, port } = keeper.address;
   const details = { name, host, port };
   return isFree
-    ? runtimeError('name_taken', { ...details, short: assertNodeName(name).short })
-    : runtimeError('epmd_full', details);
+    ? runtimeError('epmd_full', details)
+    : runtimeError('name_taken', { ...details, short: assertNodeName(name).short });
 }

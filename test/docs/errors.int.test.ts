@@ -2,12 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
+import { HEALTH_REASONS, NODE_LOG } from '../../kv/node/log-messages.ts';
 import { RUNTIME_ERRORS } from '../../runtime/error-messages.ts';
 import type { ErrorTable } from '../../runtime/errors.ts';
+import { RUNTIME_LOG } from '../../runtime/log-messages.ts';
 import { OTP_ERRORS } from '../../supervisors/error-messages.ts';
 import { readRepositoryTexts } from '../tooling/repository.ts';
 
 const TABLES: readonly ErrorTable[] = [RUNTIME_ERRORS, OTP_ERRORS, NODE_ERRORS];
+/** These codes belong to log lines, and docs/logging.md explains them. */
+const LOG_CODES = new Set([RUNTIME_LOG, NODE_LOG, HEALTH_REASONS].flatMap((table) => Object.keys(table)));
 
 /** Sources with codes that are in no table: the store, connections, exits, and the refusals of OTP's supervisors. */
 const SOURCES = /^(?:kv\/(?!cli|observe\/page|node\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
@@ -48,9 +52,9 @@ test('every code is explained, and every code that is explained can come', () =>
   const sources = texts.filter(({ path }) => SOURCES.test(path));
   const codes = new Set([
     ...TABLES.flatMap((table) => Object.values(table).map(([code]) => code)),
-    ...sources.flatMap(({ text }) => codesOf(text)).filter((word) => !OTHERS.has(word)),
+    ...sources.flatMap(({ text }) => codesOf(text)).filter((word) => !OTHERS.has(word) && !LOG_CODES.has(word)),
   ]);
-  assert.ok(codes.size > 80);
+  assert.ok(codes.size > 60);
   const explained = new Set(codesIn(page));
   assert.deepEqual(
     {

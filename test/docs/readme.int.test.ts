@@ -26,8 +26,9 @@ const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/cli.js')
   encoding: 'utf8',
 }).stdout;
 
+const NOT_CODE = ['mermaid', 'text'];
 const blocks = pages.flatMap(({ path, text }) =>
-  withSetup(findBlocks(text).filter(({ language }) => language !== 'mermaid')).map((block) => ({ path, ...block })),
+  withSetup(findBlocks(text).filter(({ language }) => !NOT_CODE.includes(language))).map((block) => ({ path, ...block })),
 );
 
 /**

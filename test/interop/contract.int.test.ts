@@ -25,7 +25,7 @@ for (const threads of SYSTEM_THREADS) {
     if (!hasErlang(t)) return;
     const { epmdPort } = await startResponder(t, { more: ['--threads', String(threads)] });
     const output = await driveContract(t, epmdPort, Object.keys(GROUPS));
-    assert.doesNotMatch(output, /^FAILED/m);
+    assert.deepEqual(output.match(/^FAILED.*/gm), null);
     for (const [group, least] of Object.entries(GROUPS)) {
       const found = new RegExp(`^group ${group}: (\\d+) checks$`, 'm').exec(output);
       assert.ok(Number(found?.[1]) >= least, `${group}: ${found?.[0]}\n${output}`);

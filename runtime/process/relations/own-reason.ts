@@ -9,7 +9,7 @@ import { isRef } from '../../term/ref.ts';
 import { isTuple, tuple2 } from '../../term/tuple.ts';
 import type { ProcessState } from '../process-state.ts';
 
-export const REASON_BYTES_MAX: number = 1024 * 1024;
+export const REASON_BYTES_MAX: number = 4 * 1024 * 1024;
 
 /**
  * Every link and monitor receives its own copy of an exit reason, and must receive one. A reason that is too large, or
