@@ -8,14 +8,14 @@
  * of a process stops the instant it is ended - JavaScript cannot be interrupted, its next use of `self` throws.
  */
 export { LocalNode } from './node/local-node.ts';
-export type { NodeEvents } from './node/events.ts';
+export type { NodeEvents } from './node/local-node.ts';
 export type { LogFields, Logger, LogLevel, LogMethods } from './log.ts';
 export type { NodeOptions } from './node/options.ts';
 export type { TlsOptions } from './transport/certificates.ts';
 export { createThreadEntry, type ThreadEntryOptions } from './node/thread-entry.ts';
 export type { EpmdOptions, ThreadStats, WireLimits } from './thread/control.ts';
 export { exit, offload, receive, run, send, spawn, spawnLink, spawnMonitor } from './node/api.ts';
-export { demonitor, link, monitor, monitorNode, nodes, trapExit, unlink } from './node/api-links.ts';
+export { demonitor, link, monitor, monitorNode, nodes, trapExit, unlink } from './node/api.ts';
 export {
   alias,
   cancelTimer,
@@ -27,7 +27,7 @@ export {
   unalias,
   unregister,
   whereis,
-} from './node/api-names.ts';
+} from './node/api.ts';
 export { self } from './node/default.ts';
 export { currentSelf } from './process/context.ts';
 export { ProcessError, ProcessExit } from './process/exit.ts';
@@ -66,7 +66,7 @@ export { describeTerm } from './term/describe.ts';
 export { errorOf } from './term/explain.ts';
 export { BadArgumentError, hasCode, NotSendableError, QuorateError, WireError } from './errors.ts';
 export type { QuorateErrorOptions } from './errors.ts';
-export type { OffloadOptions } from './node/offload.ts';
+export type { OffloadOptions } from './node/offloading.ts';
 export { crashChannel, distChannel, longScheduleChannel, supervisorChannel, traceChannel } from './channels.ts';
 export type {
   CrashReport,

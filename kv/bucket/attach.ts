@@ -4,7 +4,7 @@
  */
 import { hasCode, QuorateError } from '../../runtime/errors.ts';
 import { isDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';

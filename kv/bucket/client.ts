@@ -7,7 +7,7 @@
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import type { TimerHandle } from '../../runtime/env.ts';
 import { isDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Pid } from '../../runtime/term/pid.ts';

@@ -4,7 +4,7 @@
  */
 import { realEnv, sleep, type Env } from '../../runtime/env.ts';
 import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';

@@ -1,7 +1,6 @@
 /** Why nodes are missing, in words for a person: nobody is told to start one that runs. */
 import { hostOf } from '../../runtime/dist/node-name.ts';
-import { isLoopback } from '../../runtime/transport/loopback.ts';
-import { isOutOfHandles, BLOCKED_HERE } from '../../runtime/transport/transport.ts';
+import { BLOCKED_HERE, isLoopback, isOutOfHandles } from '../../runtime/transport/transport.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import { memberNamed } from './config.ts';

@@ -5,7 +5,7 @@
  * the node subscribe to what they need.
  */
 import { isDown, isNodeDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { LogLimit } from '../../runtime/node/log-limit.ts';
 import { plainText } from '../../runtime/plain-text.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';

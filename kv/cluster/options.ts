@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { hostOf, parseNodeName } from '../../runtime/dist/node-name.ts';
 import { BadArgumentError } from '../../runtime/errors.ts';
-import { isLoopback } from '../../runtime/transport/loopback.ts';
+import { isLoopback } from '../../runtime/transport/transport.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';

@@ -2,7 +2,7 @@
  * A holder hears of the loss of its lock when its thread gets to it. One with a thread of its own may be in a loop that
  * never ends: so somebody outside of that thread sees to its end, the lock server, or its stand-in when that is gone.
  */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';

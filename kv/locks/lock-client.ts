@@ -5,7 +5,7 @@
 import { isDown, type Down } from '../../runtime/process/message.ts';
 import type { ProcessState, Resident } from '../../runtime/process/process-state.ts';
 import type { Env, TimerHandle } from '../../runtime/env.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';

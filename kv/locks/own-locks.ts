@@ -1,7 +1,7 @@
 /** A process has a lock once, however often it asks for it: each call gets a hold of its own on the one ticket. */
 import { BadArgumentError } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { KeyMap } from '../key-map.ts';

@@ -6,7 +6,7 @@
  * what has to hold even when a clock fails.
  */
 import { currentSelf } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { StoreError } from '../errors.ts';

@@ -1,7 +1,7 @@
 /** The store's functions for one node, for programs that run several: each call is that of a process of the node. */
 import type { LocalNode } from '../../runtime/index.ts';
 import { currentSelf, runAs } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { markInternal } from '../server/processes.ts';
 

@@ -7,7 +7,7 @@ import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts'
 import { tellListeners } from '../../runtime/listeners.ts';
 import { logLine, stderrLogger, writeLog, type LogLine } from '../../runtime/log.ts';
 import { withScheduler } from '../../runtime/node/default.ts';
-import { silenceMsOf } from '../../runtime/node/network-options.ts';
+import { silenceMsOf } from '../../runtime/node/networking.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
 import { assertKnown } from '../../runtime/process/assert-options.ts';
 import { isCleanExit } from '../../runtime/process/crash.ts';

@@ -21,7 +21,7 @@ import { equalTerms } from '../../runtime/term/equal.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { setGlobalRegistry, type NameRegistry } from '../../supervisors/index.ts';
-import { stateOfHolder, type HolderState } from '../../supervisors/start/holder.ts';
+import { stateOfHolder, type HolderState } from '../../supervisors/start/start.ts';
 import { StoreError } from '../errors.ts';
 import { NODE_ERRORS } from './error-messages.ts';
 import { renderError } from '../../runtime/errors.ts';

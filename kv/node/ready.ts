@@ -3,7 +3,7 @@ import { hasCode } from '../../runtime/errors.ts';
 import { nodeStoreError } from './error-messages.ts';
 import { findScheduler } from '../../runtime/node/default.ts';
 import { runAs } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Cluster } from './cluster.ts';
 import { isSettled, mergingNodes } from './health.ts';

@@ -4,7 +4,7 @@
  */
 import { constants } from 'node:os';
 import { isMainThread } from 'node:worker_threads';
-import { afterEcho, holdErrors, lastStops, outlive, type Stoppable } from '../../supervisors/application/ending.ts';
+import { afterEcho, holdErrors, lastStops, outlive, type Stoppable } from '../../supervisors/application/shutdown.ts';
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 /** Of a container: the system drops the signals that it does not listen for. */

@@ -2,7 +2,7 @@
  * A start takes as long as there is to read, and as slow as the disk is: what is limited is the time of one step, so
  * that no program waits for ever for what went wrong.
  */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { LOOK_MS } from '../cluster/record/hang.ts';
 import type { QuorateError } from '../../runtime/errors.ts';

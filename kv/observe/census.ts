@@ -2,7 +2,7 @@
  * The processes of a node as its threads see them. Each thread picks what is wanted of its own, so that a node with a
  * hundred thousand processes sends a page full and no more.
  */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Resident } from '../../runtime/process/process-state.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';

@@ -7,7 +7,7 @@ import { gunzipSync } from 'node:zlib';
 import { plainText } from '../../runtime/plain-text.ts';
 import { hasCode } from '../../runtime/errors.ts';
 import type { LocalNode } from '../../runtime/index.ts';
-import { assertFreeHandles } from '../../runtime/node/free-handles.ts';
+import { assertFreeHandles } from '../../runtime/node/file-descriptors.ts';
 import { StoreError } from '../errors.ts';
 import { createBoundedServer, listenHttp } from '../server/http.ts';
 import { judge, type AccessRules } from './access.ts';

@@ -2,7 +2,7 @@
  * The process `Quorate.Observer` of each node: says how the node is, to the observer page of any node. It only reads,
  * what it says is bounded, and while nobody asks it does nothing but keep the diary.
  */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { ThreadStats } from '../../runtime/index.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';

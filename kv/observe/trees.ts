@@ -1,5 +1,5 @@
 /** What supervises what on a node, asked of the supervisors themselves. */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { describeName } from './ids.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';

@@ -7,7 +7,7 @@
 import { refuseNextTurn, type Env } from '../../runtime/env.ts';
 import { noNode as noRuntimeNode, presentEnv, runningScheduler } from '../../runtime/node/default.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
-import { follower, type Follower } from '../../runtime/process/follower.ts';
+import { follower, type Follower } from '../../runtime/process/tracing.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import { isBucketHere, runElsewhere, type Cancel } from '../bucket/client.ts';
 import { localOf } from '../bucket/local.ts';

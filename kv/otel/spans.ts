@@ -7,8 +7,8 @@
  */
 import { isCleanExit } from '../../runtime/process/crash.ts';
 import { ProcessExit } from '../../runtime/process/exit.ts';
-import { follower, setFollower, type Follower, type Step } from '../../runtime/process/follower.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { follower, setFollower, type Follower, type Step } from '../../runtime/process/tracing.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/index.ts';
 import { isAtom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { hasCode } from '../../runtime/errors.ts';
 import { onAbort } from '../../runtime/on-abort.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { showSafely } from '../../runtime/term/describe.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';

@@ -3,7 +3,7 @@
  * outlives the cluster (`keptIn`) only follows it, and is looked at by instances that begin, and before each job.
  */
 import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';

@@ -20,7 +20,7 @@ import type { Key } from '../paxos/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { pause as pauseFor, presentScheduler, refuseNoNode, refuseUnanswered } from '../operations/run-request.ts';
 import { castTo, CLUSTER, tellTrouble } from '../server/cast.ts';
-import { stateOfHolder } from '../../supervisors/start/holder.ts';
+import { stateOfHolder } from '../../supervisors/start/start.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { readPlan, type ScheduleOptions } from './options.ts';

@@ -3,7 +3,7 @@
  * `tells` before they are handled. Each server decodes its other messages strictly in `handleInfo`.
  */
 import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';

@@ -4,7 +4,7 @@
  * on a node that stands still would go on until that is disconnected.
  */
 import { isDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';

@@ -1,6 +1,6 @@
 /** On which node a singleton is started: one that can run it, and has little to do, unless the program says which. */
 import { hasCode, messageOf } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';

@@ -3,7 +3,7 @@
  * where it is, and ends with it. So there are never two: the lock goes to the next runner when this one has ended, or
  * when it must have ended by the clock of its node, which is cut off.
  */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isAnswerTo, GEN_CALL, isExit } from '../../runtime/process/message.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';

@@ -1,6 +1,6 @@
 /** Runners as others see them: whom the lock of a name knows, what they are asked, and how other nodes start them. */
 import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { Atom } from '../../runtime/term/atom.ts';

@@ -1,5 +1,5 @@
 /** Singletons that always run: who waits on each node until it is its turn to run one. */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isExit } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';

@@ -1,7 +1,7 @@
 /** What runs below a singleton, as far as its supervisors are on its thread: none of it may outlast the lock. */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown } from '../../runtime/process/message.ts';
-import { revived } from '../../runtime/process/relations/own-reason.ts';
+import { revived } from '../../runtime/process/reason-limit.ts';
 import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';

@@ -7,7 +7,7 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { isTuple, tuple2 } from '../../runtime/term/tuple.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { isLearnedTerm } from '../bucket/learner/feed-terms.ts';

@@ -1,39 +1,49 @@
 /**
- * The distribution of one node: listens, dials, and connects the pure parts (set of nodes, handshake, peer life) with
- * sockets and timers. It carries signals and says who is up; what signals mean is the business of the node above it.
+ * Connects this node to other nodes. It listens, dials, and drives the pure state machines (node set, handshake, peer
+ * liveness) with sockets and timers. It carries signals without interpreting them.
  *
- * Guarantees: signals to one node that is connected, or being connected, arrive in the order sent, each at most once.
- * `onUp` and `onDown` of a node alternate. A signal comes only between them. What was queued for a node that cannot be
- * reached is dropped and told once by `onUnreachable`.
- *
- * Effects of the set of nodes are carried out one after the other, never inside each other: what a callback asks for
- * comes after what was decided before.
+ * - Signals to a connected or connecting node arrive in order, at most once.
+ * - `onUp` and `onDown` alternate for each node, and signals arrive only between them.
+ * - Signals queued for an unreachable node are dropped, and `onUnreachable` is called once.
+ * - Effects of the node set never nest: an action requested by a callback runs after the effects already queued.
  */
+import { createAdmission, isReserved, noteCookie, noteProved, type Admission } from '../admission.ts';
 import { AtomBudget, CONNECTION_ATOMS_MAX } from '../codec/atom-budget.ts';
 import { flagBit, missingMandatory, ourFlags } from '../codec/flags.ts';
+import type { Env, TimerHandle } from '../env.ts';
 import type { QuorateError } from '../errors.ts';
 import { invalidType } from '../invalid-argument.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
 import { tcpTransport } from '../transport/tcp.ts';
-import type { Connection, ConnectionEvents, Listener, Transport } from '../transport/transport.ts';
-import { randomCreation, Twins } from './creations.ts';
-import { findAddress, type Registration } from './node-directory.ts';
+import {
+  connectionError,
+  NO_EVENTS,
+  type Connection,
+  type ConnectionEvents,
+  type Listener,
+  type Transport,
+} from '../transport/transport.ts';
+import { listenAfterFormer } from './address-reuse.ts';
+import { ByteFields } from './byte-fields.ts';
+import { Established, type EstablishedLimits } from './connection.ts';
 import type { Distribution, DistributionOptions, PeerInfo } from './distribution-types.ts';
-import { Established, type EstablishedLimits } from './established.ts';
-import { listenAfterFormer } from './former-life.ts';
-import type { HandshakeLocal, HandshakePeer } from './handshake.ts';
 import { helloOf, isOurKind } from './handshake-messages.ts';
-import { NodeSocket, type SocketOwner } from './node-socket.ts';
-import { connectingNodes, createNodeSet, nextSocketId, stepNodeSet } from './node-set.ts';
-import type { NodeSet, NodeSetEffect, NodeSetEvent } from './node-set.ts';
+import type { HandshakeLocal, HandshakePeer } from './handshake.ts';
+import { findAddress, type Registration } from './node-directory.ts';
 import { assertNodeName } from './node-name.ts';
-import { Rounds } from './rounds.ts';
-import { NO_EVENTS } from '../transport/transport.ts';
-import { createAdmission, isReserved, noteCookie, noteProved, type Admission } from '../admission.ts';
+import {
+  connectingNodes,
+  createNodeSet,
+  nextSocketId,
+  stepNodeSet,
+  type NodeSet,
+  type NodeSetEffect,
+  type NodeSetEvent,
+} from './node-set.ts';
+import { NodeSocket, type SocketOwner } from './node-socket.ts';
+import { checkIntervalMs } from './peer.ts';
 import { Route } from './route.ts';
-import { Unanswered } from './unanswered.ts';
-import type { Env } from '../env.ts';
 
 const PUBLISHED = flagBit('PUBLISHED');
 const MIB = 1_048_576;
@@ -397,5 +407,86 @@ class DistributionShell implements Distribution, SocketOwner {
         resolve();
       };
     });
+  }
+}
+
+/** Checks all peers periodically, several times within the shortest silence timeout of any peer. */
+class Rounds {
+  readonly #env: Env;
+  readonly #look: (nowMs: number, intervalMs: number) => void;
+  #intervalMs = Infinity;
+  #timer: TimerHandle | null = null;
+
+  constructor(env: Env, look: (nowMs: number, intervalMs: number) => void) {
+    this.#env = env;
+    this.#look = look;
+  }
+
+  /** Somebody owes, or is owed, a sign of life within that time. */
+  within(silenceMs: number): void {
+    const intervalMs = checkIntervalMs(silenceMs);
+    if (intervalMs >= this.#intervalMs) return;
+    this.#intervalMs = intervalMs;
+    this.#timer?.cancel();
+    this.#arm();
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  #arm(): void {
+    this.#timer = this.#env.setTimer(
+      this.#intervalMs,
+      () => {
+        this.#arm();
+        this.#look(this.#env.now(), this.#intervalMs);
+      },
+      true,
+    );
+  }
+}
+
+const PERIOD_MS = 60_000;
+const USUAL_MAX = 200;
+
+/**
+ * Counts incoming handshakes that were abandoned before the cookie was proved. A single one is normal, for example
+ * after simultaneous dials. Many suggest an attacker waiting for a challenge whose response it already knows.
+ */
+class Unanswered {
+  #sinceMs = -Infinity;
+  #count = 0;
+
+  /** A socket ended without an error. Gives one when that makes too many, once in a period. */
+  onEnded({ dialled, proved, node, connection }: NodeSocket, reason: string, nowMs: number): QuorateError | null {
+    // who says nothing and leaves is a probe of health; who stays takes the room of others
+    if (dialled || proved || (node === null && reason !== 'too_many_handshakes')) return null;
+    if (nowMs - this.#sinceMs >= PERIOD_MS) [this.#sinceMs, this.#count] = [nowMs, 0];
+    if (++this.#count !== USUAL_MAX) return null;
+    return connectionError({ code: 'no_proof', count: USUAL_MAX }, connection?.remote ?? '?', node);
+  }
+}
+
+const OUSTED_MAX = 1000;
+
+/** 0 to 3 mean something to old nodes. */
+function randomCreation(env: Env): number {
+  return Math.max(4, new ByteFields(env.randomBytes(4)).u32());
+}
+
+/** A node that is started anew takes the connection of its former life. If that takes it back, both are alive. */
+class Twins {
+  readonly #ousted: Set<string> = new Set();
+
+  /** `standing` is the connection that this name has so far. */
+  onProved(coming: Established, standing: Established | null): QuorateError | null {
+    if (standing === null || standing.info.creation === coming.info.creation) return null;
+    const node = coming.info.node.name;
+    if (this.#ousted.size >= OUSTED_MAX) this.#ousted.clear();
+    this.#ousted.add(`${node} ${standing.info.creation}`);
+    if (!this.#ousted.has(`${node} ${coming.info.creation}`)) return null;
+    const remoteOf = ({ socket }: Established): string => socket.connection?.remote ?? '?';
+    return connectionError({ code: 'name_twice', otherRemote: remoteOf(standing) }, remoteOf(coming), node);
   }
 }

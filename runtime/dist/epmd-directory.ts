@@ -11,7 +11,7 @@ import { askNames, askPort, askRegister, unreachableError } from './epmd-client.
 import type { EpmdAsk, EpmdRegistered } from './epmd-client.ts';
 import { EPMD_PORT } from './epmd-messages.ts';
 import { startEpmdServer } from './epmd-server.ts';
-import { outliveFormer } from './former-life.ts';
+import { outliveFormer } from './address-reuse.ts';
 import type { EpmdServer } from './epmd-server.ts';
 import { assertNodeName, parseNodeName } from './node-name.ts';
 import { UNKNOWN_NODE, type NodeDirectory, type Registration } from './node-directory.ts';

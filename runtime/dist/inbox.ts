@@ -1,25 +1,23 @@
 /**
- * Frames of one established connection to signals: headers, reassembly of parts, control messages, and the rule that a
- * peer speaks for its own processes only, whatever it does. Pure; everything wrong is a `WireError`, and
- * the connection it came from is to be closed.
+ * Turns the frames of one connection into signals. It parses headers and control messages, reassembles fragments, and
+ * checks that a peer sends signals only from its own processes. It does no I/O. Invalid input throws a `WireError`, and
+ * the caller must then close the connection.
  */
 import type { AtomBudget } from '../codec/atom-budget.ts';
-import { FRAGMENT_FIRST, FRAGMENT_NEXT, FragmentAssembler } from '../codec/fragments.ts';
-import { readControl } from '../codec/control.ts';
-import type { PendingSignal } from '../codec/control.ts';
-import { TermReader } from '../codec/term-reader.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
-import { SendCache } from './send-cache.ts';
+import { readControl, type PendingSignal } from '../codec/control.ts';
+import { FRAGMENT_FIRST, FRAGMENT_NEXT, FragmentAssembler } from '../codec/fragments.ts';
+import { TermReader } from '../codec/term-reader.ts';
 import { WireError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
-import type { Signal } from '../term/signal.ts';
+import type { SendSignal, Signal } from '../term/signal.ts';
 
 const VERSION = 131;
 const PASS_THROUGH = 112;
 const HEADER_NORMAL = 68;
 
-export interface InboxOptions {
+interface InboxOptions {
   readonly node: Atom;
   /** FRAGMENTS was agreed: frames have a header, and parts may come. */
   readonly fragments: boolean;
@@ -28,7 +26,7 @@ export interface InboxOptions {
   readonly atoms: AtomBudget;
 }
 
-export type OnPending = (pending: PendingSignal, payload: Uint8Array | null) => void;
+type OnPending = (pending: PendingSignal, payload: Uint8Array | null) => void;
 
 export class Inbox {
   readonly #options: InboxOptions;
@@ -111,4 +109,78 @@ function isKnownByOwnRef(signal: Signal, node: Atom): boolean {
     default:
       return true;
   }
+}
+
+const SLOTS = 512;
+const SMALL_TUPLE = 104;
+const SMALL_INTEGER = 97;
+const SEND_SENDER = 22;
+const PID = 88;
+const SMALL_ATOM = 119;
+/** Id, serial and creation behind the node's name. */
+const PID_NUMBERS_BYTES = 12;
+
+interface Kept extends Pick<SendSignal, 'from' | 'to'> {
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * Caches the decoded control messages of ordinary sends (SEND_SENDER). Two processes repeat the same control message
+ * with every payload, and decoding it costs as much as decoding a small payload.
+ *
+ * The cache is direct-mapped by the two pids and verified byte by byte, so a flood of pids costs time but no memory. It
+ * stores only the pids, because a cached signal would keep its message alive.
+ */
+class SendCache {
+  readonly #slots: (Kept | undefined)[] = Array.from({ length: SLOTS });
+  /** Where the control message ends that `find` gave. */
+  end = 0;
+
+  /** The signal of the control message at `start`, if it is an ordinary send that was kept. */
+  find(bytes: Uint8Array, start: number): PendingSignal | null {
+    const end = sendEnd(bytes, start);
+    if (end < 0) return null;
+    const kept = this.#slots[slotOf(bytes, start, end)];
+    if (kept === undefined || kept.bytes.length !== end - start) return null;
+    const known = kept.bytes;
+    for (let i = 0; i < known.length; i++) if (known[i] !== bytes[start + i]) return null;
+    this.end = end;
+    const signal = { kind: 'send', from: kept.from, to: kept.to, message: undefined } as const;
+    return { signal, payload: 'message', control: known };
+  }
+
+  /** Keeps what was decoded from `start`, when it is an ordinary send. */
+  keep(bytes: Uint8Array, start: number, { from, to }: SendSignal): void {
+    const end = sendEnd(bytes, start);
+    if (end < 0) return;
+    // A Buffer like the frames, lest the comparison meets two kinds of arrays.
+    this.#slots[slotOf(bytes, start, end)] = { bytes: Buffer.from(bytes.subarray(start, end)), from, to };
+  }
+}
+
+/** Where `{22, Pid, Pid}` at `start` ends, in its usual encoding; -1 when it is something else. */
+function sendEnd(bytes: Uint8Array, start: number): number {
+  const isSend =
+    bytes[start] === SMALL_TUPLE &&
+    bytes[start + 1] === 3 &&
+    bytes[start + 2] === SMALL_INTEGER &&
+    bytes[start + 3] === SEND_SENDER;
+  if (!isSend) return -1;
+  const second = pidEnd(bytes, start + 4);
+  const end = second < 0 ? -1 : pidEnd(bytes, second);
+  return end > bytes.length ? -1 : end;
+}
+
+function pidEnd(bytes: Uint8Array, start: number): number {
+  if (start + 2 >= bytes.length || bytes[start] !== PID || bytes[start + 1] !== SMALL_ATOM) return -1;
+  return start + 3 + (bytes[start + 2] as number) + PID_NUMBERS_BYTES;
+}
+
+/** From the low bytes of both ids. */
+function slotOf(bytes: Uint8Array, start: number, end: number): number {
+  const first = start + 7 + (bytes[start + 6] as number) + 2;
+  const second = end - PID_NUMBERS_BYTES + 2;
+  const from = ((bytes[first] as number) << 8) | (bytes[first + 1] as number);
+  const to = ((bytes[second] as number) << 8) | (bytes[second + 1] as number);
+  return (Math.imul(from, 31) + to) & (SLOTS - 1);
 }

@@ -9,10 +9,6 @@
  * Nothing is dropped while the connection is to last. `send` answers false over the high-water mark, and the
  * sender should await `drained`. Parts that wait count for large messages only: a small one passes them.
  */
-import { PART_BYTES } from '../codec/fragments.ts';
-import type { Fragment } from '../codec/fragments.ts';
-import { TermReader } from '../codec/term-reader.ts';
-import { TermWriter } from '../codec/term-writer.ts';
 import {
   encodeSignal,
   readControl,
@@ -21,12 +17,15 @@ import {
   writeControl,
   type EncodedMessage,
 } from '../codec/control.ts';
-import { PartQueue } from './part-queue.ts';
-import type { EncodedSignal, PartSink } from './part-queue.ts';
+import { PART_BYTES, type Fragment } from '../codec/fragments.ts';
+import { toOlderForm } from '../codec/older-forms.ts';
+import { TermReader } from '../codec/term-reader.ts';
+import { TermWriter } from '../codec/term-writer.ts';
+import type { Env } from '../env.ts';
 import { isPid } from '../term/pid.ts';
 import type { Signal } from '../term/signal.ts';
-import type { Env } from '../env.ts';
 import type { Connection } from '../transport/transport.ts';
+import { PartQueue, type EncodedSignal, type PartSink } from './part-queue.ts';
 
 const FLUSH_BYTES = 65_536;
 const BUFFER_BYTES = 131_072;
@@ -319,4 +318,28 @@ function senderOf(signal: Signal): string | null {
 /** A real copy: the `slice` of a Buffer would be a view. */
 function copyOf(bytes: Uint8Array, start: number, end: number): Uint8Array {
   return new Uint8Array(bytes.subarray(start, end));
+}
+
+/** The outbox for a peer that lacks some optional flags. It writes each signal in a form that the peer understands. */
+export class OlderOutbox extends Outbox {
+  readonly #flags: bigint;
+  readonly #onAnswer: (signal: Signal) => void;
+
+  /** @param onAnswer takes what the peer would answer if it understood */
+  constructor(options: OutboxOptions, flags: bigint, onAnswer: (signal: Signal) => void) {
+    super(options);
+    this.#flags = flags;
+    this.#onAnswer = onAnswer;
+  }
+
+  override send(signal: Signal): boolean {
+    const { control, payload } = encodeSignal(signal);
+    return this.sendEncoded(control, payload);
+  }
+
+  override sendEncoded(control: Uint8Array, payload: Uint8Array | null): boolean {
+    const { message, answer } = toOlderForm(this.#flags, { control: withoutContext(control), payload });
+    if (answer !== null) this.#onAnswer(answer);
+    return message === null || this.sendAs(control, message.control, message.payload);
+  }
 }

@@ -2,7 +2,7 @@
  * The way to one node: its connection when there is one, and what waits for it until then, in order.
  */
 import { encodeSignal, type EncodedMessage } from '../codec/control.ts';
-import type { Established } from './established.ts';
+import type { Established } from './connection.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
 

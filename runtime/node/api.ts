@@ -1,28 +1,32 @@
 /**
- * The functions of a process without its `self` in hand: they act for the process whose code runs now. Outside of any
- * process, those that need no process of their own (spawn, send, whereis, register, exit of another) act for the
- * thread's node.
+ * The process API as free functions: spawning, messages, links, monitors, names, aliases and timers. Each function acts
+ * on the calling process. Outside a process, the functions that need no process (such as `spawn`, `send`, `whereis` and
+ * `register`) act on the node of the current thread.
  */
-import { givenReason } from '../term/exit-reason.ts';
-import { nobodyOf, type Pid } from '../term/pid.ts';
-import type { Ref } from '../term/ref.ts';
 import { currentSelf } from '../process/context.ts';
+import { runProcess } from '../process/run.ts';
 import type {
+  DemonitorOptions,
   Destination,
   Matcher,
   MonitorOptions,
+  MonitorTarget,
   PlacedSpawnOptions,
   Predicate,
   ProcessFunction,
+  ProcessInfo,
   ReceiveOptions,
   ReceiveOrOptions,
   Self,
   SpawnOptions,
 } from '../process/self.ts';
+import { sendFollowed } from '../process/tracing.ts';
+import type { Atom } from '../term/atom.ts';
+import { givenReason } from '../term/exit-reason.ts';
+import { nobodyOf, type Pid } from '../term/pid.ts';
+import type { Ref } from '../term/ref.ts';
 import { scheduler, self, withScheduler } from './default.ts';
-import { offloadFrom, type OffloadOptions } from './offload.ts';
-import { sendFollowed } from '../process/follower.ts';
-import { runProcess } from '../process/run.ts';
+import { offloadFrom, type OffloadOptions } from './offloading.ts';
 
 /**
  * Starts a process and gives its pid. By function it runs on this thread; by module, export and arguments on any thread
@@ -186,4 +190,232 @@ export function exit(...args: [unknown] | [Pid, unknown]): void {
   const caller = currentSelf();
   if (caller !== undefined) caller.exit(pid, reason);
   else scheduler().exit(nobodyOf(scheduler()), pid, givenReason(reason));
+}
+
+/**
+ * Links the calling process with another one, both ways: when one ends, the other gets an exit signal, and ends too
+ * unless it traps exits or the reason is `normal`.
+ *
+ * ```ts
+ * link(worker);
+ * ```
+ *
+ * When there is no such process any more the signal comes at once with `noproc`; with `noconnection` when its node
+ * cannot be reached or is lost.
+ * @throws `no_process` outside of a process
+ */
+export function link(pid: Pid): void {
+  self().link(pid);
+}
+
+/**
+ * Takes a link back. From then on no exit signal comes by it, also when the other process has ended already.
+ *
+ * ```ts
+ * unlink(worker);
+ * ```
+ *
+ * @throws `no_process` outside of a process
+ */
+export function unlink(pid: Pid): void {
+  self().unlink(pid);
+}
+
+/**
+ * Asks for a message when a process ends: exactly one DOWN with the reason.
+ *
+ * ```ts
+ * const ref = monitor(worker);
+ * const { reason } = await receive(isDown(ref));
+ * ```
+ *
+ * The reason is `noproc` at once when there is no such process or name, and `noconnection` when its node cannot be
+ * reached or is lost; it may live on there.
+ *
+ * @throws `no_process` outside of a process
+ */
+export function monitor(target: MonitorTarget, options?: MonitorOptions): Ref {
+  return self().monitor(target, options);
+}
+
+/**
+ * Takes a monitor back. A DOWN that came before stays in the mailbox, unless `flush`.
+ *
+ * ```ts
+ * demonitor(ref, { flush: true });
+ * ```
+ *
+ * True, or with `info` whether the monitor was still there.
+ * @throws `no_process` outside of a process
+ */
+export function demonitor(ref: Ref, options?: DemonitorOptions): boolean {
+  return self().demonitor(ref, options);
+}
+
+/**
+ * Asks for one message `{nodedown, Node}` when the connection to a node ends, or at once when none can be made. Calls
+ * are counted; false takes one back.
+ *
+ * ```ts
+ * monitorNode('n2@127.0.0.1', true);
+ * ```
+ *
+ * @throws `no_process` outside of a process
+ */
+export function monitorNode(node: Atom | string, flag = true): void {
+  self().monitorNode(node, flag);
+}
+
+/**
+ * The names of the nodes that this one is connected to, hidden ones too.
+ *
+ * ```ts
+ * console.log(nodes()); // [ 'n2@127.0.0.1' ]
+ * ```
+ */
+export function nodes(): readonly string[] {
+  return scheduler()
+    .outside.nodes()
+    .map((node) => node.name);
+}
+
+/**
+ * Whether exit signals come to the calling process as messages instead of ending it. Gives the former setting.
+ *
+ * ```ts
+ * trapExit(true);
+ * const { pid, reason } = await receive(isExit());
+ * ```
+ *
+ * @throws `no_process` outside of a process
+ */
+export function trapExit(flag: boolean): boolean {
+  return self().trapExit(flag);
+}
+
+/**
+ * A reference that no other one equals, in the whole cluster.
+ *
+ * ```ts
+ * const request = makeRef();
+ * ```
+ */
+export function makeRef(): Ref {
+  return scheduler().makeRef();
+}
+
+/**
+ * A second address of the calling process, which can be taken back: what comes late to it is dropped. With `reply` it
+ * ends with the first message.
+ *
+ * ```ts
+ * const to = alias('reply');
+ * send(server, tuple('ask', to));
+ * ```
+ *
+ * @throws `no_process` outside of a process
+ */
+export function alias(mode?: 'explicitUnalias' | 'reply'): Ref {
+  return self().alias(mode);
+}
+
+/**
+ * Takes an alias back. False when it was none of the calling process.
+ *
+ * ```ts
+ * unalias(to);
+ * ```
+ *
+ * @throws `no_process` outside of a process
+ */
+export function unalias(ref: Ref): boolean {
+  return self().unalias(ref);
+}
+
+/**
+ * Gives a process of this node (default: the calling one) a name on it. The name is free again when the process ends.
+ *
+ * ```ts
+ * register('printer', pid);
+ * ```
+ *
+ * @throws `badarg` when the name is taken, the process has a name or does not live
+ */
+export function register(name: string | Atom, pid?: Pid): void {
+  scheduler().register(name, pid ?? self().pid);
+}
+
+/**
+ * Takes a name back.
+ *
+ * ```ts
+ * unregister('printer');
+ * ```
+ *
+ * @throws `badarg` when nobody has it
+ */
+export function unregister(name: string | Atom): void {
+  scheduler().unregister(name);
+}
+
+/**
+ * Who has that name on this node, undefined when nobody has.
+ *
+ * ```ts
+ * const printer = whereis('printer');
+ * ```
+ */
+export function whereis(name: string | Atom): Pid | undefined {
+  return scheduler().whereis(name);
+}
+
+/**
+ * Sends a message after `delayMs`, unless it is cancelled or this thread ends before, as that of an isolated process
+ * does with it.
+ *
+ * ```ts
+ * const timer = sendAfter(1000, self().pid, 'tick');
+ * ```
+ */
+export function sendAfter(delayMs: number, to: Destination, message: unknown): Ref {
+  return scheduler().sendAfter(currentSelf()?.pid ?? nobodyOf(scheduler()), delayMs, to, message);
+}
+
+/**
+ * Cancels what `sendAfter` began. The milliseconds that were left, or false when the message was sent already. A timer
+ * that another thread has set is cancelled a moment later, and the answer is false: its message may still come.
+ *
+ * ```ts
+ * cancelTimer(timer);
+ * ```
+ */
+export function cancelTimer(timer: Ref): number | false {
+  return scheduler().cancelTimer(timer);
+}
+
+/**
+ * Whether a process of this node is alive, as this thread sees it now.
+ *
+ * ```ts
+ * if (!isAlive(worker)) start();
+ * ```
+ *
+ * @throws `badarg` for a process of another node: monitor it instead
+ */
+export function isAlive(pid: Pid): boolean {
+  return scheduler().isAlive(pid);
+}
+
+/**
+ * What a process of this node does: links, monitors, mailbox, state. Undefined when it is not alive. It is asked after
+ * everything that was sent to it from here. That takes as long as these lists are; `self.messageQueueLen` does not.
+ *
+ * ```ts
+ * const waiting = (await processInfo(pid))?.messageQueueLen;
+ * ```
+ *
+ * @throws (rejects) `badarg` for a process of another node
+ */
+export function processInfo(pid: Pid): Promise<ProcessInfo | undefined> {
+  return scheduler().processInfo(pid);
 }

@@ -3,7 +3,7 @@ import { describeCopies } from '../copies.ts';
 import { realEnv, refuseNextTurn, type Env } from '../env.ts';
 import { runtimeError, type QuorateError } from '../errors.ts';
 import { currentSelf } from '../process/context.ts';
-import { innerOf } from '../process/inner.ts';
+import { innerOf } from '../process/internal-self.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
 

@@ -8,7 +8,7 @@ import { isAbsolute } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import vm from 'node:vm';
 import type { ModuleLoader } from '../process/spawn/load-function.ts';
-import { assertFreeHandles } from './free-handles.ts';
+import { assertFreeHandles } from './file-descriptors.ts';
 import { importModule } from './own-copy.ts';
 import { resolvePackage } from './resolve-package.ts';
 import { registerTsx } from './tsx.ts';

@@ -1,18 +1,18 @@
 /**
- * A node: the processes of this program, its threads, and its place among other nodes. Usually one per program; several
- * may live side by side in one thread with `threads: 0`, as tests and simulations do.
+ * A node: the application's processes, their threads, and the connections to other nodes. An application usually has
+ * one node. With `threads: 0`, several nodes can share a thread, which tests and simulations rely on.
  */
 import { EventEmitter } from 'eventemitter3';
-import { assertNodeName } from '../dist/node-name.ts';
+import { noteProved } from '../admission.ts';
+import { longScheduleChannel, type LongScheduleReport } from '../channels.ts';
 import { describeCopies } from '../copies.ts';
+import { assertNodeName } from '../dist/node-name.ts';
 import { realEnv, type Env } from '../env.ts';
-import { fromPlainError, hasCode } from '../errors.ts';
+import { fromPlainError, hasCode, type QuorateError } from '../errors.ts';
 import { invalidArgument, invalidType } from '../invalid-argument.ts';
+import { knownEvent, tellListeners } from '../listeners.ts';
 import { stderrLogger } from '../log.ts';
-import { Networking } from './networking.ts';
-import { offloadFrom, type OffloadOptions } from './offload.ts';
 import { runProcess } from '../process/run.ts';
-import { toName } from '../process/targets.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type {
   Destination,
@@ -22,28 +22,56 @@ import type {
   Self,
   SpawnOptions,
 } from '../process/self.ts';
+import { toName } from '../process/targets.ts';
 import { nameAtom, NONODE, type Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { makePid, type Pid } from '../term/pid.ts';
-import { noteProved } from '../admission.ts';
 import type { NodeControl, ThreadStats } from '../thread/control.ts';
 import { NodeThread } from '../thread/node-thread.ts';
 import type { OpenWorkers } from '../thread/pool.ts';
-import { processList } from '../thread/process-list.ts';
-import { knownEvent, tellListeners } from '../listeners.ts';
 import { publishReport } from '../thread/reports.ts';
 import { offerDefaultScheduler, releaseDefaultScheduler } from './default.ts';
-import { longScheduleChannel, type LongScheduleReport } from '../channels.ts';
-import { asSystemLimit } from './free-handles.ts';
+import { asSystemLimit } from './file-descriptors.ts';
 import { createModuleLoader, defaultResolveFrom } from './load-module.ts';
-import { createHost, Offloading } from './offloading.ts';
 import { logReports } from './logger.ts';
-import { NODE_EVENTS, type NodeEvents } from './events.ts';
+import { Networking } from './networking.ts';
+import { createHost, offloadFrom, Offloading, type OffloadOptions } from './offloading.ts';
 import { assertNodeOptions, type NodeOptions } from './options.ts';
 import { startRex, withRpc } from './rpc.ts';
-import { statsOf } from './thread-stats.ts';
+import { processList, statsOf } from './thread-stats.ts';
 import { awaitThreadEnd, Threads } from './threads.ts';
 import { assertOwnThread, loadWorkers } from './workers.ts';
+
+/**
+ * Events of a node. They are for people and logs; what must be ordered with messages is a signal (`self.monitorNode`).
+ */
+export interface NodeEvents {
+  nodeup: [node: string, hidden: boolean];
+  nodedown: [node: string, reason: string];
+  /** A node could not be reached; everything sent to it meanwhile is lost. */
+  unreachable: [node: string, reason: string];
+  /**
+   * A connection was refused or ended for what came over it: a wrong cookie, a bad frame, a bad certificate. The error
+   * says which and from where.
+   */
+  refused: [error: QuorateError];
+  /** A worker thread was lost (with the exit reason of its processes) or is there again. */
+  thread: [thread: number, what: 'lost' | 'replaced', reason: unknown];
+  /**
+   * A thread does not get to its event loop (`ended` false), or does so again. A log is better served by the channel
+   * `quorate:long-schedule`.
+   */
+  longSchedule: [report: LongScheduleReport];
+}
+
+const NODE_EVENTS: Record<keyof NodeEvents, true> = {
+  nodeup: true,
+  nodedown: true,
+  unreachable: true,
+  refused: true,
+  thread: true,
+  longSchedule: true,
+};
 
 const LONG_SCHEDULE_MS = 500;
 

@@ -7,7 +7,7 @@ import type { Self } from '../process/self.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import { isTagged, isTuple, tuple2 } from '../term/tuple.ts';
-import { innerOf } from '../process/inner.ts';
+import { innerOf } from '../process/internal-self.ts';
 import { aliasOf, GEN_CALL, isDown } from '../process/message.ts';
 import { NET_KERNEL } from '../process/spawn/spawn-requests.ts';
 

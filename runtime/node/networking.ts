@@ -1,18 +1,20 @@
-/** The network of a node, as the thread that started the node sees it: started, and again on a new system thread. */
+/**
+ * Starts a node's networking from the thread that started the node, and restarts it when the system thread is replaced.
+ */
 import { MessageChannel } from 'node:worker_threads';
-import { sleep, type TimerHandle } from '../env.ts';
-import { reportOnNode } from '../channels.ts';
 import { createAdmission, noteCookie, type Admission } from '../admission.ts';
+import { reportOnNode } from '../channels.ts';
 import { createResolveDirectory } from '../dist/node-directory.ts';
+import { sleep, type TimerHandle } from '../env.ts';
 import { fromPlainError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import { moved, type NetworkOptions, type NodeControl } from '../thread/control.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
-import { tcpTransport } from '../transport/tcp.ts';
 import { readPems, watchPems, type Pems } from '../transport/certificates.ts';
-import { networkOptions } from './network-options.ts';
+import { tcpTransport } from '../transport/tcp.ts';
 import { exposeResolver, openDirectory } from './open-directory.ts';
 import type { NodeOptions } from './options.ts';
+import { defaultListenHost } from './reachability.ts';
 import { startNetwork, type StartedNetwork } from './start-network.ts';
 import type { Threads } from './threads.ts';
 
@@ -120,4 +122,31 @@ export class Networking {
     this.#own = await startNetwork(thread, options, { directory, env, transport }, control);
     return this.#own.port;
   }
+}
+
+const DEFAULT_SILENCE_MS = 5000;
+/** Where one thread does everything, a program that computes is as silent as one that stands still. */
+const ONE_THREAD_SILENCE_MS = 15_000;
+const DEFAULT_TICKTIME_MS = 60_000;
+
+export function silenceMsOf({ silenceMs, threads, netTicktimeMs = DEFAULT_TICKTIME_MS }: NodeOptions): number {
+  return silenceMs ?? Math.min(threads === 0 ? ONE_THREAD_SILENCE_MS : DEFAULT_SILENCE_MS, netTicktimeMs);
+}
+
+function networkOptions(
+  node: Pick<NetworkOptions, 'nodeName' | 'creation' | 'admission'>,
+  options: NodeOptions,
+): Omit<NetworkOptions, 'tls'> {
+  const { cookie = '', hidden = true, listen = {}, netTicktimeMs = DEFAULT_TICKTIME_MS } = options;
+  return {
+    ...node,
+    cookie,
+    hidden,
+    listen: { host: listen.host ?? defaultListenHost(options), port: listen.port ?? 0 },
+    epmd: options.epmd ?? null,
+    netTicktimeMs,
+    silenceMs: silenceMsOf(options),
+    limits: options.limits ?? {},
+    keepFloats: options.keepFloats ?? false,
+  };
 }

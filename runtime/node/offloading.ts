@@ -1,22 +1,71 @@
 /**
- * Work that would hold up a thread's processes, on threads of its own: the BEAM's dirty schedulers. The pool is made at
- * the first call; a call that is aborted, or whose process ended, is taken out of the queue, or its thread is
- * terminated and replaced.
+ * Runs CPU-bound functions on a separate thread pool so that they block no process, like the BEAM's dirty schedulers.
+ * An offloaded function is not a process and receives only its arguments.
+ *
+ * The pool is created on the first call. When a call is aborted or its process exits, the call is removed from the
+ * queue, or its thread is terminated and replaced.
  */
 import { availableParallelism } from 'node:os';
-import { messageOf, runtimeError, type QuorateError } from '../errors.ts';
+import { decodeOwn, encodeTerm } from '../codec/terms.ts';
+import { messageOf, QuorateError, runtimeError, toPlainError } from '../errors.ts';
 import { Fifo } from '../fifo.ts';
+import { describeType, invalidArgument, invalidType } from '../invalid-argument.ts';
 import { onAbort } from '../on-abort.ts';
-import { createNoThreadsError, type OffloadWork } from '../process/outside.ts';
-import type { ThreadHost } from '../thread/host.ts';
+import { assertKnown } from '../process/assert-options.ts';
+import { createNoThreadsError, type OffloadWork } from '../process/remote-delivery.ts';
+import type { Scheduler } from '../process/scheduler.ts';
+import { loadFunction, type ModuleTable } from '../process/spawn/load-function.ts';
+import { isRequired } from '../required.ts';
+import type { ThreadHost } from '../thread/node-thread.ts';
 import type { OffloadAnswer } from '../thread/offload-answer.ts';
 import type { Workers } from '../thread/pool.ts';
-import { isRequired } from '../required.ts';
-import type { OffloadTask } from './run-offloaded.ts';
+import { createModuleLoader } from './load-module.ts';
+import type { CopyChoice } from './own-copy.ts';
 import type { Threads } from './threads.ts';
 import { loadWorkers } from './workers.ts';
 
-export interface OffloadingOptions {
+export interface OffloadOptions {
+  /** Ends the work, also when it is in an endless loop; the call rejects with `aborted`. */
+  readonly signal?: AbortSignal;
+}
+
+/** @param ended fires when the process that called has ended: nobody waits for the work any more */
+export async function offloadFrom(
+  scheduler: Scheduler,
+  ended: AbortSignal | undefined,
+  module: string,
+  exported: string,
+  args: readonly unknown[],
+  options: OffloadOptions,
+): Promise<unknown> {
+  if (typeof module !== 'string' || typeof exported !== 'string' || !Array.isArray(args)) {
+    throw invalidArgument(
+      'offload',
+      'arguments',
+      'a module, an export name and an array',
+      [module, exported, args].map(describeType),
+    );
+  }
+  assertKnown(options, { signal: true }, 'offload');
+  const { signal } = options;
+  if (signal !== undefined && !(signal instanceof AbortSignal)) {
+    throw invalidType('offload', 'signal', 'an AbortSignal', signal);
+  }
+  const work = { module, exported, args: encodeTerm(args) };
+  const own = new AbortController();
+  const stops = [signal, ended].map((given) => {
+    const abort = (): void => own.abort(given?.reason);
+    if (given?.aborted === true) abort();
+    return onAbort(given, abort);
+  });
+  try {
+    return await scheduler.outside.offload(work, own.signal);
+  } finally {
+    for (const stop of stops) stop();
+  }
+}
+
+interface OffloadingOptions {
   /** Most threads; default: one less than the machine has cores, at least one. */
   readonly threads?: number;
   readonly resolveFrom: string;
@@ -111,4 +160,36 @@ export function createHost(threads: Threads | null, offloading: Offloading): Thr
     enforceKill: (...asked) => threads?.enforceKill(...asked),
     offload: (work, signal) => offloading.run(work, signal),
   };
+}
+
+export interface OffloadTask extends CopyChoice {
+  readonly module: string;
+  readonly exported: string;
+  readonly args: Uint8Array;
+  readonly resolveFrom: string;
+}
+
+export async function runOffloaded(task: OffloadTask, modules: ModuleTable): Promise<OffloadAnswer> {
+  let fn: (...args: never[]) => unknown;
+  try {
+    fn = await loadFunction(modules, createModuleLoader(task.resolveFrom), task.module, task.exported, 'offload');
+  } catch (error) {
+    return { failed: toPlainError(error) };
+  }
+  let result: unknown;
+  try {
+    result = await fn(...(decodeOwn(task.args) as never[]));
+  } catch (thrown) {
+    return thrown instanceof QuorateError ? { failed: toPlainError(thrown) } : encoded('thrown', thrown);
+  }
+  return encoded('result', result);
+}
+
+function encoded(kind: 'result' | 'thrown', value: unknown): OffloadAnswer {
+  try {
+    const bytes = encodeTerm(value);
+    return kind === 'result' ? { result: bytes } : { thrown: bytes };
+  } catch (error) {
+    return { failed: toPlainError(error) };
+  }
 }

@@ -6,13 +6,13 @@ import type { MessagePort } from 'node:worker_threads';
 import { createResolveDirectory, type NodeDirectory, type ResolveNode } from '../dist/node-directory.ts';
 import { createEpmdDirectory, epmdPortOf } from '../dist/epmd-directory.ts';
 import { parseNodeName } from '../dist/node-name.ts';
-import { EpmdDoor } from '../dist/epmd-door.ts';
+import { EpmdDoor } from '../dist/epmd-proxy.ts';
 import { realEnv, type Env } from '../env.ts';
 import { runtimeError } from '../errors.ts';
 import { exposeControl, wrapControl, type EpmdOptions, type NetworkOptions } from '../thread/control.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import type { Address, Transport } from '../transport/transport.ts';
-import { doorHosts, LOOPBACK, reportUnreachable } from './reach.ts';
+import { doorHosts, LOOPBACK, reportUnreachable } from './reachability.ts';
 
 interface ResolverControl {
   resolve(name: string): Promise<Address | null>;

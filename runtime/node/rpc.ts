@@ -17,7 +17,7 @@ import { isPid, type Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { isTagged, isTuple, tuple, tuple2, tuple3 } from '../term/tuple.ts';
 import { keepRunning, replyToCall } from './net-kernel.ts';
-import { innerOf } from '../process/inner.ts';
+import { innerOf } from '../process/internal-self.ts';
 import { GEN_CALL, GEN_CAST, isDown } from '../process/message.ts';
 
 const REX = nameAtom('rex');

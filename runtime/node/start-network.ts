@@ -1,31 +1,28 @@
 /**
- * The node's side of the wire, on its system thread: hands each signal that comes from another node to the thread it is
- * for, and what the threads send to the connection it goes to.
+ * Joins the distribution to the node, on the system thread. It routes each incoming signal to the receiver's thread and
+ * each outgoing signal to its connection.
  */
-import { flagBit } from '../codec/flags.ts';
 import { distChannel, reportOnNode } from '../channels.ts';
-import { readForeign, type PendingSignal } from '../codec/control.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
+import { readForeign, type PendingSignal } from '../codec/control.ts';
+import { flagBit } from '../codec/flags.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import type { Distribution, PeerInfo } from '../dist/distribution-types.ts';
 import { startDistribution } from '../dist/distribution.ts';
-import type { NodeDirectory } from '../dist/node-directory.ts';
 import { isOurKind } from '../dist/handshake-messages.ts';
+import type { NodeDirectory } from '../dist/node-directory.ts';
 import type { Env } from '../env.ts';
 import { toPlainError } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
-import { ELSEWHERE, GONE } from '../process/place.ts';
+import { ELSEWHERE, GONE, type Unreachable } from '../process/remote-delivery.ts';
 import type { Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import { refThread } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import type { NetworkOptions, NodeControl } from '../thread/control.ts';
-import type { Network } from '../thread/network.ts';
-import type { NodeThread } from '../thread/node-thread.ts';
+import type { Network, NodeThread } from '../thread/node-thread.ts';
 import { createTlsTransport } from '../transport/tls.ts';
-import type { Unreachable } from '../process/outside.ts';
 import type { Transport } from '../transport/transport.ts';
-import { Absences } from './absences.ts';
 import { startNetKernel } from './net-kernel.ts';
 
 /** What the thread that started the node is told. */
@@ -171,4 +168,61 @@ function threadFor({ scheduler, farRelations }: NodeThread, node: Atom, signal: 
   if (pid === undefined) return scheduler.thread;
   const place = scheduler.locate(pid);
   return place === ELSEWHERE || place === GONE ? scheduler.thread : place;
+}
+
+/** Two nodes of one name oust each other far more often. */
+const TWINS_MS = 15_000;
+/** A node of a cluster that is refused dials again within two seconds. */
+const REFUSED_MS = 5000;
+
+interface Known {
+  /** Why it could not be connected when that was last tried. */
+  reason: string | null;
+  twinAtMs: number;
+  /** Who dials may not be found by a dial, as behind NAT: then only its own tell that it runs. */
+  refusedAtMs: number;
+}
+
+/** Records why each node whose name is reserved for quorate nodes is not connected. */
+class Absences {
+  readonly #env: Env;
+  readonly #known: Map<string, Known> = new Map();
+
+  constructor(env: Env) {
+    this.#env = env;
+  }
+
+  /** From now on only these count. False when they are those that did before. */
+  reserve(names: readonly string[]): boolean {
+    const isSame = names.length === this.#known.size && names.every((name) => this.#known.has(name));
+    for (const name of this.#known.keys()) if (!names.includes(name)) this.#known.delete(name);
+    for (const name of names)
+      if (!this.#known.has(name)) this.#known.set(name, { reason: null, twinAtMs: -Infinity, refusedAtMs: -Infinity });
+    return !isSame;
+  }
+
+  /** A dial has failed for that reason, or (null) the node is connected. */
+  onTried(name: string, reason: string | null): void {
+    const known = this.#known.get(name);
+    if (known === undefined) return;
+    known.reason = reason;
+    if (reason === null || reason === 'bad_cookie') known.refusedAtMs = -Infinity;
+  }
+
+  /** A connection under that name, whoever made it, has ended with that code. */
+  onError(name: string, code: string): void {
+    const known = this.#known.get(name);
+    if (known === undefined) return;
+    if (code === 'name_twice') known.twinAtMs = this.#env.now();
+    if (code === 'bad_cookie' && known.reason !== code) known.refusedAtMs = this.#env.now();
+  }
+
+  reasons(): Unreachable {
+    const now = this.#env.now();
+    return [...this.#known].flatMap(([name, { reason, twinAtMs, refusedAtMs }]): Unreachable => {
+      if (now - twinAtMs < TWINS_MS) return [[name, 'name_twice']];
+      if (now - refusedAtMs < REFUSED_MS) return [[name, 'dials_with_bad_cookie']];
+      return reason === null ? [] : [[name, reason]];
+    });
+  }
 }

@@ -1,6 +1,5 @@
 /**
- * What runs in each worker thread of a node: takes part in it until it is told to stop. The task lasts as long as the
- * thread.
+ * The entry point of a node's worker threads. It joins the node and runs until the thread is told to stop.
  *
  * Programs that are bundled need it when code of theirs runs on other threads: `threadEntry: import.meta.url` for
  * `LocalNode.start`, and in the same file `export default createThreadEntry()`, with what only the main thread does
@@ -11,9 +10,12 @@ import { once } from 'node:events';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { realEnv } from '../env.ts';
 import { runtimeError, stringOf, toPlainError, type PlainError } from '../errors.ts';
+import { RUNTIME_LOG } from '../log-messages.ts';
+import { logLine, stderrLogger, writeLog } from '../log.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { ModuleTable } from '../process/spawn/load-function.ts';
 import { nameAtom } from '../term/atom.ts';
+import { describeValue } from '../term/describe-value.ts';
 import { Exit } from '../term/exit-reason.ts';
 import {
   catchingUp,
@@ -24,21 +26,18 @@ import {
   type ThreadControl,
   type ThreadTask,
 } from '../thread/control.ts';
-import { startBeating } from '../thread/vitals.ts';
 import { NodeThread } from '../thread/node-thread.ts';
-import { processList } from '../thread/process-list.ts';
 import { forwardReports } from '../thread/reports.ts';
+import { startBeating } from '../thread/watchdog.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import { setDefaultScheduler } from './default.ts';
-import { createDirectory } from './open-directory.ts';
 import { createModuleLoader, loadUrl } from './load-module.ts';
-import { startNetwork, type StartedNetwork } from './start-network.ts';
+import { runOffloaded, type OffloadTask } from './offloading.ts';
+import { createDirectory } from './open-directory.ts';
 import { inRightCopy } from './own-copy.ts';
-import { runOffloaded, type OffloadTask } from './run-offloaded.ts';
-import { aroundExit, guardExit } from './thread-exit.ts';
-import { statsOf } from './thread-stats.ts';
+import { startNetwork, type StartedNetwork } from './start-network.ts';
+import { processList, statsOf } from './thread-stats.ts';
 import { registerTsx } from './tsx.ts';
-import { flattenUncaught } from './uncaught.ts';
 
 export interface ThreadEntryOptions {
   /** Modules that processes can be started from by name: module name -> exported name -> function. */
@@ -177,4 +176,113 @@ function createControl(
       realEnv.defer(() => stopped.abort());
     },
   };
+}
+
+// A worker thread must exit regardless of the application's exit listeners and their order.
+
+type Emit = (event: string, ...args: unknown[]) => boolean;
+
+const duties: (() => void)[] = [];
+const guards: WeakSet<Emit> = new WeakSet();
+
+/** For this thread, from now on: a listener that throws would leave it half ended, with timers but without I/O. */
+function guardExit(): void {
+  let { emit } = process as { emit: Emit };
+  if (guards.has(emit)) return;
+  emit = guarded(emit);
+  // signal-exit puts one there that calls whichever it found when it was loaded
+  Object.defineProperty(process, 'emit', {
+    configurable: true,
+    get: () => emit,
+    set(other: Emit) {
+      emit = guards.has(other) ? other : guarded(other);
+    },
+  });
+}
+
+function guarded(emit: Emit): Emit {
+  const guard: Emit = (event, ...args) => {
+    if (event !== 'exit') return emit.call(process, event, ...args);
+    for (const duty of duties) duty();
+    try {
+      return emit.call(process, event, ...args);
+    } catch (error) {
+      writeLog(
+        stderrLogger(),
+        logLine(RUNTIME_LOG, '', { code: 'exit_listener_failed', detail: describeValue(error) }),
+      );
+      return true; // the exit is the cause of the end
+    } finally {
+      for (const duty of duties) duty();
+    }
+  };
+  guards.add(guard);
+  return guard;
+}
+
+/** Before the listeners, as one may hang, and again after them, as they may have sent something. */
+function aroundExit(duty: () => void): void {
+  duties.push(duty);
+}
+
+// Converts uncaught errors to strings before they leave a worker thread. Node.js would copy everything attached to the
+// error, and the OS process exits if the main thread cannot read the copy (deep nesting, circular causes).
+
+const FIELDS = ['name', 'message', 'stack', 'code', 'cause', 'errors'] as const;
+/** Of the causes of an error, and the `errors` of those that have several. */
+const WITHIN_MAX = 16;
+
+/** For this thread, from now on. Handlers and monitors of the program still get the error itself. */
+function flattenUncaught(): void {
+  process.off('uncaughtExceptionMonitor', onUncaught).on('uncaughtExceptionMonitor', onUncaught);
+}
+
+/** Node calls the handlers next, by `emit`. Only there it is seen that one of them throws, as to pass the error on. */
+function onUncaught(): void {
+  if (process.hasUncaughtExceptionCaptureCallback()) return;
+  const emitter = process as { emit: (event: string, ...args: unknown[]) => boolean };
+  const { emit } = emitter;
+  emitter.emit = (event, ...args) => {
+    if (event !== 'uncaughtException') return emit.call(process, event, ...args);
+    emitter.emit = emit;
+    let [thrown] = args;
+    try {
+      if (emit.call(process, event, ...args)) return true;
+    } catch (again) {
+      thrown = again;
+    }
+    return endWith(thrown);
+  };
+}
+
+function endWith(thrown: unknown): never {
+  // each is called once, also when one of them exits
+  process.prependListener('exit', () => process.removeAllListeners('exit'));
+  process.exitCode = 1;
+  try {
+    process.emit('exit', 1); // which Node leaves out when a handler throws
+  } catch {
+    // the first error is the cause
+  }
+  throw Object(thrown) === thrown ? flatten(thrown) : thrown;
+}
+
+function flatten(thrown: unknown, seen: Set<unknown> = new Set()): Error {
+  seen.add(thrown);
+  const flat = new Error(describeValue(thrown));
+  flat.stack = flat.message;
+  const within = (inner: unknown): Error | string =>
+    inner instanceof Error && !seen.has(inner) && seen.size <= WITHIN_MAX ? flatten(inner, seen) : describeValue(inner);
+  for (const field of FIELDS) {
+    try {
+      const value = (thrown as Readonly<Record<string, unknown>>)[field];
+      if (typeof value === 'string') Object.assign(flat, { [field]: value });
+      else if (field === 'cause' && value !== undefined) flat.cause = within(value);
+      else if (field === 'errors' && Array.isArray(value))
+        Object.assign(flat, { errors: value.slice(0, WITHIN_MAX).map(within) });
+    } catch {
+      // a getter of the program
+    }
+  }
+  return flat;
 }

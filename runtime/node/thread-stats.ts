@@ -1,6 +1,8 @@
-/** How one thread of the node is doing. */
+/** Collects the statistics and the process list of one thread. */
 import { getHeapStatistics } from 'node:v8';
 import { busyMs, takeLoopDelay } from '../env.ts';
+import type { Scheduler } from '../process/scheduler.ts';
+import type { ProcessInfo } from '../process/self.ts';
 import type { ThreadStats } from '../thread/control.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
 
@@ -18,4 +20,9 @@ export function statsOf({ scheduler, network }: NodeThread): ThreadStats {
     loopDelayMs: takeLoopDelay(),
     queuedBytes: network?.queuedBytes() ?? {},
   };
+}
+
+/** Summarizes the processes of a thread, without the contents of their mailboxes. */
+export function processList(scheduler: Scheduler): ProcessInfo[] {
+  return Array.from(scheduler.processes(), (process) => ({ ...process.info(), messages: [] }));
 }

@@ -1,15 +1,18 @@
 /**
- * The worker threads of a node as the thread that started it sees them: starts them, joins them into a mesh, and puts a
- * new thread where one was lost, after every link and monitor to the lost one's processes has fired. Threads of
- * isolated processes come on top, with numbers of their own; they end with their processes and are not replaced.
+ * Manages a node's worker threads from the thread that started the node. It starts the threads and connects them in a
+ * mesh. It replaces a lost thread after all links and monitors to the thread's processes have fired.
+ *
+ * An isolated process gets an additional thread, which ends with the process and is not replaced.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { reportOnNode } from '../channels.ts';
-import { createSharedTable, clearSharedTable, findRunning } from '../process/table.ts';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { isDoneWithin, realEnv, sleep } from '../env.ts';
 import { fromPlainError, messageOf, runtimeError } from '../errors.ts';
+import { warnOrLose } from '../log.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
+import { clearSharedTable, createSharedTable, findRunning } from '../process/table.ts';
+import { isRequired } from '../required.ts';
 import type { Atom } from '../term/atom.ts';
 import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
 import { makePid, pidThread, THREADS_MAX, type Pid } from '../term/pid.ts';
@@ -24,15 +27,12 @@ import {
   type ThreadStats,
 } from '../thread/control.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
-import { processList } from '../thread/process-list.ts';
 import { ThreadPool, type OpenWorkers } from '../thread/pool.ts';
 import { createSharedNames } from '../thread/shared-names.ts';
-import { isRequired } from '../required.ts';
-import { readyInTime } from './thread-start.ts';
-import { statsOf } from './thread-stats.ts';
-import { createVitals, ThreadWatcher, type LongSchedule } from '../thread/vitals.ts';
+import { createVitals, ThreadWatcher, type LongSchedule } from '../thread/watchdog.ts';
+import { processList, statsOf } from './thread-stats.ts';
 
-export interface ThreadsOptions {
+interface ThreadsOptions {
   readonly open: OpenWorkers;
   readonly count: number;
   readonly nodeName: Atom;
@@ -357,5 +357,49 @@ export class Threads {
     }
     this.#unready.delete(thread);
     await this.#options.onReplaced(thread);
+  }
+}
+
+/** How long a thread has to get ready. It has its modules to load, on a busy machine. */
+const START_MS = 30_000;
+/** When a thread that is not ready yet is warned of. */
+const SLOW_START_MS = 10_000;
+
+interface Loaded {
+  readonly nodeName: Atom;
+  readonly entry: string;
+  readonly preload: readonly string[];
+}
+
+/** Ends a thread that does not get ready: whoever waits for it hears why. */
+async function readyInTime(
+  thread: number,
+  launched: Promise<void>,
+  { nodeName, entry, preload }: Loaded,
+  kill: () => void,
+): Promise<void> {
+  const modules = [entry, ...preload].join(', ');
+  const slow = realEnv.setTimer(SLOW_START_MS, () =>
+    warnOrLose({
+      code: 'slow_start',
+      node: nodeName.name,
+      thread,
+      elapsedMs: SLOW_START_MS,
+      modules: [entry, ...preload],
+    }),
+  );
+  let isLate = false;
+  const timer = realEnv.setTimer(START_MS, () => {
+    isLate = true;
+    kill();
+  });
+  try {
+    await launched;
+  } catch (error) {
+    if (!isLate) throw error;
+    throw runtimeError('thread_start_timeout', { thread, timeoutMs: START_MS, modules });
+  } finally {
+    slow.cancel();
+    timer.cancel();
   }
 }

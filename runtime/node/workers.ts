@@ -15,7 +15,7 @@ import { runtimeError } from '../errors.ts';
 import { importPiscina } from '../imports.ts';
 import type { OpenWorkers, Workers, WorkersOptions } from '../thread/pool.ts';
 import { bundled } from './bundled.ts';
-import { assertFreeHandles } from './free-handles.ts';
+import { assertFreeHandles } from './file-descriptors.ts';
 
 /** Says to each thread, in every copy of this library there, that a node has started it. */
 const OF_NODE = { isOfQuorate: true } as const;

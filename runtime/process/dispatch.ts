@@ -1,8 +1,8 @@
 /** What each kind of signal that arrives from another thread or node does here. */
 import type { Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
-import type { Places } from './home.ts';
-import type { Relations } from './relations/relations.ts';
+import type { Places } from './scheduler-interfaces.ts';
+import type { Relations } from './relations.ts';
 import type { Spawner } from './spawn/spawner.ts';
 
 interface Dispatcher extends Places {

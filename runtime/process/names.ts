@@ -1,7 +1,7 @@
 /**
- * Registered names of a node. One process has at most one name, one name at most one process. The plain table serves a
- * node on one thread; with several threads they share one (`thread/shared-names.ts`), so that registering stays atomic
- * and immediate.
+ * The registered names of a node. A process has at most one name, and a name belongs to at most one process. A node
+ * with one thread uses the table in this file. A node with several threads uses thread/shared-names.ts, which keeps
+ * registration atomic and synchronous.
  */
 import { SteadyMap } from '../steady-map.ts';
 import type { Atom } from '../term/atom.ts';
@@ -43,4 +43,17 @@ export function createNameTable(): NameTable {
     nameOf: (pid) => names.get(pid.key),
     names: () => Array.from(pids, ([name]) => name),
   };
+}
+
+// The upper layers reserve their names so that they can register them even when the table is full. Reservations are per
+// thread.
+
+const reserved: Set<string | RegExp> = new Set();
+
+export function reserveNames(names: string | RegExp): void {
+  reserved.add(names);
+}
+
+export function isReserved(name: string): boolean {
+  return [...reserved].some((names) => (typeof names === 'string' ? names === name : names.test(name)));
 }

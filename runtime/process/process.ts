@@ -9,14 +9,12 @@ import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { createDeadError, ProcessExit } from './exit.ts';
 import { assertOptions, assertSendOptions } from './assert-options.ts';
-import { sendFollowed } from './follower.ts';
-import { sendNosuspend } from './hold.ts';
-import type { InnerSelf } from './inner.ts';
+import { sendFollowed } from './tracing.ts';
+import { isConnected, sendNosuspend } from './send.ts';
+import type { InnerSelf } from './internal-self.ts';
 import { answeredBy } from './message.ts';
 import { ProcessState } from './process-state.ts';
-import { Scheduler } from './scheduler.ts';
-import type { SchedulerOptions } from './scheduler-options.ts';
-import { isConnected } from './send-away.ts';
+import { Scheduler, type SchedulerOptions } from './scheduler.ts';
 import { toName } from './targets.ts';
 import type {
   DemonitorOptions,

@@ -1,18 +1,19 @@
 /**
- * The mailbox of a process and its receive: selective, with a timeout, and without looking again at what was refused.
+ * The mailbox of a process and its selective receive, which has a timeout and never rescans rejected messages.
  *
- * A message that comes while the process waits is handed over directly, unless the thread's turn is used up: then it
- * waits in the mailbox for the next turn, so that processes that talk to each other cannot starve I/O.
+ * A message for a waiting process is delivered directly, unless the thread has used up its turn. The message then stays
+ * in the mailbox until the next turn, so that busy processes cannot starve I/O.
  */
 import { runtimeError, type QuorateError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
+import { ImproperList } from '../term/opaque.ts';
 import type { Pid } from '../term/pid.ts';
-import type { Ref } from '../term/ref.ts';
-import { Aside, type Wait } from './aside.ts';
-import { createDeadError } from './exit.ts';
+import { isRef, type Ref } from '../term/ref.ts';
+import { isTuple } from '../term/tuple.ts';
 import { assertReceiveOptions } from './assert-options.ts';
+import { createDeadError } from './exit.ts';
 import { isAnswerTo, isOnlyFor } from './message.ts';
-import type { Outside } from './outside.ts';
+import type { Outside } from './remote-delivery.ts';
 import type { Matcher, Predicate, ReceiveOptions, ReceiveOrOptions } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
 
@@ -79,10 +80,10 @@ export abstract class Receiver {
   #seen: Mail | null = null;
   /** In the next turn's queue, with messages that nobody has looked at yet. */
   #resuming = false;
-  /** Set while its receive is for a reply: the quick way, for a wait that is the only one. Any other moves it aside. */
+  /** Fast path: set while the only wait is for a reply. A second wait moves it to `PendingReplies`. */
   #replyTo: readonly Ref[] | null = null;
   /** Null while nothing is waited for there. */
-  #aside: Aside | null = null;
+  #replies: PendingReplies | null = null;
   /** Its latest monitor, and the last mail that is older: the search for its DOWN begins there, as on the BEAM. */
   #latest: { readonly ref: Ref; mark: MailMark } | null = null;
 
@@ -93,7 +94,7 @@ export abstract class Receiver {
 
   /** A message arrived. It must be the receiver's own: copied, decoded or immutable. */
   deliver(message: unknown, context?: unknown): void {
-    if (this.#aside?.takes(message) === true) return;
+    if (this.#replies?.takes(message) === true) return;
     const wake = this.#wake;
     if (wake === null || this.#resuming) {
       this.#enqueue(message, context);
@@ -190,11 +191,11 @@ export abstract class Receiver {
   }
 
   get waiting(): boolean {
-    return this.#wake !== null || this.#aside !== null;
+    return this.#wake !== null || this.#replies !== null;
   }
 
   get awaitsReply(): boolean {
-    return this.#aside !== null || (this.#wake !== null && this.#replyTo !== null);
+    return this.#replies !== null || (this.#wake !== null && this.#replyTo !== null);
   }
 
   /** The very first message if it is such a one and the process may go on, without a promise; else null. @internal */
@@ -222,11 +223,11 @@ export abstract class Receiver {
 
   /**
    * As `receive(match, { timeoutMs, otherwise: null })` for a reply that has one of `refs`, also beside another receive
-   * (aside.ts); what came before the mark costs nothing. @internal
+   * (receiver.ts); what came before the mark costs nothing. @internal
    */
   receiveReply<T>(mark: MailMark, refs: readonly Ref[], match: Matcher<T>, timeoutMs: number): Promise<T | null> {
     if (this.waiting || this.heldBy !== null)
-      return this.#receiveAside({ refs, match }, timeoutMs, mark) as Promise<T | null>;
+      return this.#receiveConcurrently({ refs, match }, timeoutMs, mark) as Promise<T | null>;
     const promise = this.#receive<T>(match, { timeoutMs, otherwise: null }, this.#stillThere(mark));
     this.#replyTo = refs;
     return promise;
@@ -234,43 +235,43 @@ export abstract class Receiver {
 
   /** Gives `goesOn` the replies that come from now on, until it says no or the time is up. @internal */
   receiveWhile(refs: readonly Ref[], match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown> {
-    return this.#receiveAside({ refs, match, goesOn }, timeoutMs, this.mailLast);
+    return this.#receiveConcurrently({ refs, match, goesOn }, timeoutMs, this.mailLast);
   }
 
   /** For all who wait for just that reply; it is no mail. @internal */
   offer(reply: unknown): void {
     this.#makeWay();
-    this.#aside?.takes(reply);
+    this.#replies?.takes(reply);
   }
 
-  #receiveAside(wait: Omit<Wait, 'wake'>, timeoutMs: number, mark: MailMark): Promise<unknown> {
+  #receiveConcurrently(wait: Omit<Wait, 'wake'>, timeoutMs: number, mark: MailMark): Promise<unknown> {
     if (!this.alive) throw createDeadError('receive');
     assertReceiveOptions({ timeoutMs });
     this.#makeWay();
-    const reply = new Promise((wake) => this.#waitAside({ ...wait, wake }, timeoutMs, this.#stillThere(mark)));
+    const reply = new Promise((wake) => this.#waitForReply({ ...wait, wake }, timeoutMs, this.#stillThere(mark)));
     return this.heldBy === null ? reply : this.released().then(() => reply);
   }
 
-  #waitAside(wait: Wait, timeoutMs: number, after: Mail | null): void {
+  #waitForReply(wait: Wait, timeoutMs: number, after: Mail | null): void {
     const reply = this.#take(wait.match, after);
     if (reply !== NOTHING) return wait.wake(reply);
-    const aside = (this.#aside ??= new Aside(this.scheduler.timers, () => {
-      if (this.#aside?.isEmpty === true) this.#aside = null;
+    const replies = (this.#replies ??= new PendingReplies(this.scheduler.timers, () => {
+      if (this.#replies?.isEmpty === true) this.#replies = null;
       this.expectReply(); // who is woken tidies up before the receive looks
     }));
-    aside.add(wait);
+    replies.add(wait);
     // The timeout begins when it goes on.
-    if (this.heldBy === null) aside.limit(wait, timeoutMs);
-    else void this.released().then(() => aside.limit(wait, timeoutMs));
+    if (this.heldBy === null) replies.limit(wait, timeoutMs);
+    else void this.released().then(() => replies.limit(wait, timeoutMs));
   }
 
-  /** Where the receive is for a reply: that has it now, or goes on waiting aside. */
+  /** If the receive is for a reply, completes it now or moves it to `PendingReplies`. */
   #makeWay(): void {
     if (this.#wake === null || this.#replyTo === null) return;
     const wait = { refs: this.#replyTo, match: this.#match as Predicate, wake: this.#wake };
     const leftMs = this.#deadline === null ? Infinity : Number(this.scheduler.timers.cancel(this.#deadline));
     this.#settle();
-    this.#waitAside(wait, leftMs, this.#seen);
+    this.#waitForReply(wait, leftMs, this.#seen);
   }
 
   /** All behind the mark that match leave the mailbox, in one pass. @internal */
@@ -294,8 +295,8 @@ export abstract class Receiver {
   /** Nothing reaches it any more; what it waits for never comes. */
   close(): void {
     this.#settle();
-    this.#aside?.close();
-    this.#aside = null;
+    this.#replies?.close();
+    this.#replies = null;
     this.mailFirst = null;
     this.mailLast = null;
     this.#seen = null;
@@ -344,10 +345,10 @@ export abstract class Receiver {
    * of two: what `read` throws rejects. @internal
    */
   receiveRead<T>(mark: MailMark, ref: Ref, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T> {
-    const isAside = this.waiting;
+    const isConcurrent = this.waiting;
     const promise = this.receiveReply(mark, [ref], (message) => isAnswerTo(ref, message), timeoutMs);
     const wake = this.#wake;
-    if (wake === null || isAside) return promise.then(read);
+    if (wake === null || isConcurrent) return promise.then(read);
     this.#wake = (message) => {
       try {
         wake(message instanceof Promise ? message : read(message));
@@ -389,4 +390,83 @@ function createTimeoutError(pid: Pid, timeoutMs: number): QuorateError {
 
 function createBusyError(pid: Pid): QuorateError {
   return runtimeError('receive_pending', { pid: pid.toString() });
+}
+
+interface Wait {
+  /** What it waits for is a tuple that has one of these first, also as `[alias | Ref]`, or else second. */
+  readonly refs: readonly Ref[];
+  /** Must not throw. */
+  readonly match: Predicate;
+  /** For many replies: takes one, and says whether to wait for more. Must not throw. */
+  readonly goesOn?: Predicate;
+  /** Gets null when the time is up. */
+  readonly wake: (reply: unknown) => void;
+}
+
+function refIn(message: unknown): Ref | null {
+  if (!isTuple(message)) return null;
+  const first = message[0] instanceof ImproperList ? message[0].tail : message[0];
+  return isRef(first) ? first : isRef(message[1]) ? message[1] : null;
+}
+
+/**
+ * The replies that a process awaits concurrently with its receive. A BEAM process waits for one thing at a time, but
+ * JavaScript code often has several calls in flight, for example with `Promise.all`. Replies are indexed by reference,
+ * so the cost per message does not depend on the number of waiters. Every waiter for a reply gets it.
+ */
+class PendingReplies {
+  readonly #timers: TimerQueue;
+  readonly #onWake: () => void;
+  readonly #byRef: Map<string, Set<Wait>> = new Map();
+  readonly #deadlines: Map<Wait, Timer | null> = new Map();
+
+  constructor(timers: TimerQueue, onWake: () => void) {
+    this.#timers = timers;
+    this.#onWake = onWake;
+  }
+
+  get isEmpty(): boolean {
+    return this.#deadlines.size === 0;
+  }
+
+  add(wait: Wait): void {
+    for (const { key } of wait.refs) this.#byRef.set(key, (this.#byRef.get(key) ?? new Set<Wait>()).add(wait));
+    this.#deadlines.set(wait, null);
+  }
+
+  /** From now on; unless it is over. */
+  limit(wait: Wait, timeoutMs: number): void {
+    if (timeoutMs === Infinity || !this.#deadlines.has(wait)) return;
+    this.#deadlines.set(
+      wait,
+      this.#timers.add(timeoutMs, () => this.#end(wait, null)),
+    );
+  }
+
+  /** Whether any of them has waited for it. */
+  takes(message: unknown): boolean {
+    const waits = this.#byRef.get(refIn(message)?.key ?? '');
+    if (waits === undefined) return false;
+    const takers = [...waits].filter(({ match }) => match(message));
+    for (const wait of takers) if (wait.goesOn?.(message) !== true) this.#end(wait, message);
+    return takers.length > 0;
+  }
+
+  /** It is not used any more. */
+  close(): void {
+    for (const deadline of this.#deadlines.values()) if (deadline !== null) this.#timers.drop(deadline);
+    this.#deadlines.clear();
+  }
+
+  #end(wait: Wait, reply: unknown): void {
+    for (const { key } of wait.refs) {
+      const waits = this.#byRef.get(key);
+      if (waits?.delete(wait) === true && waits.size === 0) this.#byRef.delete(key);
+    }
+    const deadline = this.#deadlines.get(wait) ?? null;
+    if (deadline !== null) this.#timers.drop(deadline);
+    this.#deadlines.delete(wait);
+    this.#onWake();
+    wait.wake(reply);
+  }
 }

@@ -1,39 +1,51 @@
 /**
- * The scheduler of one thread: its processes, how they start and end, and where each signal goes. A process is an async
- * function; what runs when is decided by promises, so this only starts functions, hands over messages, and makes sure
- * that after a number of hand-overs the event loop gets a turn.
+ * The scheduler of one thread. It starts and ends the thread's processes and routes their signals.
+ *
+ * A process is an async function, so promises decide what runs when. The scheduler only delivers messages and yields to
+ * the event loop after a fixed number of deliveries.
  */
 import type { Env } from '../env.ts';
 import { runtimeError } from '../errors.ts';
-import { invalidType } from '../invalid-argument.ts';
 import { Fifo } from '../fifo.ts';
-import type { Atom } from '../term/atom.ts';
+import { invalidArgument, invalidType } from '../invalid-argument.ts';
+import { isAtom, type Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { isPid, makePid, pidCount, pidCountOf, pidThread, THREAD_BITS, type Pid } from '../term/pid.ts';
 import { isRef, Ref, refThread } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
-import { assertSpawnOptions } from './assert-options.ts';
+import { assertDestination, assertSpawnOptions } from './assert-options.ts';
 import { isThenable, runAs, runOutside } from './context.ts';
 import { kindOfExit, reportCrash, type ExitKind } from './crash.ts';
-import { reasonOf } from './exit.ts';
-import { holdBack } from './hold.ts';
-import { createNameTable, type NameTable } from './names.ts';
-import { createSolitude, type Outside } from './outside.ts';
-import { ELSEWHERE, GONE } from './place.ts';
-import type { ProcessState, Resident } from './process-state.ts';
-import type { Receiver } from './receiver.ts';
-import { toldReason, truncateReason } from './relations/own-reason.ts';
-import { Relations } from './relations/relations.ts';
-import type { SchedulerOptions } from './scheduler-options.ts';
-import { assertPid, giveName, toName } from './targets.ts';
 import { dispatchSignal } from './dispatch.ts';
-import { sendAway, sendExit, sendToAlias, sendToName } from './send-away.ts';
-import { DelayedSends } from './delayed-sends.ts';
+import { reasonOf } from './exit.ts';
+import { createNameTable, type NameTable } from './names.ts';
+import type { ProcessState, Resident } from './process-state.ts';
+import { toldReason, truncateReason } from './reason-limit.ts';
+import type { Receiver } from './receiver.ts';
+import { Relations } from './relations.ts';
+import { createSolitude, ELSEWHERE, GONE, type Outside } from './remote-delivery.ts';
+import type { Places, Refs, Ways } from './scheduler-interfaces.ts';
 import type { Destination, ProcessFunction, ProcessInfo, SpawnOptions } from './self.ts';
+import { holdBack, sendAway, sendExit, sendToAlias, sendToName } from './send.ts';
+import type { ModuleLoader, ModuleTable } from './spawn/load-function.ts';
 import { Spawner } from './spawn/spawner.ts';
 import { ProcessTable } from './table.ts';
-import { TimerQueue } from './timers.ts';
+import { assertPid, giveName, toName } from './targets.ts';
+import { TimerQueue, type Timer } from './timers.ts';
+
+export interface SchedulerOptions {
+  readonly nodeName: Atom;
+  readonly creation: number;
+  readonly thread?: number;
+  readonly env: Env;
+  readonly implicitSelf?: boolean;
+  /** Shared with the node's other threads; a single thread needs none. */
+  readonly sharedTable?: SharedArrayBuffer;
+  readonly names?: NameTable;
+  readonly modules?: ModuleTable;
+  readonly load?: ModuleLoader;
+}
 
 type CreateProcess = (scheduler: Scheduler, pid: Pid, count: number, start: ProcessFunction) => Resident;
 
@@ -185,7 +197,7 @@ export class Scheduler {
 
   // Sending
 
-  /** `context`: what goes along (follower.ts). */
+  /** `context`: what goes along (tracing.ts). */
   send(from: Pid, to: Destination, message: unknown, context?: unknown): void {
     if (isPid(to)) {
       const target = this.find(to);
@@ -394,4 +406,73 @@ function onThrow(this: Resident, thrown: unknown): void {
   const reason = reasonOf(thrown);
   reportCrash(this, pidThread(this.pid), thrown, reason);
   (this.scheduler as Scheduler).terminate(this, reason);
+}
+
+interface Sender extends Refs, Places, Pick<Ways, 'outside'> {
+  readonly timers: TimerQueue;
+  isOwnNode(node: Atom, creation: number): boolean;
+  send(from: Pid, to: Destination, message: unknown): void;
+}
+
+interface Delayed {
+  readonly timer: Timer;
+  readonly receiver: ProcessState | undefined;
+}
+
+/**
+ * The pending messages of `sendAfter`, by timer reference. As in OTP, a message to a pid is cancelled when that process
+ * exits, provided that the process is on this thread.
+ */
+class DelayedSends {
+  readonly #scheduler: Sender;
+  /** By the count of the reference. */
+  readonly #delayed = new Map<number, Delayed>();
+
+  constructor(scheduler: Sender) {
+    this.#scheduler = scheduler;
+  }
+
+  sendAfter(from: Pid, delayMs: number, to: Destination, message: unknown): Ref {
+    if (!(typeof delayMs === 'number' && delayMs >= 0)) {
+      throw invalidArgument('sendAfter', 'delayMs', 'a number >= 0', delayMs);
+    }
+    assertDestination(to, 'sendAfter');
+    const name = isAtom(to) || typeof to === 'string' ? toName(to, 'sendAfter') : null;
+    const scheduler = this.#scheduler;
+    const ref = scheduler.makeRef();
+    const count = scheduler.countOf(ref);
+    const copy = copyTerm(message);
+    const receiver = isPid(to) ? scheduler.find(to) : undefined;
+    if (isPid(to) && receiver === undefined && scheduler.locate(to) === scheduler.thread) return ref;
+    const timer = scheduler.timers.add(delayMs, () => {
+      this.#take(count);
+      // looked up once: another thread may free the name at any moment
+      const found = name === null ? to : scheduler.whereis(name);
+      if (found !== undefined) scheduler.send(from, found, copy);
+    });
+    this.#delayed.set(count, { timer, receiver });
+    if (receiver !== undefined) (receiver.delayed ??= new Set()).add(count);
+    return ref;
+  }
+
+  /** Milliseconds that were left; false when it had run or never was, or when another thread has to be told. */
+  cancel(ref: Ref): number | false {
+    if (!isRef(ref)) throw invalidType('cancelTimer', 'ref', 'a reference returned by sendAfter', ref);
+    const scheduler = this.#scheduler;
+    if (!scheduler.isOwnNode(ref.nodeAtom, ref.creation)) return false;
+    if (refThread(ref) === scheduler.thread) return this.#take(scheduler.countOf(ref));
+    scheduler.outside.cancelTimer(ref);
+    return false;
+  }
+
+  onEnd(process: ProcessState): void {
+    if (process.delayed !== null) for (const count of process.delayed) this.#take(count);
+  }
+
+  #take(count: number): number | false {
+    const { timer, receiver } = this.#delayed.get(count) ?? {};
+    this.#delayed.delete(count);
+    if (receiver?.delayed?.delete(count) === true && receiver.delayed.size === 0) receiver.delayed = null;
+    return timer !== undefined && this.#scheduler.timers.cancel(timer);
+  }
 }

@@ -6,7 +6,7 @@ import { isAtom, nameAtom, type Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import { isTuple, tuple2 } from '../term/tuple.ts';
 import type { NameTable } from './names.ts';
-import { ELSEWHERE } from './place.ts';
+import { ELSEWHERE } from './remote-delivery.ts';
 import type { MonitorOptions, MonitorTarget, RemoteName } from './self.ts';
 
 const MONITOR_ALIAS_MODES: readonly unknown[] = ['explicitUnalias', 'demonitor', 'replyDemonitor'];

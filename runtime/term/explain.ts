@@ -1,6 +1,6 @@
 /**
  * What an exit reason says to people who write JavaScript. Reasons are terms, as Erlang's processes read them: `{Error,
- * Stack}` of a process that threw, and what behaviours wrap around it (supervisors/explain.ts). Here they are a
+ * Stack}` of a process that threw, and what behaviours wrap around it (supervisors/errors.ts). Here they are a
  * sentence, and the Error that it all began with.
  */
 import { nameAtom, type Atom } from './atom.ts';

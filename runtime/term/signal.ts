@@ -7,7 +7,7 @@ import type { Atom } from './atom.ts';
 import { isPid, type Pid } from './pid.ts';
 import type { Ref } from './ref.ts';
 
-/** What may go along with a message, beside it: see process/follower.ts. */
+/** What may go along with a message, beside it: see process/tracing.ts. */
 interface Followed {
   readonly context?: unknown;
 }

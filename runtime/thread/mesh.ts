@@ -1,46 +1,43 @@
 /**
- * The message path between the threads of a node: a port to each of them. What one thread sends to another within a
- * turn of its event loop goes as one batch of encoded terms, a transferred buffer unless it is small. Order is kept per
- * pair of threads, notices about nodes included.
+ * Carries messages between the threads of a node, over one port for each pair of threads. Everything that a thread
+ * sends to another in one event loop turn travels as one batch of records (records.ts). Large batches are transferred
+ * instead of copied. Order is preserved for each pair of threads, including notices about nodes.
  *
- * A batch is a sequence of records (records.ts).
- *
- * What other threads of the node send is trusted. What came from another node is not: its new atoms are paid for by its
- * connection.
+ * Data from other threads is trusted. New atoms in data from another node count against the budget of its connection.
  */
 import { receiveMessageOnPort, type MessagePort } from 'node:worker_threads';
+import { reportFault } from '../channels.ts';
 import { AtomBudget, CONNECTION_ATOMS_MAX, OWN_ATOMS } from '../codec/atom-budget.ts';
-import { readControl, readForeign, type PendingSignal } from '../codec/control.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
+import { readControl, readForeign, type PendingSignal } from '../codec/control.ts';
+import { readLatin1 } from '../codec/latin1.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
 import type { Env } from '../env.ts';
-import { reportFault } from '../channels.ts';
 import { hasCode } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Atom } from '../term/atom.ts';
 import { senderNode, type Signal } from '../term/signal.ts';
-import { BATCH_BYTES_FIRST, BATCH_BYTES_MAX, bytesOf, post, type Batch, type Outgoing } from './batches.ts';
 import * as Kind from './record-kinds.ts';
 import {
-  UNREADABLE,
   readSignal,
   readSized,
-  writeSignal,
-  writeRemote,
-  writeRemoteFloats,
+  UNREADABLE,
+  writeAnswer,
   writeForward,
+  writeMalformed,
   writeNode,
   writeNumbered,
-  writeMalformed,
   writeQuestion,
-  writeAnswer,
+  writeRemote,
+  writeRemoteFloats,
+  writeSignal,
   type Origin,
 } from './records.ts';
 
 /** What the mesh brings that is not for a process of this thread. */
-export interface MeshEvents {
+interface MeshEvents {
   /**
    * A thread wants a signal to go to a node; only the system thread is asked. `bytes`: what `forward` answered there.
    */
@@ -384,4 +381,57 @@ export class Mesh {
     const payload = end === middle ? null : batch.subarray(middle, end);
     this.#events.onForward(source, end - start, node, batch.subarray(from, middle), payload);
   }
+}
+
+const BATCH_BYTES_FIRST = 4096;
+/**
+ * A batch is sent before the turn ends when it is larger than this, so that in a flood the receiver works while the
+ * sender goes on.
+ */
+const BATCH_BYTES_MAX: number = 1 << 16;
+/**
+ * A larger batch, that of a large message, is handed over with its buffer instead of being copied; small ones leave the
+ * buffer in use.
+ */
+const BATCH_BYTES_COPIED = 1 << 18;
+
+/** Up to this size a batch travels as a string, a character per byte: to make and to transfer a buffer costs more. */
+const TEXT_BYTES_MAX = 1024;
+
+type Batch = ArrayBuffer | Uint8Array | string;
+
+interface Outgoing {
+  readonly port: MessagePort;
+  writer: TermWriter;
+  /** The writer has half a record: what runs now is a getter in its term. */
+  isWriting: boolean;
+  /** What that has sent. Not null: the batch is to be posted after the record. */
+  nested: Uint8Array[] | null;
+}
+
+function post(connection: Outgoing): void {
+  if (connection.isWriting) return void (connection.nested ??= []);
+  const { port, writer, nested } = connection;
+  if (nested !== null) for (const record of nested) writer.bytes(record);
+  connection.nested = null;
+  const { position } = writer;
+  if (position === 0) return;
+  if (position > BATCH_BYTES_COPIED) {
+    connection.writer = new TermWriter(BATCH_BYTES_FIRST);
+    port.postMessage(writer.buffer.subarray(0, position), [writer.buffer.buffer as ArrayBuffer]);
+    return;
+  }
+  writer.position = 0;
+  if (position <= TEXT_BYTES_MAX) {
+    port.postMessage(readLatin1(writer.buffer, 0, position));
+    return;
+  }
+  // A Buffer's own slice would be a view of the writer's memory.
+  const { buffer } = Uint8Array.prototype.slice.call(writer.buffer, 0, position);
+  port.postMessage(buffer, [buffer as ArrayBuffer]);
+}
+
+function bytesOf(batch: Batch): Uint8Array {
+  if (typeof batch === 'string') return Buffer.from(batch, 'latin1');
+  return batch instanceof Uint8Array ? batch : new Uint8Array(batch);
 }

@@ -1,40 +1,71 @@
 /**
- * One thread of a node: its scheduler, the mesh to the other threads, and, on the system thread, the network. This is
- * the scheduler's `Outside`.
+ * One thread of a node: its scheduler, the mesh to the other threads and, on the system thread, the network.
+ * `NodeThread` implements the scheduler's `Outside` interface.
  */
 import type { MessagePort } from 'node:worker_threads';
-import type { PendingSignal } from '../codec/control.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
+import type { PendingSignal } from '../codec/control.ts';
 import { TermReader } from '../codec/term-reader.ts';
-import type { Env } from '../env.ts';
+import { realEnv, type Env } from '../env.ts';
 import { fromPlainError, toPlainError, type PlainError } from '../errors.ts';
-import type { ModuleLoader, ModuleTable } from '../process/spawn/load-function.ts';
 import { createNameTable } from '../process/names.ts';
-import type { OffloadWork, Outside, Unreachable } from '../process/outside.ts';
 import { createScheduler } from '../process/process.ts';
+import { createNoThreadsError, type OffloadWork, type Outside, type Unreachable } from '../process/remote-delivery.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
+import type { ModuleLoader, ModuleTable } from '../process/spawn/load-function.ts';
+import { disown } from '../process/spawn/spawn-requests.ts';
 import { isAliveIn } from '../process/table.ts';
-import { NONODE, type Atom } from '../term/atom.ts';
+import { nameAtom, NONODE, type Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { isPid, pidCount, pidThread, type Pid } from '../term/pid.ts';
 import { refThread, type Ref } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
-import { ForwardAccounts, ForwardWindow } from './flow.ts';
-import type { ThreadHost } from './host.ts';
-import { answerForDead, ThreadLosses } from './dead-thread.ts';
+import { isTuple, tuple } from '../term/tuple.ts';
 import { FarRelations, isOfRelation } from './far-relations.ts';
+import { ForwardAccounts, ForwardWindow } from './flow.ts';
 import { Mesh } from './mesh.ts';
-import type { Network } from './network.ts';
-import { readOffloadAnswer, type OffloadAnswer } from './offload-answer.ts';
-import { Offloaded } from './offloaded.ts';
-import { answerTo, ask, OpenQuestions, type Answers } from './questions.ts';
+import { failedAnswer, readOffloadAnswer, type OffloadAnswer } from './offload-answer.ts';
 import type { Origin } from './records.ts';
 import { sendable } from './reports.ts';
 import { SharedNames } from './shared-names.ts';
-import { Placer } from './vitals.ts';
+import { Placer } from './watchdog.ts';
 
-export interface NodeThreadOptions {
+/** The connections to other nodes, where they are: on the system thread. */
+export interface Network {
+  /** False: taken, and the connection is over its high-water mark. */
+  send(node: Atom, signal: Signal): boolean;
+  sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean;
+  hurry(node: Atom): void;
+  isBusy(node: Atom): boolean;
+  drained(node: Atom): Promise<void>;
+  /** Connects if need be; a failure is reported as a lost node. */
+  watch(node: Atom): void;
+  connect(node: Atom): Promise<boolean>;
+  disconnect(node: Atom): boolean;
+  /** What came over that connection is no term. */
+  refuse(connectionId: number, why: string): void;
+  setCookie(node: Atom, cookie: string | null): void;
+  connecting(): readonly Atom[];
+  /** What waits to be sent, by connected node. */
+  queuedBytes(): Readonly<Record<string, number>>;
+  reserveNames(names: readonly Atom[]): Unreachable;
+}
+
+/** Operations that only the thread that started the node can perform. Other threads request them through the mesh. */
+export interface ThreadHost {
+  /** @throws (rejects) `system_limit`, `thread_ended`, `notsup` */
+  isolate(memoryLimitMb: number | undefined): Promise<number>;
+  /**
+   * Somebody has sent `kill` to a process of an isolated thread: if it does not end by itself in no time, its thread is
+   * terminated. So it is when the process has ended, and the thread does not get to its event loop for `stuckMs`.
+   */
+  enforceKill(pid: Pid, withinMs?: number, stuckMs?: number): void;
+  /** @throws (rejects) `aborted`, `thread_ended` */
+  offload(work: OffloadWork, signal: AbortSignal): Promise<OffloadAnswer>;
+}
+
+interface NodeThreadOptions {
   readonly nodeName: Atom;
   readonly creation: number;
   readonly thread: number;
@@ -394,5 +425,164 @@ export class NodeThread implements Outside {
     this.#questions.onThreadLost(thread);
     if (thread === this.#options.systemThread)
       for (const node of new Set([...this.nodes(), ...this.#wanted])) this.onNodeLost(node);
+  }
+}
+
+// Requests between threads travel in order with the signals. As on the BEAM, an answer about a process therefore
+// reflects everything that the requesting thread sent to it earlier. The answer is undefined if the other thread dies.
+
+/** The questions there are: who answers has a function for each. */
+interface Answers {
+  info(pid: Pid): unknown;
+  cancelTimer(timer: Ref): void;
+  connect(node: Atom): Promise<boolean>;
+  disconnect(node: Atom): boolean;
+  setCookie(node: Atom, cookie: string | null): void;
+  connecting(): readonly Atom[];
+  reserveNames(names: readonly Atom[]): Unreachable;
+  /** The number of a new thread, or a plain error. */
+  isolate(memoryLimitMb: number | undefined): Promise<unknown>;
+  enforceKill(pid: Pid, withinMs?: number, stuckMs?: number): void;
+  explain(ref: Ref, error: unknown): void;
+  /** `id` is the asking thread's name for this piece of work. */
+  offload(id: Ref, work: unknown): Promise<unknown>;
+  abort(id: Ref): void;
+}
+
+type Name = keyof Answers;
+
+/** A question by its name, and what it is about. */
+function ask<N extends Name>(name: N, ...about: Parameters<Answers[N]>): readonly unknown[] {
+  return tuple(nameAtom(name), ...about);
+}
+
+/** Undefined for a question that there is not. */
+async function answerTo(question: unknown, answers: Answers): Promise<unknown> {
+  if (!isTuple(question)) return undefined;
+  const [what, ...about] = question;
+  const name = (what as Atom).name as Name;
+  return Object.hasOwn(answers, name) ? (answers[name] as (...about: unknown[]) => unknown)(...about) : undefined;
+}
+
+interface Open {
+  readonly thread: number;
+  resolve(answer: unknown): void;
+}
+
+/** The questions that are not answered yet. */
+class OpenQuestions {
+  readonly #open = new Map<number, Open>();
+  #count = 0;
+
+  /** @param send sends the question under this number; false when there is no such thread */
+  ask(thread: number, send: (id: number) => boolean): Promise<unknown> {
+    this.#count = (this.#count + 1) >>> 0;
+    const id = this.#count;
+    return new Promise((resolve) => {
+      if (send(id)) this.#open.set(id, { thread, resolve });
+      else resolve(undefined);
+    });
+  }
+
+  answer(id: number, answer: unknown): void {
+    const open = this.#open.get(id);
+    this.#open.delete(id);
+    open?.resolve(answer);
+  }
+
+  onThreadLost(thread: number): void {
+    for (const [id, open] of this.#open) if (open.thread === thread) this.answer(id, undefined);
+  }
+}
+
+const NOCONNECTION = nameAtom('noconnection');
+/** One whose port is open for longer waits for the system, as in `execSync`, and runs no code after that. */
+const CLOSE_MS = 1000;
+
+interface Loss {
+  isClosed: boolean;
+  why: { readonly reason: unknown } | null;
+  readonly done: (() => void)[];
+}
+
+/** A thread is lost when all that it had sent has come, and it is known why it ended: either may be first. */
+class ThreadLosses {
+  readonly #losses = new Map<number, Loss>();
+  readonly #onLost: (thread: number, reason: unknown) => void;
+
+  constructor(onLost: (thread: number, reason: unknown) => void) {
+    this.#onLost = onLost;
+  }
+
+  /** Resolves after `onLost`. `detach` closes the port to it; null: there is none. */
+  onEnded(thread: number, reason: unknown, detach: (() => void) | null): Promise<void> {
+    return new Promise((resolve) => {
+      const loss = this.#lossOf(thread);
+      loss.why = { reason };
+      loss.done.push(resolve);
+      if (detach === null || loss.isClosed) return this.onClosed(thread);
+      const timer = realEnv.setTimer(CLOSE_MS, detach);
+      loss.done.push(() => timer.cancel());
+    });
+  }
+
+  onClosed(thread: number): void {
+    const loss = this.#lossOf(thread);
+    loss.isClosed = true;
+    if (loss.why === null) return;
+    this.#losses.delete(thread);
+    this.#onLost(thread, loss.why.reason);
+    for (const done of loss.done) done();
+  }
+
+  /** Not while its loss is still to be told: until then its processes have their links and names. */
+  whenLost(thread: number, then: () => void): void {
+    const loss = this.#losses.get(thread);
+    if (loss === undefined) then();
+    else loss.done.push(then);
+  }
+
+  #lossOf(thread: number): Loss {
+    const loss = this.#losses.get(thread) ?? { isClosed: false, why: null, done: [] };
+    this.#losses.set(thread, loss);
+    return loss;
+  }
+}
+
+/** Whoever waits for a thread that is not there gets what a dead process gives. */
+function answerForDead(scheduler: Scheduler, signal: Signal): void {
+  if (signal.kind === 'link') {
+    scheduler.route(signal.from, { kind: 'linkExit', from: signal.to, to: signal.from, reason: Exit.noproc });
+  } else if (signal.kind === 'monitor') {
+    const { from, to, ref } = signal;
+    scheduler.route(from, { kind: 'down', from: to, to: from, ref, reason: Exit.noproc });
+  } else if (signal.kind === 'unlink' && signal.id !== null) {
+    scheduler.route(signal.from, { kind: 'unlinkAck', id: signal.id, from: signal.to, to: signal.from });
+  } else if (signal.kind === 'spawnRequest') {
+    const { ref, from } = signal;
+    const reply = { kind: 'spawnReply', ref, to: from, linked: false, monitored: false, result: NOCONNECTION } as const;
+    scheduler.route(from, reply);
+  } else if (signal.kind === 'spawnReply') disown(scheduler, signal);
+}
+
+/** Tracks the calls that other threads have offloaded through the thread that started the node. */
+class Offloaded {
+  readonly #running = new Map<string, { readonly thread: number; readonly controller: AbortController }>();
+
+  async run(host: ThreadHost | undefined, id: Ref, work: OffloadWork): Promise<OffloadAnswer> {
+    if (host === undefined) return failedAnswer(createNoThreadsError('offload'));
+    const controller = new AbortController();
+    this.#running.set(id.key, { thread: refThread(id), controller });
+    const answer = await host.offload(work, controller.signal).catch(failedAnswer);
+    this.#running.delete(id.key);
+    return answer;
+  }
+
+  abort(id: Ref): void {
+    this.#running.get(id.key)?.controller.abort();
+  }
+
+  onThreadLost(lost: number): void {
+    for (const { thread, controller } of this.#running.values()) if (thread === lost) controller.abort();
   }
 }

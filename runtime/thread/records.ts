@@ -5,7 +5,7 @@
  * - MESSAGE: id and serial of the receiver (32 bits each), the message; ALIAS: the alias's three words (32 bits each),
  *   the message. Nearly all records are these; their pids and references are of this node, and
  *   whoever sent does not matter to the receiver;
- * - SIGNAL, for all other signals, and for messages with which something goes along (process/follower.ts): the control
+ * - SIGNAL, for all other signals, and for messages with which something goes along (process/tracing.ts): the control
  *   tuple, and its payload if it has one;
  * - REMOTE (from the system thread, of another node): length and number of the connection (32 bits each), 0, or 1
  *   and the name of that node, then as SIGNAL; its payload has not been looked at by anybody yet;

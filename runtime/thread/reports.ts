@@ -8,7 +8,7 @@ import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
 import { describeValue } from '../term/describe-value.ts';
 import { isTuple } from '../term/tuple.ts';
-import { isOversized } from '../process/relations/own-reason.ts';
+import { isOversized } from '../process/reason-limit.ts';
 
 export type ReportKind = 'crash' | 'supervisor' | 'trace' | 'dist';
 

@@ -9,8 +9,7 @@
 import { runtimeError, type QuorateError } from '../errors.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
 import { Pid, THREAD_BITS } from '../term/pid.ts';
-import type { NameTable } from '../process/names.ts';
-import { isReserved } from '../process/reserved-names.ts';
+import { isReserved, type NameTable } from '../process/names.ts';
 
 const LOCK = 0;
 const VERSION = 1;

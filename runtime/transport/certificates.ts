@@ -1,15 +1,16 @@
-/** What a node shows and trusts over TLS: read, checked, and read again when it is renewed. */
+/** Loads and validates a node's TLS certificates and CAs, and reloads them when they are renewed. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import { Duplex, PassThrough } from 'node:stream';
+import { connect, createSecureContext, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { realEnv, repeat, type TimerHandle } from '../env.ts';
 import { messageOf, runtimeError } from '../errors.ts';
 import type { NodeReportFields } from '../log-messages.ts';
 import type { EventOf } from '../log-table.ts';
 import { showPath } from '../show-path.ts';
-import { explainDistrust, rehearse } from './rehearsal.ts';
 
 /**
  * Each of `cert`, `key` and `ca` is PEM, as text or bytes, or the path of a PEM file. Files are read again every five
@@ -194,4 +195,49 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
   };
   tellExpiry();
   return repeat(LOOK_MS, () => void (isReading || look()));
+}
+
+// Certificates are validated with a trial handshake, because only OpenSSL knows which chain it builds and what it
+// requires of each certificate.
+
+/** Why a node is not trusted in each of its roles, in OpenSSL's word; null: it is. */
+type Distrust = Readonly<Record<'server' | 'client', string | null>>;
+
+/** A handshake in memory between two nodes that both have this context. Hosts are not compared. */
+async function rehearse(context: SecureContextOptions): Promise<Distrust> {
+  const [there, back] = [new PassThrough(), new PassThrough()];
+  const lenient = { ...context, rejectUnauthorized: false };
+  const server = createServer({ ...lenient, requestCert: true });
+  const socket = Duplex.from({ readable: back, writable: there });
+  const dialled = connect({ ...lenient, socket, checkServerIdentity: () => undefined });
+  try {
+    const accepting = new Promise<TLSSocket>((resolve, reject) => {
+      dialled.on('error', reject);
+      server.on('tlsClientError', reject).on('secureConnection', (secure) => resolve(secure.on('error', reject)));
+      server.emit('connection', Duplex.from({ readable: there, writable: back }));
+    });
+    const [accepted] = await Promise.all([accepting, once(dialled, 'secureConnect')]);
+    return { server: distrustOf(dialled), client: distrustOf(accepted) };
+  } catch (error) {
+    return { server: messageOf(error), client: messageOf(error) };
+  } finally {
+    dialled.destroy();
+  }
+}
+
+function distrustOf({ authorized, authorizationError }: TLSSocket): string | null {
+  return authorized ? null : String(authorizationError);
+}
+
+const MISSING = '; cert or ca lacks an authority';
+const HINTS: Readonly<Record<string, string>> = {
+  INVALID_PURPOSE: '; it has to be for serverAuth and clientAuth',
+  UNABLE_TO_GET_ISSUER_CERT: '; ca needs the root too',
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: MISSING,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: MISSING,
+  SELF_SIGNED_CERT_IN_CHAIN: '; its root is not in ca',
+};
+
+function explainDistrust(code: string, which = 'its certificate'): string {
+  return `${which} is not one that our ca vouches for (${code})${HINTS[code] ?? ''}`;
 }

@@ -1,13 +1,22 @@
 /**
- * The transport over TCP. Small frames leave at once (no Nagle delay): coalescing is done above, one write per turn.
+ * The TCP transport. Nagle's algorithm is disabled, because the layer above already batches its frames into one write
+ * per turn.
  */
-import { createConnection, createServer } from 'node:net';
-import type { AddressInfo, Server, Socket } from 'node:net';
+import { readFile as readFileThen } from 'node:fs';
+import { createConnection, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { promisify } from 'node:util';
 import { realEnv } from '../env.ts';
 import { runtimeError, type QuorateError } from '../errors.ts';
-import { addressOf, isLoopback } from './loopback.ts';
-import { userOfSocket } from './socket-user.ts';
-import type { Address, CloseReason, Connection, ConnectionEvents, Listener, Transport } from './transport.ts';
+import {
+  addressOf,
+  isLoopback,
+  type Address,
+  type CloseReason,
+  type Connection,
+  type ConnectionEvents,
+  type Listener,
+  type Transport,
+} from './transport.ts';
 
 const REASONS: Readonly<Record<string, CloseReason>> = {
   ECONNREFUSED: 'refused',
@@ -146,4 +155,51 @@ function errorCode(error: Error): string {
   if (typeof code === 'string') return code;
   const first = (error as { errors?: readonly unknown[] }).errors?.[0];
   return first instanceof Error ? errorCode(first) : '';
+}
+
+// Linux lists the owner of each socket in a kernel table, which identifies the user at the other end of a local
+// connection. On other systems the user is unknown.
+
+/** That of `fs/promises` ends at the first short read in Node 20.12, and /proc gives a page at a time. */
+const readFile = promisify(readFileThen);
+const TABLES: readonly string[] = ['/proc/net/tcp', '/proc/net/tcp6'];
+const LOOPBACK_6 = '01000000'.padStart(32, '0');
+/** Before an address of IPv4 in the table of IPv6. */
+const MAPPED = 'FFFF0000'.padStart(24, '0');
+/** Both ends; established (one that is over is said to be root's); queues, timer, retransmissions; the user. */
+const ROW = new RegExp(`: (?:${MAPPED})?(\\S+) (?:${MAPPED})?(\\S+) 01 \\S+ \\S+ \\S+ +(\\d+)`, 'g');
+
+/** By both ends of a socket. */
+type Users = ReadonlyMap<string, number>;
+
+let reading: Promise<Users> | null = null;
+let next: Promise<Users> | null = null;
+
+/** The number of the user; null: unknown. */
+export async function userOfSocket(socket: Socket): Promise<number | null> {
+  const [other, own] = [
+    endText(socket.remoteAddress, socket.remotePort),
+    endText(socket.localAddress, socket.localPort),
+  ];
+  if (other === null || own === null) return null;
+  return (await readTables()).get(`${other} ${own}`) ?? null;
+}
+
+function endText(address = '', port = 0): string | null {
+  const bytes = /(?:\d+\.){3}\d+$/.exec(address)?.[0].split('.').map(Number).reverse();
+  const host = address === '::1' ? LOOPBACK_6 : bytes && Buffer.from(bytes).toString('hex');
+  return host === undefined ? null : `${host}:${port.toString(16).padStart(4, '0')}`.toUpperCase();
+}
+
+/** As they are from now on. One reading at a time, however many ask: the tables are as long as others make them. */
+function readTables(): Promise<Users> {
+  next ??= (reading ?? Promise.resolve()).then(() => {
+    next = null;
+    reading = Promise.all(TABLES.map((path) => readFile(path, 'latin1').catch(() => ''))).then(
+      (texts) =>
+        new Map(Array.from(texts.join('').matchAll(ROW), ([, one, other, user]) => [`${one} ${other}`, Number(user)])),
+    );
+    return reading;
+  });
+  return next;
 }

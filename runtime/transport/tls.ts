@@ -14,10 +14,17 @@ import { connect, createServer } from 'node:tls';
 import type { SecureContextOptions, Server, TLSSocket } from 'node:tls';
 import type { QuorateError } from '../errors.ts';
 import { contextOf, watchPems, type Pems, type Report } from './certificates.ts';
-import { addressOf } from './loopback.ts';
+import {
+  addressOf,
+  connectionError,
+  type Address,
+  type CloseReason,
+  type Connection,
+  type ConnectionEvents,
+  type ConnectionFailure,
+  type Transport,
+} from './transport.ts';
 import { closeReason, listenOn, SocketConnection } from './tcp.ts';
-import { connectionError, type ConnectionFailure } from './transport.ts';
-import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from './transport.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 7_000;
 

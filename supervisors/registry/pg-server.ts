@@ -5,7 +5,7 @@
  */
 import { SteadyMap } from '../../runtime/steady-map.ts';
 import { canonicalId } from '../start/canonical-id.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown, type Down } from '../../runtime/process/message.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';

@@ -7,7 +7,7 @@ import type { QuorateError } from '../../runtime/errors.ts';
 import { otpError } from '../errors.ts';
 import { invalidArgument } from '../../runtime/invalid-argument.ts';
 import { canonicalId } from '../start/canonical-id.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isExit } from '../../runtime/process/message.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';

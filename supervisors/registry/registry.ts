@@ -38,7 +38,7 @@ import {
   type RegistryOptions,
 } from './registry-server.ts';
 import type { StartOptions } from '../start/start.ts';
-import { givingWay } from '../../runtime/process/inner.ts';
+import { givingWay } from '../../runtime/process/internal-self.ts';
 import { stopServer } from '../server/system.ts';
 
 /** A registry by its name on this node. */

@@ -18,7 +18,7 @@ import { definedOf } from '../../runtime/process/assert-options.ts';
 import { otpError } from '../errors.ts';
 import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
 import { isThenable } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';

@@ -1,7 +1,7 @@
 /** Waiting for an answer that was asked for earlier, as that of a request or a task. */
 import type { QuorateError } from '../../runtime/errors.ts';
 import { otpError } from '../errors.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { createDown, DOWN } from '../../runtime/process/message.ts';
 import type { MailMark } from '../../runtime/process/receiver.ts';
 import type { Matcher, Self } from '../../runtime/process/self.ts';

@@ -9,8 +9,8 @@
 import type { Env } from '../../runtime/env.ts';
 import type { PlainError, QuorateError } from '../../runtime/errors.ts';
 import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
-import { follower } from '../../runtime/process/follower.ts';
-import { givingWay, innerOf } from '../../runtime/process/inner.ts';
+import { follower } from '../../runtime/process/tracing.ts';
+import { givingWay, innerOf } from '../../runtime/process/internal-self.ts';
 import { aliasOf, isAnswerTo } from '../../runtime/process/message.ts';
 import { OF_REQUEST } from '../../runtime/process/process-state.ts';
 import type { MailMark } from '../../runtime/process/receiver.ts';

@@ -60,7 +60,7 @@ import type { ServerName } from '../start/names.ts';
 import { abcastFrom, multiCallFrom, receiveResponseIn, sendRequestFrom, waitResponseIn } from './request.ts';
 import type { MultiCallResult, RequestId, Response } from './request.ts';
 import { runServer } from './server-process.ts';
-import { givingWay } from '../../runtime/process/inner.ts';
+import { givingWay } from '../../runtime/process/internal-self.ts';
 import type { Starter } from '../start/start.ts';
 
 export type AnyServer = GenServer<unknown, AnyCall, unknown, unknown, unknown>;

@@ -8,7 +8,7 @@
 import { encodeTerm } from '../../runtime/codec/terms.ts';
 import { aliasOf, createDown, DOWN, isCast, isFrom } from '../../runtime/process/message.ts';
 import { reasonOf } from '../../runtime/process/exit.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';

@@ -4,8 +4,8 @@
  */
 import { otpError } from '../errors.ts';
 import { Line } from '../../runtime/fifo.ts';
-import { keepFollowed } from '../../runtime/process/follower.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { keepFollowed } from '../../runtime/process/tracing.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { answeredBy, isAnswerTo, isDown } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';

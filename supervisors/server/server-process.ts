@@ -1,31 +1,31 @@
 /**
- * The life of one server process: init and its acknowledgement, then one message at a time - calls, casts, the rest -
- * until a callback stops it, one fails, or its parent ends. A callback may return a promise; nothing else is handled
- * until it has settled. A callback that returns at once costs no promise.
+ * The main loop of a server process. It runs `init`, acknowledges the start, and handles one message at a time until a
+ * callback stops the server, a callback fails, or the parent exits. If a callback returns a promise, the next message
+ * waits until the promise settles.
  *
- * What leaves a callback: an outcome (see `Next`); a thrown value that is no Error counts as returned, as OTP has it
- * for `throw`; an exit or error ends the server after `terminate`, which sees the state from before that callback.
+ * A callback returns an outcome (see `Next`). As with OTP's `throw`, a thrown value that is not an Error counts as
+ * returned. An exit or error stops the server after `terminate`, which sees the state from before the callback.
  */
-import { isThenable } from '../../runtime/process/context.ts';
 import { traceChannel, type ServerDetails, type TraceReport } from '../../runtime/channels.ts';
+import { isThenable } from '../../runtime/process/context.ts';
 import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
 import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
-import { follower, type Follower } from '../../runtime/process/follower.ts';
-import { assertAlive, givingWay, hurryTo, innerOf } from '../../runtime/process/inner.ts';
+import { assertAlive, givingWay, hurryTo, innerOf } from '../../runtime/process/internal-self.ts';
 import { isCast, isFrom } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { follower, type Follower } from '../../runtime/process/tracing.ts';
+import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
 import { assertSendable } from '../../runtime/term/sendable.ts';
-import { isTagged, Tuple, tuple2 } from '../../runtime/term/tuple.ts';
-import { BAD_RETURN_VALUE, EXIT, GEN_CALL, SYSTEM, TIMEOUT } from '../atoms.ts';
-import { replyTo } from './call.ts';
-import { endHandedOver, giveHanded, limitEnd, readArgs, readHandOver, Rest, takeCast } from './hand-over.ts';
-import { Outcome, type After, type AnyOutcome, type From } from './gen-server-types.ts';
+import { isTagged, tuple, Tuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { BAD_RETURN_VALUE, EXIT, GEN_CALL, IGNORE, OK, SYSTEM, TIMEOUT } from '../atoms.ts';
 import type { ServerName } from '../start/names.ts';
-import { isAfter, outcomeTerm } from './outcome-term.ts';
 import { acknowledge, claimName, failedStart, parentOf, releaseName, type Starter } from '../start/start.ts';
-import { answerSystem, type SystemTarget } from './system-requests.ts';
+import { replyTo } from './call.ts';
+import { Outcome, type After, type AnyOutcome, type From } from './gen-server-types.ts';
+import { endHandedOver, giveHanded, limitEnd, readArgs, readHandOver, Rest, takeCast } from './hand-over.ts';
+import { answerSystem, type SystemTarget } from './system.ts';
 
 /** What the loop needs of a server. */
 export interface ServerCallbacks {
@@ -377,5 +377,48 @@ class ServerProcess implements ServerFace, SystemTarget {
       to,
       state: event === 'in' ? undefined : state,
     });
+  }
+}
+
+const REPLY: Atom = nameAtom('reply');
+const NOREPLY: Atom = nameAtom('noreply');
+const CONTINUE: Atom = nameAtom('continue');
+const HIBERNATE: Atom = nameAtom('hibernate');
+const STOP: Atom = nameAtom('stop');
+
+/** What an outcome may ask for next; anything else is a bad return. */
+function isAfter(after: unknown): after is After {
+  if (typeof after !== 'object' || after === null) return false;
+  if (!('timeoutMs' in after) || after.timeoutMs === undefined) return 'continue' in after || 'hibernate' in after;
+  return typeof after.timeoutMs === 'number' && after.timeoutMs >= 0;
+}
+
+/** The last element of an outcome as OTP has it: a timeout, `{continue, Term}`, `hibernate`. */
+function afterTerms(after: After | undefined): unknown[] {
+  if (after === undefined) return [];
+  if (!isAfter(after)) return [after];
+  if ('continue' in after) return [tuple2(CONTINUE, after.continue)];
+  return ['timeoutMs' in after ? after.timeoutMs : HIBERNATE];
+}
+
+/** An outcome as the term that OTP would have seen, for `{bad_return_value, Term}`. Other values as they are. */
+function outcomeTerm(value: unknown): unknown {
+  if (!(value instanceof Outcome)) return value;
+  const outcome = value as AnyOutcome;
+  switch (outcome.kind) {
+    case 'ok':
+      return tuple(OK, outcome.state, ...afterTerms(outcome.after));
+    case 'ignore':
+      return IGNORE;
+    case 'stopInit':
+      return tuple2(STOP, outcome.reason);
+    case 'reply':
+      return tuple(REPLY, outcome.reply, outcome.state, ...afterTerms(outcome.after));
+    case 'noreply':
+      return tuple(NOREPLY, outcome.state, ...afterTerms(outcome.after));
+    case 'stop':
+      return tuple(STOP, outcome.reason, outcome.state);
+    case 'stopReply':
+      return tuple(STOP, outcome.reason, outcome.reply, outcome.state);
   }
 }

@@ -1,40 +1,40 @@
 /**
- * System messages, `{system, From, Request}`: what OTP's `sys` asks of any behaviour. A server answers them between its
- * own messages.
+ * System messages, `{system, From, Request}`: the functions that send them and the code that answers them. They follow
+ * OTP's `sys` module, so an Erlang node can send them too. A server answers them between its other messages.
  */
-import { givenReason } from '../../runtime/term/exit-reason.ts';
 import type { QuorateError } from '../../runtime/errors.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
-import { truncateReason } from '../../runtime/process/relations/own-reason.ts';
-import { isKeptName, type DirectRef } from '../start/names.ts';
+import { truncateReason } from '../../runtime/process/reason-limit.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { textOf } from '../../runtime/term/describe-value.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
+import { Exit, givenReason } from '../../runtime/term/exit-reason.ts';
+import { explainReason } from '../../runtime/term/explain.ts';
 import { NodeLocal } from '../../runtime/term/node-local.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { isTagged, isTuple, tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, NOTSUP, OK, SYSTEM } from '../atoms.ts';
+import { otpError, type CallError, type CallErrorCode } from '../errors.ts';
+import { CALL_OPTIONS, inProcess, type CallerOptions } from '../start/caller.ts';
+import { isKeptName, type DirectRef } from '../start/names.ts';
 import {
   CALLING_SELF,
   createCallError,
   createExitError,
   describeServer,
-  requestReply,
   locate,
+  replyTo,
+  requestReply,
   resolveServer,
   serverTerm,
   timeoutTerm,
   type FailedRequest,
 } from './call.ts';
-import { CALL_OPTIONS, type CallerOptions, inProcess } from '../start/caller.ts';
-import { otpError, type CallError, type CallErrorCode } from '../errors.ts';
-import type { ServerRef } from './gen-server-types.ts';
-import { CHANGED, NOT_SENDABLE, REPLACE_STATE } from './system-requests.ts';
+import type { From, ServerRef } from './gen-server-types.ts';
 
 const DEBUG: Atom = nameAtom('debug');
 const SYS: Atom = nameAtom('sys');
@@ -299,4 +299,88 @@ function isRefusal(reason: unknown, why: Atom): boolean {
 
 function stopError(code: CallErrorCode, reason: unknown, server: ServerRef, timeoutMs: number): CallError {
   return createExitError({ code, why: reason }, reason, `stop of ${describeServer(server)}`, timeoutMs);
+}
+
+const GET_STATE: Atom = nameAtom('get_state');
+const GET_STATUS: Atom = nameAtom('get_status');
+const SUSPEND: Atom = nameAtom('suspend');
+const RESUME: Atom = nameAtom('resume');
+const TRACE: Atom = nameAtom('trace');
+const NO_DEBUG: Atom = nameAtom('no_debug');
+const STATUS: Atom = nameAtom('status');
+const MODULE: Atom = nameAtom('module');
+const RUNNING: Atom = nameAtom('running');
+const SUSPENDED: Atom = nameAtom('suspended');
+const DATA: Atom = nameAtom('data');
+const HEADER: Atom = nameAtom('header');
+const UNKNOWN_SYSTEM_MSG: Atom = nameAtom('unknown_system_msg');
+/**
+ * `{'$replace_state', [Old, New]}`: takes New if the state is still Old. OTP sends a function instead, which cannot
+ * come here. The pair is a `NodeLocal`: a server trusts its own state with what it loads, starts or opens.
+ */
+const REPLACE_STATE: Atom = nameAtom('$replace_state');
+/** `{error, {'$not_sendable', Why}}` in the place of a state that holds a socket, say. */
+const NOT_SENDABLE: Atom = nameAtom('$not_sendable');
+const CHANGED: Atom = nameAtom('changed');
+
+/** What the requests are about. */
+export interface SystemTarget {
+  readonly self: Self;
+  readonly name: string;
+  readonly parent: Pid;
+  state: unknown;
+  isSuspended: boolean;
+  isTraced: boolean;
+}
+
+/** Gives the reason with which the server is to terminate, if it is. No server ends by being looked at. */
+export function answerSystem(server: SystemTarget, from: From, request: unknown): { reason: unknown } | null {
+  const end = isTagged(request, TERMINATE, 2) ? { reason: request[1] } : null;
+  try {
+    replyTo(server.self, from, end === null ? answerOf(server, request) : OK);
+  } catch (error) {
+    // also a getter that throws
+    replyTo(server.self, from, tuple2(ERROR, tuple2(NOT_SENDABLE, explainReason(error).text)));
+  }
+  return end;
+}
+
+function answerOf(server: SystemTarget, request: unknown): unknown {
+  if (request === GET_STATE) return server.state;
+  if (request === GET_STATUS) return statusTerm(server);
+  if (isTagged(request, REPLACE_STATE, 2)) return answerReplaceState(server, request[1]);
+  if (request === SUSPEND || request === RESUME) {
+    server.isSuspended = request === SUSPEND;
+    return OK;
+  }
+  const traced = isTagged(request, DEBUG, 2) ? readTrace(request[1]) : undefined;
+  if (traced === undefined) return tuple2(ERROR, tuple2(UNKNOWN_SYSTEM_MSG, request));
+  server.isTraced = traced;
+  return OK;
+}
+
+function answerReplaceState(server: SystemTarget, sent: unknown): unknown {
+  if (!(sent instanceof NodeLocal)) return tuple2(ERROR, NOTSUP);
+  const [before, after] = sent.value as readonly unknown[];
+  if (!equalTerms(server.state, before)) return tuple2(ERROR, CHANGED);
+  server.state = after;
+  return tuple2(OK, after);
+}
+
+function readTrace(asked: unknown): boolean | undefined {
+  if (asked === NO_DEBUG) return false;
+  return isTagged(asked, TRACE, 2) && typeof asked[1] === 'boolean' ? asked[1] : undefined;
+}
+
+/** `{status, Pid, {module, Class}, [Dictionary, running | suspended, Parent, Debug, Misc]}`. */
+function statusTerm({ self, name, parent, state, isSuspended, isTraced }: SystemTarget): unknown {
+  const running = isSuspended ? SUSPENDED : RUNNING;
+  const details = [
+    tuple2('Status', running),
+    tuple2('Parent', parent),
+    tuple2('Name', innerOf(self).registeredName ?? self.pid),
+  ];
+  const misc = [tuple2(HEADER, `Status for ${name}`), tuple2(DATA, details), tuple2(DATA, [tuple2('State', state)])];
+  const debug = isTraced ? [tuple2(TRACE, true)] : [];
+  return tuple(STATUS, self.pid, tuple2(MODULE, nameAtom(name)), [[], running, parent, debug, misc]);
 }

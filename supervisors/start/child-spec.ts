@@ -2,23 +2,22 @@
  * Child specifications: types, defaults, and the checks that OTP makes, in its order and with its reasons, before
  * anything starts. An error names the child, the field, what was found and what would be right.
  */
-import { type OptionNames, definedOf, hasFields } from '../../runtime/process/assert-options.ts';
+import { definedOf, hasFields, type OptionNames } from '../../runtime/process/assert-options.ts';
 import type { Placement, Self } from '../../runtime/process/self.ts';
 import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { isSendable } from '../../runtime/term/copy.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
-import { termKey } from '../../runtime/term/map-keys.ts';
 import { kindOf } from '../../runtime/term/kind.ts';
+import { termKey } from '../../runtime/term/map-keys.ts';
 import { isStruct, struct } from '../../runtime/term/opaque.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { isTuple, tuple, tuple2 } from '../../runtime/term/tuple.ts';
-import { isSendable } from '../../runtime/term/copy.ts';
 import { INFINITY } from '../atoms.ts';
 import { ChildSpecError, renderOtpError } from '../errors.ts';
 import type { ModuleStart } from './load.ts';
 import type { ServerName } from './names.ts';
 import type { RunnableClass } from './start-class.ts';
 import type { StartResult } from './start.ts';
-import { createWords, type Words } from './words.ts';
 
 /**
  * `permanent`: always restarted. `transient`: unless it ended `normal`, `shutdown` or `{shutdown, _}`. `temporary`:
@@ -112,11 +111,11 @@ export interface CheckedSpec {
   readonly modules: unknown;
 }
 
-export const SHUTDOWN_MS_DEFAULT = 5000;
+const SHUTDOWN_MS_DEFAULT = 5000;
 
 export const RESTARTS: Words<Restart> = createWords(['permanent', 'transient', 'temporary']);
 export const CHILD_TYPES: Words<ChildType> = createWords(['worker', 'supervisor']);
-export const SHUTDOWNS: Words<'brutalKill' | 'infinity'> = createWords(['brutalKill', 'infinity']);
+const SHUTDOWNS: Words<'brutalKill' | 'infinity'> = createWords(['brutalKill', 'infinity']);
 export const AUTO_SHUTDOWNS: Words<AutoShutdown> = createWords(['never', 'anySignificant', 'allSignificant']);
 
 const FUN: Atom = nameAtom('fun');
@@ -353,4 +352,32 @@ function specError(field: string, found: unknown, right: string, reason: unknown
 function describeFound(value: unknown): string {
   if (value === undefined) return 'missing';
   return typeof value === 'function' ? `function ${value.name}` : describeTerm(value);
+}
+
+export interface Words<W extends string> {
+  readonly all: readonly W[];
+  /** Takes 'oneForOne', 'one_for_one' and the atom; undefined for anything else. */
+  read(value: unknown): W | undefined;
+  term(word: W): Atom;
+  /** For messages: 'a', 'b' or 'c'. */
+  describe(): string;
+}
+
+/** Creates a table that maps option strings ('oneForOne') to OTP's atoms (`one_for_one`) and back. */
+export function createWords<const W extends string>(all: readonly W[]): Words<W> {
+  const known = new Map<string, W>();
+  const terms = new Map<W, Atom>();
+  for (const word of all) {
+    const snake = word.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+    known.set(word, word);
+    known.set(snake, word);
+    terms.set(word, nameAtom(snake));
+  }
+  const quoted = all.map((word) => `'${word}'`);
+  return {
+    all,
+    read: (value) => known.get(isAtom(value) ? value.name : typeof value === 'string' ? value : ''),
+    term: (word) => terms.get(word) as Atom,
+    describe: () => `${quoted.slice(0, -1).join(', ')} or ${quoted.at(-1) ?? ''}`,
+  };
 }

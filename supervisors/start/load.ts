@@ -2,7 +2,7 @@
  * Loads code by module and export name. A module name from another node must never get here unless the application
  * registered it, so every server that takes one checks the origin of the request when it arrives (see `NodeLocal`).
  */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 
 /** A function or server class by where it is exported: can be sent to a supervisor on another thread. */

@@ -5,17 +5,26 @@
 import { runtimeError } from '../../runtime/errors.ts';
 import { otpError } from '../errors.ts';
 import { invalidArgument } from '../../runtime/invalid-argument.ts';
-import { assertAlive, innerOf } from '../../runtime/process/inner.ts';
+import { assertAlive, innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import type { ModuleTable, PlacedFunction } from '../../runtime/process/spawn/load-function.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
-import { stateOfHolder } from './holder.ts';
+import {
+  alreadyStarted,
+  holderOf,
+  isStarter,
+  pidOf,
+  startAndWait,
+  stateOfHolder,
+  type AwaitStartOptions,
+  type Starter,
+  type StartOptions,
+  type StartResult,
+} from './start.ts';
 import { loadFunction, type ModuleStart } from './load.ts';
 import { isKeptName, packName, unpackName, type ServerName, unpackRemoteName } from './names.ts';
-import { alreadyStarted, holderOf, isStarter, pidOf, startAndWait } from './start.ts';
-import type { AwaitStartOptions, Starter, StartOptions, StartResult } from './start.ts';
 
 /** What all behaviours have in common: they can be run in a process that was made for them. */
 export interface RunnableClass {

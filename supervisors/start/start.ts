@@ -1,18 +1,20 @@
 /**
- * Starting a process and waiting until its init is done, as OTP's proc_lib does: the new process acknowledges with what
- * its start is to return. If it ends without, its exit reason is the error; if it takes too long it is killed.
+ * Starts a process and waits for its init to finish, like OTP's `proc_lib`. The new process sends an acknowledgement
+ * with the result of the start. If it exits first, the start fails with its exit reason. If it times out, it is killed.
  */
-import { hurryTo, innerOf } from '../../runtime/process/inner.ts';
+import { hurryTo, innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown, isExit } from '../../runtime/process/message.ts';
+import { runProcess } from '../../runtime/process/run.ts';
+import type { Scheduler } from '../../runtime/process/scheduler.ts';
 import type { Placement, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isRef, sameRef, type Ref } from '../../runtime/term/ref.ts';
-import { isTagged, isTuple, tuple2, tuple3, type TupleOf, tupleOf } from '../../runtime/term/tuple.ts';
 import { isSendable } from '../../runtime/term/copy.ts';
 import { describeValue } from '../../runtime/term/describe-value.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isStruct, struct } from '../../runtime/term/opaque.ts';
+import { isPid, makePid, pidThread, type Pid } from '../../runtime/term/pid.ts';
+import { isRef, sameRef, type Ref } from '../../runtime/term/ref.ts';
+import { isTagged, isTuple, tuple2, tuple3, tupleOf, type TupleOf } from '../../runtime/term/tuple.ts';
 import { ERROR, IGNORE, OK, TIMEOUT } from '../atoms.ts';
 import { StartError } from '../errors.ts';
 import type { CallerOptions } from './caller.ts';
@@ -233,4 +235,43 @@ export function madeSendable(term: unknown, levels = 4): unknown {
   if (levels > 0 && isStruct(term))
     return struct(Object.fromEntries(Object.entries(term).map(([name, part]) => [name, made(part)])));
   return describeValue(term, 200);
+}
+
+/** A node or thread that is that slow is there. */
+const ANSWER_MS = 1000;
+
+/** Hardly any node comes to it. Not the first: that is the `init` of an Erlang node. */
+const UNUSED_NUMBER = 7 * 2 ** 32;
+
+/** `lost`: its node cannot be reached from here, while others may reach it. */
+export type HolderState = 'there' | 'ended' | 'lost';
+
+/** Checks whether the holder of a name is alive, because the registry may not have noticed its exit yet. */
+export function stateOfHolder(at: Scheduler, holder: Pid): HolderState | Promise<HolderState> {
+  if (holder.nodeAtom !== at.nodeName) return runProcess(at, (self) => askFor(self, holder));
+  const look = (): HolderState => (at.isAlive(holder) ? 'there' : 'ended');
+  if (pidThread(holder) === at.thread || !at.isAlive(holder)) return look();
+  // An exit signal of this thread may be on its way to it, and a supervisor would use up its restarts before that has
+  // left. A question goes behind it; about nobody, as the answer would have a whole mailbox.
+  return new Promise<void>((resolve) => {
+    const timer = at.env.setTimer(ANSWER_MS, resolve);
+    void at.processInfo(nobodyBeside(holder)).then(() => (timer.cancel(), resolve()));
+  }).then(look);
+}
+
+/** Of the same thread. */
+function nobodyBeside(pid: Pid): Pid {
+  return makePid(pid.nodeAtom, pid.creation, pidThread(pid), UNUSED_NUMBER);
+}
+
+/**
+ * What its thread says of a process that has ended comes before what it says of one that is asked about afterwards;
+ * another thread of that node may be quicker.
+ */
+async function askFor(self: Self, holder: Pid): Promise<HolderState> {
+  const isEnd = isDown(self.monitor(holder));
+  self.monitor(nobodyBeside(holder));
+  const answer = await self.receive({ timeoutMs: ANSWER_MS, otherwise: null });
+  if (!isEnd(answer)) return 'there';
+  return answer.reason === Exit.noconnection ? 'lost' : 'ended';
 }

@@ -13,7 +13,7 @@ import { canonicalId } from '../start/canonical-id.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { ProcessError } from '../../runtime/process/exit.ts';
 import { isThenable } from '../../runtime/process/context.ts';
-import { assertAlive, givingWay } from '../../runtime/process/inner.ts';
+import { assertAlive, givingWay } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { equalTerms } from '../../runtime/term/equal.ts';

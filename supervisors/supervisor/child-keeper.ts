@@ -1,12 +1,17 @@
 /**
- * What a supervisor's process asks of the part that keeps its children, and what it lends to it. Answers are OTP's
- * terms.
+ * The interface between a supervisor's process and the `ChildKeeper` that manages its children, and the helpers that
+ * all keepers share. Results are OTP terms.
  */
-import type { SupervisorReport } from '../../runtime/channels.ts';
+import { supervisorChannel, type SupervisorReport } from '../../runtime/channels.ts';
+import { isCleanExit } from '../../runtime/process/crash.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
+import { isExit, type ExitMessage } from '../../runtime/process/message.ts';
+import type { MailMark } from '../../runtime/process/receiver.ts';
 import type { Self } from '../../runtime/process/self.ts';
+import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
+import type { Restart, Shutdown } from '../start/child-spec.ts';
 import type { CheckedFlags } from './supervisor-flags.ts';
-import type { WaitingExits } from './waiting-exits.ts';
 
 export interface KeeperContext {
   readonly self: Self;
@@ -45,4 +50,65 @@ export interface ChildKeeper {
   childSpec(id: unknown): unknown;
   whichChildren(): unknown[];
   countChildren(): ChildCounts;
+}
+
+const isAnyExit = isExit();
+
+/**
+ * Finds the EXIT of an already dead child in the supervisor's mailbox. Each message is scanned only once, because a
+ * thousand `terminate_child` requests may be queued ahead of their thousand EXITs.
+ */
+export class WaitingExits {
+  readonly #self: Self;
+  /** By the key of the pid, the first of each; null: it was claimed. */
+  readonly #found: Map<string, ExitMessage | null> = new Map();
+  #seen: WeakRef<NonNullable<MailMark>> | null = null;
+
+  constructor(self: Self) {
+    this.#self = self;
+  }
+
+  /** That EXIT stays in the mailbox, and means nothing any more. */
+  claim({ key }: Pid): ExitMessage | null {
+    const inner = innerOf(this.#self);
+    const note = (message: unknown): message is never => {
+      if (isAnyExit(message) && !this.#found.has(message.pid.key)) this.#found.set(message.pid.key, message);
+      return false;
+    };
+    inner.takeFirst(note, this.#seen?.deref() ?? null);
+    this.#seen = inner.mailLast && new WeakRef(inner.mailLast);
+    const exit = this.#found.get(key) ?? null;
+    if (exit !== null) this.#found.set(key, null);
+    return exit;
+  }
+
+  /** For each EXIT that is received. */
+  wasClaimed({ key }: Pid): boolean {
+    const isClaimed = this.#found.get(key) === null;
+    this.#found.delete(key);
+    return isClaimed;
+  }
+}
+
+export function reportChild(
+  self: Self,
+  context: SupervisorReport['context'],
+  reason: unknown,
+  id: unknown,
+  pid: Pid | undefined,
+): void {
+  if (!supervisorChannel.hasSubscribers) return;
+  const { registeredName } = innerOf(self);
+  supervisorChannel.publish({ supervisor: self.pid, registeredName, context, reason, child: { id, pid } });
+}
+
+/** OTP reports every end of a permanent child, and of others those that were not meant. */
+export function isEndReported(restart: Restart, reason: unknown): boolean {
+  return restart === 'permanent' || !isCleanExit(reason);
+}
+
+/** Whether a child that was told to end did it otherwise. */
+export function isShutdownError(shutdown: Shutdown, restart: Restart, reason: unknown): boolean {
+  if (shutdown === 'brutalKill') return reason !== Exit.killed;
+  return !isCleanExit(reason) || (reason === Exit.normal && restart === 'permanent');
 }

@@ -18,7 +18,7 @@ import { describeTerm } from '../../runtime/term/describe.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
 import { IGNORE, SUPERVISOR_DATA } from '../atoms.ts';
-import { BoundedChildren } from './bounded-children.ts';
+import { BoundedChildren } from './dynamic-children.ts';
 import { inProcess, type CallerOptions } from '../start/caller.ts';
 import { classChild, type ChildOptions, type ChildSpec } from '../start/child-spec.ts';
 import { ChildSpecError, renderOtpError } from '../errors.ts';

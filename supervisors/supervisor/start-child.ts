@@ -4,7 +4,7 @@
  * StartError pass gives that error's own reason.
  */
 import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
-import { assertAlive, innerOf } from '../../runtime/process/inner.ts';
+import { assertAlive, innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown, isExit, type Down, type ExitMessage } from '../../runtime/process/message.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
@@ -14,12 +14,12 @@ import { tuple2 } from '../../runtime/term/tuple.ts';
 import { EXIT } from '../atoms.ts';
 import { placeOf, type ClassStart, type Shutdown, type Start } from '../start/child-spec.ts';
 import { StartError } from '../errors.ts';
-import { killUnlessDown } from '../start/end.ts';
+import { killUnlessDown } from '../start/await-exit.ts';
 import { loadFunction } from '../start/load.ts';
 import { unpackName } from '../start/names.ts';
 import { isRunnable, startClass } from '../start/start-class.ts';
 import { failedStart, readStartTerm, type StartResult } from '../start/start.ts';
-import type { WaitingExits } from './waiting-exits.ts';
+import type { WaitingExits } from './child-keeper.ts';
 
 /** One that is being started is known only by its new link. Servers that somebody else has started do not count. */
 export function begunChildren(self: Self): Pid[] {

@@ -20,10 +20,15 @@ import {
   type CheckedSpec,
   type Restart,
 } from '../start/child-spec.ts';
-import type { ChildCounts, ChildKeeper, KeeperContext } from './child-keeper.ts';
+import {
+  isEndReported,
+  isShutdownError,
+  type ChildCounts,
+  type ChildKeeper,
+  type KeeperContext,
+} from './child-keeper.ts';
 import { ChildSpecError } from '../errors.ts';
 import { planExit, planOneForAll, planOneForOne, planRestForOne, type PlannedChild, type RestartPlan } from './plan.ts';
-import { isEndReported, isShutdownError } from './report.ts';
 import { endChild, startChildProcess } from './start-child.ts';
 import { startTerm, type StartResult } from '../start/start.ts';
 

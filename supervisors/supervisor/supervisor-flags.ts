@@ -4,11 +4,16 @@ import { textOf } from '../../runtime/term/describe-value.ts';
 import { describeTerm } from '../../runtime/term/describe.ts';
 import { isStruct } from '../../runtime/term/opaque.ts';
 import { tuple2 } from '../../runtime/term/tuple.ts';
-import { AUTO_SHUTDOWNS, type AutoShutdown, type ChildSpec } from '../start/child-spec.ts';
+import {
+  AUTO_SHUTDOWNS,
+  createWords,
+  explainUnknown,
+  type AutoShutdown,
+  type ChildSpec,
+  type Words,
+} from '../start/child-spec.ts';
 import { ChildSpecError, renderOtpError } from '../errors.ts';
 import type { OptionNames } from '../../runtime/process/assert-options.ts';
-import { explainUnknown } from '../start/child-spec.ts';
-import { createWords, type Words } from '../start/words.ts';
 
 /**
  * `oneForOne`: only the child that ended restarts. `oneForAll`: all do. `restForOne`: it and those started after it.

@@ -1,15 +1,15 @@
 /**
- * The process of a supervisor: a server that traps exits, speaks the requests of OTP's supervisor (`which_children`,
- * `{start_child, Spec}` ...) and answers with OTP's terms, so that an Erlang node can ask it too. What becomes of the
- * children is up to its `ChildKeeper`.
+ * The process of a supervisor: a server that traps exits and handles the requests of OTP's supervisor, such as
+ * `which_children`. It replies with OTP terms, so an Erlang node can call it too. A `ChildKeeper` manages the children.
  */
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { copyTerm } from '../../runtime/term/copy.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
+import { NodeLocal } from '../../runtime/term/node-local.ts';
 import { isPid, type Pid } from '../../runtime/term/pid.ts';
 import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { NodeLocal } from '../../runtime/term/node-local.ts';
 import {
   BAD_RETURN,
   BAD_START_SPEC,
@@ -17,27 +17,34 @@ import {
   EXIT,
   GEN_CAST,
   IGNORE,
+  NOTSUP,
   OK,
   START_SPEC,
   SUPERVISOR_DATA,
   UNKNOWN_REQUEST,
-  NOTSUP,
 } from '../atoms.ts';
-import type { ChildKeeper, KeeperContext } from './child-keeper.ts';
-import { checkChildSpecs, describeSpec } from '../start/child-spec.ts';
+import { ChildSpecError, otpError } from '../errors.ts';
+import { callServer, placeOfTarget, resolveServer, type Place } from '../server/call.ts';
+import { Next, type CallResult, type CastResult, type InitResult, type ServerRef } from '../server/gen-server-types.ts';
+import type { ServerCallbacks } from '../server/server-process.ts';
+import {
+  checkChildSpecs,
+  describeSpec,
+  placeOf,
+  type ChildSpec,
+  type ClassStart,
+  type Start,
+} from '../start/child-spec.ts';
+import { packName } from '../start/names.ts';
+import { moduleOf } from '../start/start-class.ts';
+import { madeSendable } from '../start/start.ts';
+import { reportChild, WaitingExits, type ChildKeeper, type KeeperContext } from './child-keeper.ts';
 import { DynamicChildren } from './dynamic-children.ts';
-import { ChildSpecError } from '../errors.ts';
-import { Next, type CallResult, type CastResult, type InitResult } from '../server/gen-server-types.ts';
 import { bequeath, descendFrom } from './orphans.ts';
 import { RestartWindow } from './restart-intensity.ts';
-import { reportChild } from './report.ts';
-import { START_CHILD } from './sent-starts.ts';
-import type { ServerCallbacks } from '../server/server-process.ts';
 import { begunChildren, mayLive } from './start-child.ts';
 import { StaticChildren } from './static-children.ts';
 import { checkFlags, type CheckedFlags } from './supervisor-flags.ts';
-import { WaitingExits } from './waiting-exits.ts';
-import { madeSendable } from '../start/start.ts';
 
 export const WHICH_CHILDREN: Atom = nameAtom('which_children');
 export const COUNT_CHILDREN: Atom = nameAtom('count_children');
@@ -49,7 +56,7 @@ const TRY_AGAIN_RESTART = nameAtom('try_again_restart');
 const INIT = nameAtom('init');
 
 /** What the user's class has to say. */
-export interface SupervisorCallbacks {
+interface SupervisorCallbacks {
   init(args: unknown, self: Self): unknown;
   /** What reports call it; default: the name of its class. */
   readonly name?: string;
@@ -178,7 +185,7 @@ export class SupervisorProcess implements ServerCallbacks {
 }
 
 /** What an init returned, in parts. */
-export interface GivenInit {
+interface GivenInit {
   readonly flags: unknown;
   readonly children: readonly unknown[];
 }
@@ -217,4 +224,48 @@ function readInit(returned: unknown): GivenInit | undefined {
   if (typeof returned !== 'object' || returned === null) return undefined;
   const { children } = returned as { children?: unknown };
   return Array.isArray(children) ? { flags: returned, children } : undefined;
+}
+
+// A child spec reaches its supervisor as a `NodeLocal`, which only processes of this node can send. On the same thread,
+// a function or class is passed directly. For another thread, a class is passed as its module.
+
+const START_CHILD: Atom = nameAtom('start_child');
+
+/** Where it is known whom to ask this leaves at once: what the process sends next must not overtake it. */
+export async function askToStart(self: Self, to: ServerRef, pack: (place: Place) => unknown): Promise<unknown> {
+  const found = resolveServer(self, to);
+  const place = placeOfTarget(self, found instanceof Promise ? await found : found);
+  return callServer(self, to, tuple2(START_CHILD, pack(place)), Infinity);
+}
+
+/** @throws `badarg` for a function that would have to leave its thread */
+export function packSpec(place: Place, spec: ChildSpec): unknown {
+  const { start } = spec;
+  if (place === 'thread' && isCode(start)) {
+    const rest: object = { ...spec, start: undefined };
+    return new NodeLocal({ ...(copyTerm(rest) as object), start });
+  }
+  if (typeof start === 'function') {
+    throw otpError('function_not_sendable', {
+      receiver: 'a supervisor',
+      expected: 'a class with static module, or { module, exported, args }',
+    });
+  }
+  return packData(place, isCode(start) ? { ...spec, start: packClass(start) } : spec);
+}
+
+/** A specification without code, or the arguments of a child. */
+export function packData(place: Place, data: unknown): unknown {
+  return place === 'away' ? data : new NodeLocal(copyTerm(data));
+}
+
+function packClass(start: ClassStart): Start {
+  const { name, ...place } = placeOf(start);
+  const named = name === undefined ? {} : { name: packName(name) as never };
+  return { ...moduleOf(start.server), ...place, ...named, args: [start.args] };
+}
+
+/** Whether it is a function or a class, and no name of one. */
+function isCode(start: unknown): start is ClassStart | ((...args: never[]) => unknown) {
+  return typeof start === 'function' || (typeof start === 'object' && start !== null && 'server' in start);
 }

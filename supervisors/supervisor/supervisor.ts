@@ -35,19 +35,21 @@ import {
 import { SupervisorError, type Refusal } from '../errors.ts';
 import type { MaybePromise, ServerRef } from '../server/gen-server-types.ts';
 import type { ServerName } from '../start/names.ts';
-import { askToStart, packData, packSpec } from './sent-starts.ts';
-import { runServer } from '../server/server-process.ts';
-import { startClass, type RunnableClass } from '../start/start-class.ts';
-import { pidOf, START_OPTIONS, type Starter, type StartArguments } from '../start/start.ts';
 import {
+  askToStart,
   COUNT_CHILDREN,
   DELETE_CHILD,
   GET_CHILDSPEC,
+  packData,
+  packSpec,
   RESTART_CHILD,
   SupervisorProcess,
   TERMINATE_CHILD,
   WHICH_CHILDREN,
 } from './supervisor-process.ts';
+import { runServer } from '../server/server-process.ts';
+import { startClass, type RunnableClass } from '../start/start-class.ts';
+import { pidOf, START_OPTIONS, type Starter, type StartArguments } from '../start/start.ts';
 import { checkAutoShutdown, type SupervisorInit } from './supervisor-flags.ts';
 import { stopServer } from '../server/system.ts';
 

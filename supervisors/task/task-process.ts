@@ -3,7 +3,7 @@
  * owner has told it the reference that its result is to go to. If the owner ends first, so does the task, with
  * `{shutdown, Reason}`.
  */
-import { assertAlive, innerOf } from '../../runtime/process/inner.ts';
+import { assertAlive, innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown } from '../../runtime/process/message.ts';
 import type { PlacedSpawnOptions, Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';

@@ -10,7 +10,7 @@ import { presentEnv, scheduler } from '../../runtime/node/default.ts';
 import { currentSelf, isThenable } from '../../runtime/process/context.ts';
 import { createDeadError } from '../../runtime/process/exit.ts';
 import { isDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';

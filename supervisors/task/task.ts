@@ -1,5 +1,5 @@
 /**
- * One-shot work in a process of its own, whose result comes back.
+ * Runs a function once in its own process and returns the result.
  *
  * ```ts
  * const task = Task.async(() => fetchPrice('tea'));
@@ -13,29 +13,45 @@
  *
  * Source: Elixir 1.14, Task.
  */
-import { assertKnown, assertTimeout, type OptionNames, definedOf } from '../../runtime/process/assert-options.ts';
 import { invalidType } from '../../runtime/invalid-argument.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { scheduler } from '../../runtime/node/default.ts';
+import { assertKnown, assertTimeout, definedOf, type OptionNames } from '../../runtime/process/assert-options.ts';
+import { currentSelf } from '../../runtime/process/context.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import { samePid, type Pid } from '../../runtime/term/pid.ts';
 import type { Ref } from '../../runtime/term/ref.ts';
 import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { createExitError, timeoutTerm } from '../server/call.ts';
-import { CALL_OPTIONS, CALLER_OPTIONS, type CallerOptions, requireCaller } from '../start/caller.ts';
-import { abandon, markOf, monitorForAnswer, receiveAnswer } from '../server/answer.ts';
-import { endTask } from './end-task.ts';
-import { dropResults, receiveEach } from './many-results.ts';
-import type { ModuleStart } from '../start/load.ts';
-import type { ChildOptions, ChildSpec, StartPlace } from '../start/child-spec.ts';
 import { otpError, type CallError } from '../errors.ts';
+import {
+  abandon,
+  ABANDONED,
+  createTakenError,
+  isOpen,
+  isToldOfLoss,
+  markOf,
+  markOfAll,
+  monitorForAnswer,
+  receiveAnswer,
+} from '../server/answer.ts';
+import { createExitError, timeoutTerm } from '../server/call.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
+import { killUnlessDown } from '../start/await-exit.ts';
+import { CALL_OPTIONS, CALLER_OPTIONS, requireCaller, type CallerOptions } from '../start/caller.ts';
+import type { ChildOptions, ChildSpec, StartPlace } from '../start/child-spec.ts';
+import type { ModuleStart } from '../start/load.ts';
 import { sendGo, startPlacedTask } from './task-process.ts';
-import { isResultOf, readOutcome, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';
-import { STREAM, type StreamOptions, streamTasks } from './task-stream.ts';
-import { scheduler } from '../../runtime/node/default.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
+import {
+  isResultOf,
+  readOutcome,
+  refOfResult,
+  type TaskFunction,
+  type TaskHandle,
+  type TaskOutcome,
+} from './task-result.ts';
+import { STREAM, streamTasks, type StreamOptions } from './task-stream.ts';
 
 export interface TaskOptions extends CallerOptions {
   /** How long to wait in all; default 5000, Infinity for ever. */
@@ -274,7 +290,7 @@ export class Task<Result = unknown> implements TaskHandle {
 }
 
 /** @internal a task of `self` on its thread */
-export function startTask<Result>(self: Self, fn: TaskFunction<Result>, link: boolean): Task<Result> {
+function startTask<Result>(self: Self, fn: TaskFunction<Result>, link: boolean): Task<Result> {
   // The process begins when this code has finished: by then the reference is there.
   const pid = self.spawn(async (own) => reply(own, ref, await fn(own)), { link });
   const ref: Ref = monitorForAnswer(self, pid);
@@ -337,4 +353,69 @@ function createTaskError(
   const reason = tuple2(found, tuple3(TASK, nameAtom(fn), [task.pid, timeoutTerm(timeoutMs)]));
   const code = timedOut ? 'timeout' : 'exit';
   return createExitError({ code, why: found }, reason, `task ${task.pid.toString()}`, timeoutMs);
+}
+
+/** Until all have come or the time is up. In the order in which they come: else each would be searched among all. */
+async function receiveEach<Result>(
+  self: Self,
+  tasks: readonly TaskHandle[],
+  timeoutMs: number,
+  goesOnAfter: (outcome: TaskOutcome<Result>) => boolean,
+): Promise<Map<TaskHandle, TaskOutcome<Result>>> {
+  const outcomes = new Map<TaskHandle, TaskOutcome<Result>>();
+  const awaited = new Map(tasks.map((task) => [task.ref.key as string | undefined, task]));
+  const isAwaited = (message: unknown): message is unknown => awaited.has(refOfResult(message)?.key);
+  const goesOn = (message: unknown): boolean => {
+    const task = awaited.get(refOfResult(message)?.key);
+    if (task === undefined) return true;
+    const outcome = readOutcome<Result>(task, message as readonly unknown[]);
+    awaited.delete(task.ref.key);
+    outcomes.set(task, outcome);
+    return goesOnAfter(outcome) && awaited.size > 0;
+  };
+  if (isToldOfLoss(self, timeoutMs)) assertNoneTaken(self, tasks);
+  if (!innerOf(self).takeAll(isAwaited, markOfAll(self, tasks)).every(goesOn)) return outcomes;
+  await innerOf(self).receiveWhile(
+    tasks.map(({ ref }) => ref),
+    isAwaited,
+    goesOn,
+    timeoutMs,
+  );
+  return outcomes;
+}
+
+/** Takes nothing: the other results can still be awaited. */
+function assertNoneTaken(self: Self, tasks: readonly TaskHandle[]): void {
+  const missing = new Set(tasks.filter(({ ref }) => !isOpen(self, ref)).map(({ ref }) => ref.key));
+  const passOver = (message: unknown): message is never => (missing.delete(refOfResult(message)?.key ?? ''), false);
+  if (missing.size > 0) innerOf(self).takeFirst(passOver, markOfAll(self, tasks));
+  if (missing.size > 0) throw createTakenError();
+}
+
+/** Those that have come, and those that are to come. */
+function dropResults(self: Self, tasks: readonly TaskHandle[]): void {
+  const refs = new Set<string | undefined>(tasks.map(({ ref }) => ref.key));
+  for (const { ref, pid } of tasks) abandon(self, ref, pid);
+  innerOf(self).takeAll((message): message is unknown => refs.has(refOfResult(message)?.key), markOfAll(self, tasks));
+}
+
+/** Sends it `signal`, and kills it after so long. Resolves to how it ended, when it is gone. */
+async function endTask<Result>(
+  self: Self,
+  task: TaskHandle,
+  signal: unknown,
+  timeoutMs: number,
+): Promise<TaskOutcome<Result>> {
+  const inner = innerOf(self);
+  const mark = inner.expectReply();
+  const isResult = (message: unknown): message is readonly unknown[] => isResultOf(task.ref, message);
+  self.unlink(task.pid);
+  const monitor = self.monitor(task.pid);
+  const answer = isOpen(self, task.ref)
+    ? inner.receiveReply(mark, [task.ref], isResult, Infinity)
+    : inner.takeFirst(isResult, markOf(self, task.ref));
+  self.exit(task.pid, signal);
+  const down = await killUnlessDown(self, task.pid, monitor, mark, timeoutMs);
+  const message = await answer;
+  return readOutcome(task, message === null || message[4] === ABANDONED ? down : message);
 }

@@ -8,7 +8,7 @@ import { keepLooking } from '../../kv/node/discovery.ts';
 import { findStart } from '../../kv/singletons/spec.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { currentSelf, Exit } from '../../runtime/index.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { GenServer, Supervisor, Task } from '../../supervisors/index.ts';
 
 function cleanUpBadly({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {

@@ -5,7 +5,7 @@ import { Cluster, Leader, once, Paxtor, Register, StoreError } from '../../kv/in
 import { untilKnown } from '../../kv/locks/until-known.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { simulate } from '../../kv/testing/index.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 
 const NEAR = { seed: 1, latencyMs: [5, 5] } as const;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, LocalNode, tuple } from '../../runtime/index.ts';
-import { isOtpOption } from '../../runtime/process/spawn/otp-options.ts';
+import { isOtpOption } from '../../runtime/process/spawn/spawner.ts';
 import { callServer, DynamicSupervisor, Supervisor } from '../../supervisors/index.ts';
 
 const BYTES = Uint8Array.of(255, 254);

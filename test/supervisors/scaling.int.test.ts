@@ -9,7 +9,7 @@ import { supervisorChannel } from '../../runtime/channels.ts';
 import { atom } from '../../runtime/term/atom.ts';
 import { Exit } from '../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-import { innerOf } from '../../runtime/process/inner.ts';
+import { innerOf } from '../../runtime/process/internal-self.ts';
 import { isDown, isExit } from '../../runtime/process/message.ts';
 import type { ProcessState } from '../../runtime/process/process-state.ts';
 import type { Self } from '../../runtime/process/self.ts';

@@ -4,7 +4,7 @@
  * they hold, a part at a time, and fetches what is newer there.
  */
 import { hasCode, messageOf } from '../../../runtime/errors.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import type { RemoteName, Self } from '../../../runtime/process/self.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';

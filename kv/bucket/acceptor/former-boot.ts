@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { sleep } from '../../../runtime/env.ts';
 import { QuorateError } from '../../../runtime/errors.ts';
 import type { Folder } from '../../../runtime/files.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { Env } from '../../../runtime/env.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { endsInTime, givenUp } from '../../cluster/record/hang.ts';
 import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';

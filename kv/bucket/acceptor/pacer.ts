@@ -3,7 +3,7 @@
  * answer its further requests wait, in their order, until the thread has had a turn and its connection has room.
  */
 import { Line } from '../../../runtime/fifo.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';

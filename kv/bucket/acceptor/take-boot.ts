@@ -7,7 +7,7 @@ import { messageOf, QuorateError } from '../../../runtime/errors.ts';
 import type { Folder } from '../../../runtime/files.ts';
 import { StateError } from '../../errors.ts';
 import { presentEnv } from '../../../runtime/node/default.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import type { CallOptions } from '../../../supervisors/index.ts';

@@ -4,7 +4,7 @@
  * file, and starts another one.
  */
 import type { Env } from '../../../runtime/env.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import type { Scheduler } from '../../../runtime/process/scheduler.ts';
 import { isDown } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';

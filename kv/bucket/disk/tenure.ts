@@ -5,7 +5,7 @@
  */
 import type { Folder, WritableFile } from '../../../runtime/files.ts';
 import { onAbort } from '../../../runtime/on-abort.ts';
-import { assertAlive, innerOf } from '../../../runtime/process/inner.ts';
+import { assertAlive, innerOf } from '../../../runtime/process/internal-self.ts';
 import { isDown } from '../../../runtime/process/message.ts';
 import type { Scheduler } from '../../../runtime/process/scheduler.ts';
 import type { Self } from '../../../runtime/process/self.ts';

@@ -3,7 +3,7 @@
  * nothing that is not in the acceptor's table: restarted it begins anew, and its watchers, which see its end, come back
  * and look for themselves what is there.
  */
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { isDown, type Down } from '../../../runtime/process/message.ts';
 import { samePid, type Pid } from '../../../runtime/term/pid.ts';
 import type { Ref } from '../../../runtime/term/ref.ts';

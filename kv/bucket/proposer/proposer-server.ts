@@ -12,7 +12,7 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';

@@ -1,7 +1,7 @@
 /**
- * Spawning by module, export and arguments, as `spawn(Module, Function, Args)` of the BEAM: on this thread, another
- * thread, or another node. Threads of one node may load any module; for another node only those count that its
- * application registered by name, and an unregistered one is refused with `notsup`, never loaded.
+ * Spawns a process by module, export and arguments, like Erlang's `spawn(Module, Function, Args)`, on any thread or
+ * node. Threads of the same node may load any module. Another node may only spawn from modules that the application
+ * registered, and gets `notsup` for the rest.
  */
 import { sleep, type Env } from '../../env.ts';
 import { QuorateError, runtimeError, toPlainError, type PlainError } from '../../errors.ts';
@@ -13,16 +13,21 @@ import { isPid, pidThread, type Pid } from '../../term/pid.ts';
 import type { Ref } from '../../term/ref.ts';
 import type { SpawnReplySignal, SpawnRequestSignal } from '../../term/signal.ts';
 import { isTuple } from '../../term/tuple.ts';
-import { findRegistered, loadExport, loadFunction } from './load-function.ts';
-import type { ModuleLoader, ModuleTable, PlacedFunction } from './load-function.ts';
-import { isOtpOption } from './otp-options.ts';
-import type { Ways, Refs } from '../home.ts';
+import { assertKnown, hasFields } from '../assert-options.ts';
 import type { ProcessState, Resident } from '../process-state.ts';
-import { revived } from '../relations/own-reason.ts';
-import type { Relations } from '../relations/relations.ts';
-import { assertKnown } from '../assert-options.ts';
-import { assertMonitorOptions, toName } from '../targets.ts';
+import { revived } from '../reason-limit.ts';
+import type { Relations } from '../relations.ts';
+import type { Refs, Ways } from '../scheduler-interfaces.ts';
 import type { MonitorOptions, PlacedSpawnOptions, Placement, ProcessFunction, SpawnRequestOptions } from '../self.ts';
+import { assertMonitorOptions, toName } from '../targets.ts';
+import {
+  findRegistered,
+  loadExport,
+  loadFunction,
+  type ModuleLoader,
+  type ModuleTable,
+  type PlacedFunction,
+} from './load-function.ts';
 import {
   assertRequest,
   BADOPT,
@@ -31,8 +36,8 @@ import {
   hasKnownOptions,
   LINK,
   MONITOR,
-  PLACED_SPAWN,
   NOTSUP,
+  PLACED_SPAWN,
   SpawnRequests,
   type Wanted,
 } from './spawn-requests.ts';
@@ -41,7 +46,7 @@ const BADARG = nameAtom('badarg');
 const REPLY = nameAtom('reply');
 
 /** What `spawnMonitor` needs besides the pid. */
-export interface Started {
+interface Started {
   readonly pid: Pid;
   readonly ref: Ref;
 }
@@ -322,4 +327,34 @@ function replyWanted(options: readonly unknown[]): string {
   const found = options.find((given) => isTuple(given) && given[0] === REPLY);
   const value = found === undefined ? atom('yes') : (found as readonly unknown[])[1];
   return isAtom(value) ? value.name : 'yes';
+}
+
+type Check = (value: unknown) => boolean;
+
+const isSize: Check = (value) => Number.isInteger(value) && (value as number) >= 0;
+const oneOf =
+  (...names: readonly string[]): Check =>
+  (value) =>
+    isAtom(value) && names.includes(value.name);
+
+/** What is inside of the list of a monitor is the business of the node that asks. */
+const VALUES: ReadonlyMap<string, Check> = new Map([
+  ['monitor', Array.isArray],
+  ['reply', oneOf('yes', 'no', 'error_only', 'success_only')],
+  ['reply_tag', () => true],
+  ['priority', oneOf('low', 'normal', 'high', 'max')],
+  ['message_queue_data', oneOf('on_heap', 'off_heap')],
+  ['async_dist', (value) => typeof value === 'boolean'],
+  ['scheduler', isSize],
+  ['fullsweep_after', isSize],
+  ['min_heap_size', isSize],
+  ['min_bin_vheap_size', isSize],
+  ['max_heap_size', (value) => isSize(value) || (hasFields(value) && !isAtom(value))],
+]);
+
+/** Validates a spawn option from another node as OTP does. Heap and priority options are accepted and ignored. */
+export function isOtpOption(option: unknown): boolean {
+  if (!isTuple(option)) return option === LINK || option === MONITOR;
+  const [name, value] = option;
+  return option.length === 2 && isAtom(name) && VALUES.get(name.name)?.(value) === true;
 }

@@ -7,7 +7,7 @@ import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
 import { callServer, ChildSpecError, GenServer, resume, Supervisor, suspend } from '../../../supervisors/index.ts';
 import type { AutoShutdown } from '../../../supervisors/start/child-spec.ts';
-import { askToStart, packSpec } from '../../../supervisors/supervisor/sent-starts.ts';
+import { askToStart, packSpec } from '../../../supervisors/supervisor/supervisor-process.ts';
 import { startTerm } from '../../../supervisors/start/start.ts';
 import { createActor, resultOf, type Actor } from './actor.ts';
 import { sleep } from './child.ts';

@@ -7,7 +7,7 @@ import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { LOCK_SERVER } from '../../../kv/locks/messages.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { Exit, realEnv, type Pid, type Self } from '../../../runtime/index.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { until } from '../../kit/wait.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 

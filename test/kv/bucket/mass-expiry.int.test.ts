@@ -10,7 +10,7 @@ import { ZERO } from '../../../kv/paxos/ballot.ts';
 import { simulate, type TestCluster, type TestNode } from '../../../kv/testing/index.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 
 const KEYS = Array.from({ length: 3000 }, (_, i) => i);
 

@@ -6,7 +6,7 @@ import { isHoldTerm, LOCK_SERVER } from '../../../kv/locks/messages.ts';
 import { presentScheduler } from '../../../kv/operations/run-request.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { isDown, run, type Pid } from '../../../runtime/index.ts';
-import { setFollower, type Step } from '../../../runtime/process/follower.ts';
+import { setFollower, type Step } from '../../../runtime/process/tracing.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 
 const never = (): Promise<never> => new Promise(() => undefined);

@@ -22,7 +22,7 @@ const prelude = async (): Promise<string> => `
 
 test('the look for new addresses, which a timer repeats, does not throw', async (t) => {
   const program = `${await prelude()}
-    import { doorHosts } from '${new URL('../../../runtime/node/reach.js', import.meta.url).href}';
+    import { doorHosts } from '${new URL('../../../runtime/node/reachability.js', import.meta.url).href}';
     await withoutHandles(() => doorHosts('a@host', '0.0.0.0')[0]);
   `;
   assert.equal(await runWithFewHandles(t, program), 'host\n');

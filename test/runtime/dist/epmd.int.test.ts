@@ -13,9 +13,8 @@ import { createEpmdDirectory, epmdPortOf } from '../../../runtime/dist/epmd-dire
 import { startEpmdServer } from '../../../runtime/dist/epmd-server.ts';
 import { distChannel } from '../../../runtime/channels.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
-import { userOfSocket } from '../../../runtime/transport/socket-user.ts';
+import { tcpTransport, userOfSocket } from '../../../runtime/transport/tcp.ts';
 import { MemoryNetwork } from '../../kit/memory-network.ts';
-import { tcpTransport } from '../../../runtime/transport/tcp.ts';
 import { NO_EVENTS, type Connection, type Transport } from '../../../runtime/transport/transport.ts';
 import { VirtualEnv } from './virtual-env.ts';
 import { until } from '../../kit/wait.ts';

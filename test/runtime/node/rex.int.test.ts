@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, tuple, type Self } from '../../../runtime/index.ts';
 import { startRex } from '../../../runtime/node/rpc.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { ImproperList } from '../../../runtime/term/opaque.ts';
 import { GenServer } from '../../../supervisors/index.ts';
 import { inProcess } from '../../kit/scheduler.ts';

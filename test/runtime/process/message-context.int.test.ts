@@ -1,8 +1,8 @@
 /** What goes along with messages, for who follows a request from process to process. */
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { setFollower, type Step } from '../../../runtime/process/follower.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { setFollower, type Step } from '../../../runtime/process/tracing.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import { makePid } from '../../../runtime/term/pid.ts';
 import type { Signal } from '../../../runtime/term/signal.ts';

@@ -4,7 +4,7 @@ import { inspect } from 'node:util';
 import { hasCode } from '../../../runtime/errors.ts';
 import { atom, Exit, isTagged, tuple } from '../../../runtime/index.ts';
 import { isDown } from '../../../runtime/process/message.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { createTestScheduler, inProcess } from '../../kit/scheduler.ts';
 import { until } from '../../kit/wait.ts';
 import { errorWith } from '../../kit/errors.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { hasCode } from '../../../runtime/errors.ts';
 import { atom, Exit, isDown, isExit, isTuple, ProcessError, tuple, type Self } from '../../../runtime/index.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { Pid } from '../../../runtime/term/pid.ts';
 import { Ref } from '../../../runtime/term/ref.ts';
 import { inProcess } from '../../kit/scheduler.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Exit, isDown, LocalNode, tuple } from '../../../runtime/index.ts';
-import { REASON_BYTES_MAX } from '../../../runtime/process/relations/own-reason.ts';
+import { REASON_BYTES_MAX } from '../../../runtime/process/reason-limit.ts';
 import { Agent, GenServer } from '../../../supervisors/index.ts';
 
 test('an exit reason above the limit is truncated, unless it is the reply of an erpc call', async (t) => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { EpmdDoor } from '../../../runtime/dist/epmd-door.ts';
+import { EpmdDoor } from '../../../runtime/dist/epmd-proxy.ts';
 import { realEnv } from '../../../runtime/env.ts';
 import { atom, LocalNode, tuple } from '../../../runtime/index.ts';
 import { tcpTransport } from '../../../runtime/transport/tcp.ts';

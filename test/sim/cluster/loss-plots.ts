@@ -3,7 +3,7 @@
  * to that: there a machine fails only while the others can do without it, and here the library has to see to that.
  */
 import type { Random } from '../../../kv/testing/random.ts';
-import { silenceMsOf } from '../../../runtime/node/network-options.ts';
+import { silenceMsOf } from '../../../runtime/node/networking.ts';
 import type { FaultKind, Parameters } from './parameters.ts';
 import { drawFault, type PlannedFault, type Plot } from './plan.ts';
 

@@ -5,7 +5,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { atom, Exit, isDown, isPid, type Pid, type Self } from '../../../runtime/index.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import type { Receiver } from '../../../runtime/process/receiver.ts';
 import { Agent, GenServer, Next, replyTo, Supervisor, Task, type Call, type From } from '../../../supervisors/index.ts';
 import { createTestNode } from '../kit.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isNodeDown } from '../../../runtime/index.ts';
-import { innerOf } from '../../../runtime/process/inner.ts';
+import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { isDown } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { atom } from '../../../runtime/term/atom.ts';

@@ -9,7 +9,7 @@ import { LOCK_BUCKET } from '../../../../kv/locks/messages.ts';
 import { createCollect } from '../../../../kv/paxos/operation.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../../kv/testing/index.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
-import { innerOf } from '../../../../runtime/process/inner.ts';
+import { innerOf } from '../../../../runtime/process/internal-self.ts';
 import { GenServer, Next } from '../../../../supervisors/index.ts';
 
 const FAR = { nodes: 7, clusterSize: 5, latencyMs: [58, 72], locks: false } as const;

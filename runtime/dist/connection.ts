@@ -1,0 +1,96 @@
+/**
+ * One established connection. It turns incoming frames into signals, sends through its outbox, and detects a silent
+ * peer.
+ */
+import { flagBit } from '../codec/flags.ts';
+import { takesAllForms } from '../codec/older-forms.ts';
+import type { Signal } from '../term/signal.ts';
+import type { Connection } from '../transport/transport.ts';
+import type { DistributionOptions, PeerInfo } from './distribution-types.ts';
+import { isOurKind, silenceOf } from './handshake-messages.ts';
+import { Inbox } from './inbox.ts';
+import type { NodeSocket, SocketUser } from './node-socket.ts';
+import { OlderOutbox, Outbox, type OutboxOptions } from './outbox.ts';
+import { checkPeer, createPeerLife, type PeerLife, type PeerVerdict } from './peer.ts';
+
+const FRAGMENTS = flagBit('FRAGMENTS');
+
+export interface EstablishedLimits {
+  readonly frameBytesMax: number;
+  readonly highWaterBytes: number;
+  readonly backlogBytesMax: number;
+  readonly netTicktimeMs: number;
+}
+
+export class Established implements SocketUser {
+  readonly socket: NodeSocket;
+  readonly info: PeerInfo;
+  readonly outbox: Outbox;
+  readonly #inbox: Inbox;
+  readonly #life: PeerLife;
+  /** For how long the peer may be silent. */
+  readonly silenceMs: number;
+
+  constructor(
+    socket: NodeSocket,
+    connection: Connection,
+    info: PeerInfo,
+    options: DistributionOptions,
+    limits: EstablishedLimits,
+  ) {
+    const fragments = (info.flags & FRAGMENTS) !== 0n;
+    const { env } = options;
+    this.socket = socket;
+    this.info = info;
+    const outbox: OutboxOptions = {
+      connection,
+      env,
+      fragments,
+      contexts: isOurKind(info),
+      highWaterBytes: limits.highWaterBytes,
+      frameBytesMax: limits.frameBytesMax,
+      backlogBytesMax: limits.backlogBytesMax,
+      onOverload: () => env.yieldTurn(() => socket.close('overload')),
+    };
+    const onAnswer = (signal: Signal): void =>
+      env.defer(() => {
+        try {
+          if (!socket.ended) options.onSignal(info, { signal, payload: null }, null);
+        } catch (error) {
+          socket.refuse(error);
+        }
+      });
+    this.outbox = takesAllForms(info.flags) ? new Outbox(outbox) : new OlderOutbox(outbox, info.flags, onAnswer);
+    this.#inbox = new Inbox(
+      { node: info.node, fragments, bytesMax: limits.frameBytesMax, atoms: info.atoms },
+      (pending, payload) => options.onSignal(info, pending, payload),
+    );
+    this.silenceMs = silenceOf(info) ?? limits.netTicktimeMs;
+    this.#life = createPeerLife(this.silenceMs, env.now());
+  }
+
+  onFrame(frame: Uint8Array): void {
+    if (frame.length > 0) this.#inbox.take(frame);
+  }
+
+  /** Its sender is on another thread, and cannot be thrown at. */
+  sendEncoded(control: Uint8Array, payload: Uint8Array | null): boolean {
+    try {
+      return this.outbox.sendEncoded(control, payload);
+    } catch (error) {
+      this.socket.refuse(error);
+      return true;
+    }
+  }
+
+  onDrain(): void {
+    this.outbox.onDrain();
+  }
+
+  /** A look at the peer: ticks when we were quiet, and says when the peer is gone. */
+  check(nowMs: number, intervalMs: number): PeerVerdict {
+    const verdict = checkPeer(this.#life, nowMs, intervalMs, this.socket.receivedBytes, this.outbox.sentBytes);
+    if (verdict === 'tick') this.outbox.tick();
+    return verdict;
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * Lets other hosts query an EPMD that listens only on loopback. A node that accepts remote connections answers lookups
+ * on the EPMD port of its own addresses by forwarding them to the local EPMD. Registrations are not forwarded.
+ *
+ * If another EPMD or proxy already serves an address, this proxy waits until the address is free.
+ */
+import type { TimerHandle } from '../env.ts';
+import { QuorateError } from '../errors.ts';
+import { addressOf, EVERYWHERE, type Listener } from '../transport/transport.ts';
+import { askOnce, type EpmdAsk } from './epmd-client.ts';
+import { listenForRequests } from './epmd-listener.ts';
+import { encodeRegisterAnswer } from './epmd-messages.ts';
+
+/** How often an address that somebody else answered at is tried again. */
+const AGAIN_MS = 2_000;
+
+export class EpmdDoor {
+  readonly #ask: EpmdAsk;
+  readonly #hosts: () => readonly string[];
+  readonly #listeners = new Map<string, Listener>();
+  #timer: TimerHandle | null = null;
+  #opening: Promise<void> = Promise.resolve();
+  #isClosed = false;
+
+  /** @param hosts where it is to be; asked again and again, since a machine's addresses change */
+  constructor(ask: EpmdAsk, hosts: () => readonly string[]) {
+    this.#ask = ask;
+    this.#hosts = hosts;
+  }
+
+  /** Resolves when every address has been tried. */
+  open(): Promise<void> {
+    this.#opening = this.#open();
+    return this.#opening;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    await this.#opening;
+    await Promise.all([...this.#listeners.values()].map((listener) => listener.close()));
+  }
+
+  /** An EPMD that listens everywhere, and is being taken over, needs all addresses free. */
+  async #isInTheWay(): Promise<boolean> {
+    if (!EVERYWHERE.includes(this.#ask.address.host)) return false;
+    return (await askOnce(this.#ask, { kind: 'names' }).catch(() => null)) === null;
+  }
+
+  async #open(): Promise<void> {
+    const { transport, env, address } = this.#ask;
+    for (const host of (await this.#isInTheWay()) ? [] : this.#hosts()) {
+      if (this.#listeners.has(host)) continue;
+      try {
+        const listener = await listenForRequests(transport, env, { host, port: address.port }, async (request) => ({
+          bytes:
+            request.kind === 'register'
+              ? encodeRegisterAnswer(request.registration.versionHighest, null)
+              : await askOnce(this.#ask, request),
+        }));
+        // a name for the address of the EPMD itself, which is free while another node takes that over
+        if (listener.host === addressOf(address.host)) await listener.close();
+        else this.#listeners.set(host, listener);
+      } catch (error) {
+        // Taken, or not an address of this machine (now).
+        if (!(error instanceof QuorateError)) throw error;
+      }
+    }
+    if (!this.#isClosed) this.#timer = env.setTimer(AGAIN_MS, () => void this.open(), true);
+  }
+}

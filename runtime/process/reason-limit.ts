@@ -1,0 +1,53 @@
+/** Prepares an exit reason for links and monitors, and truncates it if it is too large. */
+import { TOO_LARGE } from '../codec/byte-writer.ts';
+import { TermWriter } from '../codec/term-writer.ts';
+import { isAtom } from '../term/atom.ts';
+import { describeValue } from '../term/describe-value.ts';
+import { Exit } from '../term/exit-reason.ts';
+import type { Pid } from '../term/pid.ts';
+import { isRef } from '../term/ref.ts';
+import { isTuple, tuple2 } from '../term/tuple.ts';
+import type { ProcessState } from './process-state.ts';
+
+export const REASON_BYTES_MAX: number = 4 * 1024 * 1024;
+
+/**
+ * Every link and monitor receives its own copy of an exit reason, and must receive one. A reason that is too large, or
+ * that cannot be sent, is therefore replaced by its description. The tag of `{Tag, Detail}` is kept because supervisors
+ * act on it.
+ */
+export function truncateReason(reason: unknown): unknown {
+  if (isAtom(reason)) return reason;
+  // OTP's erpc returns the result of a call as the exit reason `{Ref, ...}`, and a result must arrive whole.
+  const isReply = isTuple(reason) && isRef(reason[0]);
+  if (tryEncode(reason, isReply ? Infinity : REASON_BYTES_MAX) === null) return reason;
+  return isTuple(reason) && reason.length === 2 && isAtom(reason[0])
+    ? tuple2(reason[0], describeValue(reason[1]))
+    : describeValue(reason);
+}
+
+/** Stops encoding at the limit, so the cost does not depend on the size of the term. */
+export function isOversized(term: unknown): boolean {
+  return tryEncode(term, REASON_BYTES_MAX) === TOO_LARGE;
+}
+
+/** Returns the encoder's error, or null if the term can be sent within `bytesMax`. */
+function tryEncode(term: unknown, bytesMax: number): unknown {
+  const writer = new TermWriter(512);
+  writer.bytesMax = bytesMax;
+  try {
+    // The list stands for the EXIT or DOWN tuple that adds one level of nesting.
+    writer.term([term]);
+    return writer.position > bytesMax ? TOO_LARGE : null;
+  } catch (error) {
+    return error;
+  }
+}
+
+/** Processes whose callers take `noproc` for a request that never arrived, and send that to the next one. */
+export const revived: WeakSet<Pid> = new WeakSet();
+
+/** Such a one may end with `noproc` after it has acted, as by a link to one that is gone. */
+export function toldReason(process: ProcessState, reason: unknown): unknown {
+  return reason === Exit.noproc && revived.has(process.pid) ? tuple2(reason, process.pid) : reason;
+}

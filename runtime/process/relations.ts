@@ -1,0 +1,631 @@
+/**
+ * The links, monitors, aliases and node monitors of a thread's processes, with the semantics of OTP 25. It handles
+ * requests from processes, incoming signals, exits and lost connections. The pure rules are in exit-rules.ts.
+ *
+ * Between processes of one thread, both sides of a relation change at once. Other relations use the signals of the
+ * distribution protocol.
+ */
+import { runtimeError } from '../errors.ts';
+import { invalidArgument, invalidType } from '../invalid-argument.ts';
+import { SteadyMap } from '../steady-map.ts';
+import type { Atom } from '../term/atom.ts';
+import { copyTerm } from '../term/copy.ts';
+import { Exit } from '../term/exit-reason.ts';
+import { isPid, type Pid } from '../term/pid.ts';
+import { isRef, sameRef, type Ref } from '../term/ref.ts';
+import { assertDemonitorOptions } from './assert-options.ts';
+import { effectOfExit, effectOfLinkExit, isUnlinkDone, stepLink, stepLinkIn, stepUnlink } from './exit-rules.ts';
+import { createDown, createExitMessage, createNodeDown, DOWN, isDownOf } from './message.ts';
+import { LocalCall, OF_REQUEST, type HeldMonitor, type ProcessState } from './process-state.ts';
+import { ELSEWHERE, GONE } from './remote-delivery.ts';
+import type { Places, Refs, Ways } from './scheduler-interfaces.ts';
+import type { AliasMode, DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName } from './self.ts';
+import { assertMonitorOptions, assertPid, createNoProcError, resolveTarget, toName } from './targets.ts';
+
+interface Home extends Places, Refs, Ways {
+  isOwnNode(node: Atom, creation: number): boolean;
+  keyOf(pid: Pid): number | string;
+  refKey(ref: Ref): number | string;
+  terminate(process: ProcessState, reason: unknown): void;
+}
+
+const NO_OPTIONS: DemonitorOptions = {};
+
+export class Relations {
+  readonly #scheduler: Home;
+  readonly #aliases: Aliases;
+  readonly #calls: LocalCalls;
+  readonly #nodeWatchers = new NodeWatchers();
+  readonly #remote: RemoteRelations;
+  /** By the reference, who is monitored by name from afar: the monitor follows the process when the name moves. */
+  readonly #byName = new Map<number | string, ProcessState>();
+  #unlinkId = 0n;
+
+  constructor(scheduler: Home) {
+    this.#scheduler = scheduler;
+    this.#remote = new RemoteRelations(scheduler);
+    this.#aliases = new Aliases(scheduler);
+    this.#calls = new LocalCalls(scheduler);
+  }
+
+  // Links
+
+  link(self: ProcessState, pid: Pid): void {
+    assertPid(pid, 'link');
+    const scheduler = this.#scheduler;
+    const other = scheduler.find(pid);
+    if (other === self) return;
+    if (other !== undefined) {
+      self.addLink(scheduler.keyOf(pid), pid);
+      other.addLink(self.count, self.pid);
+      return;
+    }
+    const place = scheduler.locate(pid);
+    // an exit message has to come from the thread of the dead, behind what that has sent
+    const isRefused = place !== ELSEWHERE && !self.trapping && !scheduler.outside.isAlive(pid);
+    if (place === scheduler.thread || place === GONE || isRefused) {
+      if (!self.trapping) throw createNoProcError('link', pid);
+      self.deliver(createExitMessage(pid, Exit.noproc));
+      return;
+    }
+    const links = (self.links ??= new SteadyMap());
+    const step = stepLink(links.get(pid.key), pid);
+    links.set(pid.key, step.link);
+    this.#remote.add(self, pid);
+    if (step.send) scheduler.route(pid, { kind: 'link', from: self.pid, to: pid });
+  }
+
+  unlink(self: ProcessState, pid: Pid): void {
+    assertPid(pid, 'unlink');
+    const scheduler = this.#scheduler;
+    const key = scheduler.keyOf(pid);
+    if (typeof key === 'number') {
+      self.links?.delete(key);
+      scheduler.find(pid)?.links?.delete(self.count);
+      return;
+    }
+    this.#unlinkId += 1n;
+    if (!stepUnlink(self.links?.get(key), this.#unlinkId)) return;
+    scheduler.route(pid, { kind: 'unlink', id: this.#unlinkId, from: self.pid, to: pid });
+  }
+
+  onLink(from: Pid, to: Pid): void {
+    const scheduler = this.#scheduler;
+    const self = scheduler.find(to);
+    if (self === undefined) {
+      scheduler.route(from, { kind: 'linkExit', from: to, to: from, reason: Exit.noproc });
+      return;
+    }
+    const links = (self.links ??= new SteadyMap());
+    const key = scheduler.keyOf(from);
+    links.set(key, stepLinkIn(links.get(key), from));
+    this.#remote.add(self, from);
+  }
+
+  onUnlink(id: bigint | null, from: Pid, to: Pid): void {
+    const scheduler = this.#scheduler;
+    const self = scheduler.find(to);
+    const key = scheduler.keyOf(from);
+    if (self?.links?.get(key)?.active === true) self.links.delete(key);
+    if (id !== null) scheduler.route(from, { kind: 'unlinkAck', id, from: to, to: from });
+  }
+
+  onUnlinkAck(id: bigint, from: Pid, to: Pid): void {
+    const self = this.#scheduler.find(to);
+    const key = this.#scheduler.keyOf(from);
+    if (isUnlinkDone(self?.links?.get(key), id)) self?.links?.delete(key);
+  }
+
+  onLinkExit(from: Pid, to: Pid, reason: unknown): void {
+    const self = this.#scheduler.find(to);
+    if (self !== undefined) this.#breakLink(self, this.#scheduler.keyOf(from), from, reason);
+  }
+
+  /** The other end of a link is gone: acts only while this side still holds it active. */
+  #breakLink(self: ProcessState, key: number | string, from: Pid, reason: unknown): void {
+    const link = self.links?.get(key);
+    self.links?.delete(key);
+    if (link?.active !== true) return;
+    const effect = effectOfLinkExit(reason, self.trapping);
+    if (effect.kind === 'message') self.deliver(createExitMessage(from, reason));
+    else if (effect.kind === 'terminate') this.#scheduler.terminate(self, effect.reason);
+  }
+
+  onExit(from: Pid, self: ProcessState, reason: unknown): void {
+    const effect = effectOfExit(reason, self.trapping, from === self.pid);
+    // also with `normal`: it has not returned, so its receive is not one that was left over
+    if (effect.kind === 'terminate') self.isCutShort ||= self.waiting;
+    if (effect.kind === 'message') self.deliver(createExitMessage(from, reason));
+    else if (effect.kind === 'terminate') this.#scheduler.terminate(self, effect.reason);
+  }
+
+  // Monitors
+
+  monitor(self: ProcessState, target: MonitorTarget, options: MonitorOptions = {}): Ref {
+    assertMonitorOptions(options);
+    const scheduler = this.#scheduler;
+    const asked = isPid(target) ? null : resolveTarget(scheduler, target);
+    const ref = scheduler.makeRef();
+    const pid = asked === null ? (target as Pid) : asked.pid;
+    // A process that monitors itself gets a reference and nothing else, no alias either.
+    if (pid !== null && scheduler.find(pid) === self) return ref;
+    const object = asked === null ? (target as Pid) : asked.object;
+    this.#watch(self, this.#hold(self, ref, pid, asked === null ? null : asked.node, object, options));
+    return ref;
+  }
+
+  /** `monitor(target, OF_REQUEST)` for a call whose reply is waited for. @internal */
+  monitorForCall(self: ProcessState, target: Pid): Ref {
+    const server = self.call === null ? this.#scheduler.find(target) : undefined;
+    if (server === undefined || server === self) return this.monitor(self, target, OF_REQUEST);
+    return this.#calls.begin(self, server);
+  }
+
+  /** A monitor that was asked for together with the spawn of its target: elsewhere the target has it already. */
+  adoptMonitor(self: ProcessState, ref: Ref, pid: Pid, options: MonitorOptions): void {
+    this.#hold(self, ref, pid, null, pid, options);
+    const other = this.#scheduler.find(pid);
+    if (other === undefined) this.#remote.add(self, pid);
+    else other.addWatcher(this.#scheduler.countOf(ref), { ref, from: self.pid, name: null });
+  }
+
+  #hold(
+    self: ProcessState,
+    ref: Ref,
+    target: Pid | null,
+    node: Atom | null,
+    object: Pid | RemoteName,
+    options: MonitorOptions,
+  ): HeldMonitor {
+    const { tag, alias = null } = options;
+    const held = { ref, target, node, object, tag, hasTag: 'tag' in options, alias, isRequest: options === OF_REQUEST };
+    if (!held.isRequest) self.noteMonitor(ref); // requests have marks of their own
+    if (options.alias !== undefined) this.#aliases.add(self, ref, options.alias);
+    (self.monitors ??= new Map()).set(this.#scheduler.countOf(ref), held);
+    return held;
+  }
+
+  #watch(self: ProcessState, held: HeldMonitor): void {
+    const scheduler = this.#scheduler;
+    const { ref, target, node, object } = held;
+    if (target === null) {
+      if (node === null) this.onDown(ref, self.pid, Exit.noproc);
+      else {
+        this.#remote.addPlace(self, node);
+        const name = (object as RemoteName)[0];
+        scheduler.routeToNode(node, { kind: 'monitor', from: self.pid, to: name, ref });
+      }
+      return;
+    }
+    const other = scheduler.find(target);
+    if (other !== undefined) return other.addWatcher(scheduler.countOf(ref), { ref, from: self.pid, name: null });
+    const place = scheduler.locate(target);
+    if (place === GONE || place === scheduler.thread) this.onDown(ref, self.pid, Exit.noproc);
+    else {
+      this.#remote.add(self, target);
+      scheduler.route(target, { kind: 'monitor', from: self.pid, to: target, ref });
+    }
+  }
+
+  demonitor(self: ProcessState, ref: Ref, options: DemonitorOptions = NO_OPTIONS): boolean {
+    if (options !== NO_OPTIONS) assertDemonitorOptions(options);
+    const scheduler = this.#scheduler;
+    if (!isRef(ref)) throw invalidType('demonitor', 'ref', 'a reference returned by monitor', ref);
+    if (!scheduler.isOwnNode(ref.nodeAtom, ref.creation)) {
+      throw runtimeError('not_local', { operation: 'demonitor', target: ref.toString() });
+    }
+    const held = self.monitors?.get(this.#scheduler.countOf(ref));
+    const isHeld = held !== undefined && sameRef(held.ref, ref);
+    const found = isHeld || this.#endCall(self, ref);
+    if (isHeld) {
+      self.monitors?.delete(this.#scheduler.countOf(ref));
+      if (held.alias !== null && held.alias !== 'explicitUnalias') this.#aliases.drop(self, scheduler.countOf(ref));
+      this.#unwatch(self, held);
+    }
+    if (options.flush === true && !found) self.takeFirst(isDownOf(ref));
+    return options.info === true ? found : true;
+  }
+
+  #endCall(self: ProcessState, ref: Ref): boolean {
+    return self.call !== null && self.call.ref.equals(ref) && this.#calls.end(ref) !== null;
+  }
+
+  #unwatch(self: ProcessState, held: HeldMonitor): void {
+    const scheduler = this.#scheduler;
+    const { ref, target, node } = held;
+    if (target === null) {
+      if (node === null) return;
+      const name = (held.object as RemoteName)[0];
+      scheduler.routeToNode(node, { kind: 'demonitor', from: self.pid, to: name, ref });
+      return;
+    }
+    const other = scheduler.find(target);
+    if (other !== undefined) other.watchers?.delete(this.#scheduler.countOf(ref));
+    else if (scheduler.locate(target) !== scheduler.thread)
+      scheduler.route(target, { kind: 'demonitor', from: self.pid, to: target, ref });
+  }
+
+  onMonitor(from: Pid, to: Pid | Atom, ref: Ref): void {
+    const scheduler = this.#scheduler;
+    const pid = isPid(to) ? to : scheduler.whereis(to);
+    const self = pid === undefined ? undefined : scheduler.find(pid);
+    if (self === undefined) {
+      scheduler.route(from, { kind: 'down', from: to, to: from, ref, reason: Exit.noproc });
+      return;
+    }
+    self.addWatcher(scheduler.refKey(ref), { ref, from, name: isPid(to) ? null : to });
+    this.#remote.add(self, from);
+    if (!isPid(to)) this.#byName.set(scheduler.refKey(ref), self);
+  }
+
+  hasMonitorByName(ref: Ref): boolean {
+    return this.#byName.has(this.#scheduler.refKey(ref));
+  }
+
+  onDemonitor(to: Pid | Atom, ref: Ref): void {
+    const key = this.#scheduler.refKey(ref);
+    const self = isPid(to) ? this.#scheduler.find(to) : this.#byName.get(key);
+    if (self?.watchers?.delete(key) === true) this.#byName.delete(key);
+  }
+
+  onDown(ref: Ref, to: Pid, reason: unknown): void {
+    const self = this.#scheduler.find(to);
+    const held = self?.monitors?.get(this.#scheduler.countOf(ref));
+    if (self === undefined || held === undefined || !sameRef(held.ref, ref)) return;
+    self.monitors?.delete(this.#scheduler.countOf(ref));
+    if (held.alias !== null && held.alias !== 'explicitUnalias') this.#aliases.drop(self, this.#scheduler.countOf(ref));
+    // the very references that the process has: it may have kept them in a Map
+    self.deliver(createDown(held.ref, held.object, reason, held.hasTag ? held.tag : DOWN));
+  }
+
+  // Aliases
+
+  alias(self: ProcessState, mode: 'explicitUnalias' | 'reply'): Ref {
+    return this.#aliases.alias(self, mode);
+  }
+
+  unalias(self: ProcessState, ref: Ref): boolean {
+    return this.#aliases.unalias(self, ref);
+  }
+
+  /** A message to an alias of this thread; dropped when it is none any more. */
+  sendAlias(ref: Ref, message: unknown, context?: unknown): void {
+    const caller = this.#calls.end(ref);
+    if (caller !== null) return caller.deliver(message, context);
+    const found = this.#aliases.find(ref);
+    if (found === undefined) return;
+    const { process, mode } = found;
+    if (mode === 'reply') this.#aliases.drop(process, this.#scheduler.countOf(ref));
+    else if (mode === 'replyDemonitor') this.demonitor(process, found.ref);
+    process.deliver(message, context);
+  }
+
+  // Nodes
+
+  monitorNode(self: ProcessState, node: Atom | string, flag: boolean): void {
+    if (typeof flag !== 'boolean') throw invalidType('monitorNode', 'flag', 'true or false', flag);
+    const name = toName(node, 'monitorNode');
+    if (name === this.#scheduler.nodeName) return;
+    this.#nodeWatchers.change(self, name, flag ? 1 : -1);
+    if (flag) {
+      this.#remote.addPlace(self, name);
+      this.#scheduler.outside.watchNode(name);
+    }
+  }
+
+  /** The connection to a node ended, or could not be made: every link and monitor across it fires `noconnection`. */
+  onNodeLost(node: Atom): void {
+    this.#onLost(node, Exit.noconnection);
+    this.#nodeWatchers.tell(node);
+  }
+
+  /** A thread of this node ended: its processes did, with that reason. */
+  onThreadLost(thread: number, reason: unknown): void {
+    this.#onLost(thread, reason);
+  }
+
+  /** Nobody ends before all is cut: an end would tell those there of it, and so have the node dialled again. */
+  #onLost(place: number | Atom, reason: unknown): void {
+    const doomed = [...this.#remote.take(place)].filter((self) => self.alive && this.#cut(self, place, reason));
+    for (const self of doomed) this.#scheduler.terminate(self, copyTerm(reason));
+  }
+
+  /** True when that is to end it. */
+  #cut(self: ProcessState, place: number | Atom, reason: unknown): boolean {
+    for (const [key, watcher] of self.watchers ?? []) {
+      if (this.#remote.isAt(watcher.from, place) && self.watchers?.delete(key) === true) this.#byName.delete(key);
+    }
+    const cut = [...(self.links ?? [])].filter(([, link]) => this.#remote.isAt(link.pid, place));
+    const isFatal = effectOfLinkExit(reason, self.trapping).kind === 'terminate';
+    const isDoomed = isFatal && cut.some(([, link]) => link.active);
+    if (isDoomed) self.close();
+    for (const [key, { pid }] of cut) {
+      if (isFatal) self.links?.delete(key);
+      else this.#breakLink(self, key, pid, copyTerm(reason));
+    }
+    for (const held of [...(self.monitors?.values() ?? [])]) {
+      const there = held.target === null ? held.node === place : this.#remote.isAt(held.target, place);
+      if (there) this.onDown(held.ref, self.pid, copyTerm(reason));
+    }
+    return isDoomed;
+  }
+
+  // The end of a process
+
+  /** Tells links and monitors that a process ended, and forgets what it held. Who has both gets the EXIT first. */
+  onEnd(self: ProcessState, reason: unknown): void {
+    const scheduler = this.#scheduler;
+    if (self.aliases !== null) for (const count of self.aliases) this.#aliases.forget(count);
+    if (self.monitors !== null) {
+      for (const [count, held] of self.monitors) {
+        if (held.alias !== null) this.#aliases.forget(count);
+        this.#unwatch(self, held);
+      }
+    }
+    if (self.tracked) {
+      this.#remote.forget(self);
+      this.#nodeWatchers.forget(self);
+    }
+    for (let call = self.callers; call !== null; call = call.next) this.#tellLink(self, call.caller.count, reason);
+    this.#calls.onEnd(self, reason);
+    if (self.watchers !== null) {
+      for (const [key, { ref, from, name }] of self.watchers) {
+        if (name !== null) this.#byName.delete(key);
+        this.#tellLink(self, scheduler.keyOf(from), reason);
+        const other = scheduler.find(from);
+        if (other !== undefined) this.onDown(ref, from, copyTerm(reason));
+        else scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
+      }
+    }
+    self.links?.forEachKey((key) => this.#tellLink(self, key, reason));
+    self.aliases = self.monitors = self.watchers = self.links = null;
+  }
+
+  #tellLink(self: ProcessState, key: number | string, reason: unknown): void {
+    const link = self.links?.get(key);
+    if (link?.active !== true) return;
+    self.links?.delete(key);
+    const other = this.#scheduler.find(link.pid);
+    if (other === undefined)
+      this.#scheduler.route(link.pid, { kind: 'linkExit', from: self.pid, to: link.pid, reason });
+    else this.#breakLink(other, self.count, self.pid, other.trapping ? copyTerm(reason) : reason);
+  }
+}
+
+interface Alias {
+  readonly process: ProcessState;
+  readonly ref: Ref;
+  readonly mode: AliasMode;
+}
+
+/** The aliases of a thread's processes. An alias is a reference that accepts messages until it is deactivated. */
+class Aliases {
+  readonly #refs: Refs;
+  readonly #byCount = new Map<number, Alias>();
+
+  constructor(refs: Refs) {
+    this.#refs = refs;
+  }
+
+  alias(self: ProcessState, mode: 'explicitUnalias' | 'reply'): Ref {
+    if (mode !== 'explicitUnalias' && mode !== 'reply') {
+      throw invalidArgument('alias', 'mode', "'explicitUnalias' or 'reply'", mode);
+    }
+    const ref = this.#refs.makeRef();
+    this.add(self, ref, mode);
+    return ref;
+  }
+
+  unalias(self: ProcessState, ref: Ref): boolean {
+    if (!isRef(ref)) throw invalidType('unalias', 'ref', 'a reference returned by alias or monitor', ref);
+    const found = this.find(ref);
+    if (found === undefined || found.process !== self) return false;
+    this.drop(self, this.#refs.countOf(ref));
+    return true;
+  }
+
+  /** Whose alias the reference is, if it still is one. */
+  find(ref: Ref): Alias | undefined {
+    const found = this.#byCount.get(this.#refs.countOf(ref));
+    return found === undefined || !sameRef(found.ref, ref) ? undefined : found;
+  }
+
+  add(self: ProcessState, ref: Ref, mode: AliasMode): void {
+    this.#byCount.set(this.#refs.countOf(ref), { process: self, ref, mode });
+    // What ends with its monitor is found through the monitor: calls make one each.
+    if (mode === 'explicitUnalias' || mode === 'reply') (self.aliases ??= new Set()).add(this.#refs.countOf(ref));
+  }
+
+  drop(self: ProcessState, count: number): void {
+    this.#byCount.delete(count);
+    self.aliases?.delete(count);
+  }
+
+  /** Of a process that ends. */
+  forget(count: number): void {
+    this.#byCount.delete(count);
+  }
+}
+
+const BUCKETS_MIN = 256;
+
+/**
+ * The pending calls between processes of one thread. Each behaves like `monitor(server, { alias: 'replyDemonitor' })`
+ * but needs one record instead of three. A process has at most one such call. Its further concurrent calls use ordinary
+ * monitors.
+ *
+ * By the running number of the reference, in buckets of its own: a Map under such churn lays out a new table again and
+ * again, and each old one keeps its successor from the quick part of garbage collection.
+ */
+class LocalCalls {
+  readonly #refs: Refs;
+  #buckets: (LocalCall | null)[] = createBuckets(BUCKETS_MIN);
+  #size = 0;
+
+  constructor(refs: Refs) {
+    this.#refs = refs;
+  }
+
+  begin(caller: ProcessState, server: ProcessState): Ref {
+    const ref = this.#refs.makeRef();
+    const call = new LocalCall(ref, caller, server);
+    if (call.next !== null) call.next.previous = call;
+    server.callers = call;
+    caller.call = call;
+    if (this.#size === this.#buckets.length) this.#grow();
+    this.#size += 1;
+    this.#put(call);
+    return ref;
+  }
+
+  #put(call: LocalCall): void {
+    const index = this.#indexOf(call.ref);
+    call.other = this.#buckets[index] as LocalCall | null;
+    this.#buckets[index] = call;
+  }
+
+  #indexOf(ref: Ref): number {
+    return ref.word0 & (this.#buckets.length - 1);
+  }
+
+  #grow(): void {
+    const before = this.#buckets;
+    this.#buckets = createBuckets(before.length * 2);
+    for (let call of before) {
+      while (call !== null) {
+        const { other } = call as LocalCall;
+        this.#put(call);
+        call = other;
+      }
+    }
+  }
+
+  /** Ends the call with that reference; who made it, or null when it is none. */
+  end(ref: Ref): ProcessState | null {
+    const call = this.#find(ref);
+    if (call === null) return null;
+    this.#forget(call);
+    return call.caller;
+  }
+
+  callerOf(ref: Ref): ProcessState | undefined {
+    return this.#find(ref)?.caller;
+  }
+
+  #find(ref: Ref): LocalCall | null {
+    let call = this.#buckets[this.#indexOf(ref)] as LocalCall | null;
+    while (call !== null && !sameRef(call.ref, ref)) call = call.other;
+    return call;
+  }
+
+  /** Links to others are cut: what has grown old must not keep what is younger. */
+  #forget(call: LocalCall): void {
+    const { caller, server, next, previous } = call;
+    this.#take(call);
+    caller.call = null;
+    if (next !== null) next.previous = previous;
+    if (previous === null) server.callers = next;
+    else previous.next = next;
+    call.next = call.previous = call.other = null;
+  }
+
+  #take(call: LocalCall): void {
+    this.#size -= 1;
+    const index = this.#indexOf(call.ref);
+    let one = this.#buckets[index] as LocalCall;
+    if (one === call) {
+      this.#buckets[index] = call.other;
+      return;
+    }
+    while (one.other !== call) one = one.other as LocalCall;
+    one.other = call.other;
+  }
+
+  /** A process ended: its own call is over, and those that wait for it get their DOWN. */
+  onEnd(process: ProcessState, reason: unknown): void {
+    if (process.call !== null) this.#forget(process.call);
+    for (let call = process.callers; call !== null; call = process.callers) {
+      this.#forget(call);
+      call.caller.deliver(createDown(call.ref, process.pid, copyTerm(reason), DOWN));
+    }
+  }
+}
+
+function createBuckets(count: number): (LocalCall | null)[] {
+  return new Array<LocalCall | null>(count).fill(null);
+}
+
+/** A thread's number, or a node. */
+type Place = number | Atom;
+
+/**
+ * Indexes the processes that may have a relation to each other thread or node, so that handling a loss does not scan
+ * all processes.
+ */
+class RemoteRelations {
+  readonly #places: Places;
+  readonly #related = new Map<Place, Set<ProcessState>>();
+
+  constructor(places: Places) {
+    this.#places = places;
+  }
+
+  /** The process has a link or monitor to `pid`, or is linked to or monitored by it. */
+  add(self: ProcessState, pid: Pid): void {
+    const place = this.#places.locate(pid);
+    if (place === ELSEWHERE) this.addPlace(self, pid.nodeAtom);
+    else if (place !== this.#places.thread) this.addPlace(self, place);
+  }
+
+  addPlace(self: ProcessState, place: Place): void {
+    let related = this.#related.get(place);
+    if (related === undefined) {
+      related = new Set();
+      this.#related.set(place, related);
+    }
+    related.add(self);
+    self.tracked = true;
+  }
+
+  /** Those of a place that is lost; they are forgotten. */
+  take(place: Place): Iterable<ProcessState> {
+    const related = this.#related.get(place) ?? [];
+    this.#related.delete(place);
+    return related;
+  }
+
+  forget(self: ProcessState): void {
+    for (const related of this.#related.values()) related.delete(self);
+  }
+
+  isAt(pid: Pid, place: Place): boolean {
+    const where = this.#places.locate(pid);
+    return typeof place === 'number' ? where === place : where === ELSEWHERE && pid.nodeAtom === place;
+  }
+}
+
+/** The node monitors of a thread. A process gets one notification for each time that it monitored the node. */
+class NodeWatchers {
+  readonly #byNode = new Map<Atom, Map<ProcessState, number>>();
+
+  change(process: ProcessState, node: Atom, by: 1 | -1): void {
+    const watchers = this.#byNode.get(node) ?? new Map<ProcessState, number>();
+    this.#byNode.set(node, watchers);
+    const count = (watchers.get(process) ?? 0) + by;
+    if (count > 0) watchers.set(process, count);
+    else watchers.delete(process);
+  }
+
+  /** The node is lost: tells everybody once for each time, and forgets them. */
+  tell(node: Atom): void {
+    const watchers = this.#byNode.get(node);
+    this.#byNode.delete(node);
+    for (const [process, count] of watchers ?? []) {
+      for (let i = 0; i < count; i++) process.deliver(createNodeDown(node));
+    }
+  }
+
+  forget(process: ProcessState): void {
+    for (const watchers of this.#byNode.values()) watchers.delete(process);
+  }
+}

@@ -1,0 +1,207 @@
+/**
+ * Detects unresponsive threads and balances load, using shared memory. Each thread publishes a heartbeat, its
+ * utilization and its process count several times a second.
+ *
+ * Layout, six float64 for each thread: [0] beats, [1] utilisation of the last interval (0 to 1), [2] processes, [3] 1
+ * while the watcher finds it stuck, [4] by how many milliseconds a beat was late, until the watcher has seen it,
+ * [5] 1 from its loss until another is ready in its place.
+ */
+import { measureUtilisation, repeat, type Env, type TimerHandle } from '../env.ts';
+
+const FIELDS = 6;
+const BEATS = 0;
+const UTILISATION = 1;
+const PROCESSES = 2;
+const STUCK = 3;
+const LATE = 4;
+const AWAY = 5;
+
+export function createVitals(threads: number): SharedArrayBuffer {
+  return new SharedArrayBuffer(threads * FIELDS * 8);
+}
+
+/** Lets a thread beat. Returns what stops it. */
+export function startBeating(
+  env: Env,
+  shared: SharedArrayBuffer,
+  thread: number,
+  everyMs: number,
+  countProcesses: () => number,
+): () => void {
+  const vitals = new Float64Array(shared, thread * FIELDS * 8, FIELDS);
+  const utilisation = measureUtilisation();
+  let dueAt = 0;
+  vitals.fill(0, 0, AWAY);
+  const look = (): void => {
+    vitals[UTILISATION] = utilisation();
+    vitals[LATE] = Math.max(vitals[LATE] as number, env.now() - dueAt);
+    beat();
+  };
+  const beat = (): void => {
+    vitals[PROCESSES] = countProcesses();
+    vitals[BEATS] = (vitals[BEATS] as number) + 1;
+    dueAt = env.now() + everyMs;
+  };
+  beat();
+  const timer = repeat(everyMs, look);
+  return () => timer.cancel();
+}
+
+/** A thread did not get to its event loop for long. */
+export interface LongSchedule {
+  readonly thread: number;
+  /** How long so far, or in all. Exact to about a quarter of the threshold. */
+  readonly durationMs: number;
+  /** False when the thread has become stuck just now, true when it goes on again, which may be all that is said. */
+  readonly ended: boolean;
+}
+
+export interface WatcherOptions {
+  readonly env: Env;
+  readonly vitals: SharedArrayBuffer;
+  /** The thread that watches; it notices its own long turns when they are over. */
+  readonly thread: number;
+  readonly everyMs: number;
+  readonly thresholdMs: number;
+  onLongSchedule(found: LongSchedule): void;
+}
+
+interface Watched {
+  beats: number;
+  silentMs: number;
+  isStuck: boolean;
+  /** When it fell silent, once that is certain. */
+  sinceMs: number | null;
+}
+
+/** Watches the threads of a node from one of them. */
+export class ThreadWatcher {
+  readonly #options: WatcherOptions;
+  readonly #vitals: Float64Array;
+  readonly #watched = new Map<number, Watched>();
+  readonly #timer: TimerHandle;
+  #lookedAt: number;
+
+  constructor(options: WatcherOptions) {
+    this.#options = options;
+    this.#vitals = new Float64Array(options.vitals);
+    this.#lookedAt = options.env.now();
+    this.#timer = repeat(options.everyMs, () => this.#look());
+  }
+
+  add(thread: number): void {
+    this.#watched.set(thread, { beats: -1, silentMs: 0, isStuck: false, sinceMs: null });
+    this.#vitals[thread * FIELDS + AWAY] = 0;
+  }
+
+  remove(thread: number): void {
+    this.#watched.delete(thread);
+    this.#vitals[thread * FIELDS + STUCK] = 0;
+    this.#vitals[thread * FIELDS + AWAY] = 1;
+  }
+
+  silentMs(thread: number): number {
+    const { beats, sinceMs = null } = this.#watched.get(thread) ?? {};
+    return sinceMs === null || beats !== this.#vitals[thread * FIELDS + BEATS] ? 0 : this.#options.env.now() - sinceMs;
+  }
+
+  stop(): void {
+    this.#timer.cancel();
+  }
+
+  #look(): void {
+    const { env, everyMs, thresholdMs, thread, onLongSchedule } = this.#options;
+    const now = env.now();
+    const sinceMs = now - this.#lookedAt;
+    this.#lookedAt = now;
+    const heldUpMs = sinceMs - everyMs / 2;
+    if (heldUpMs >= thresholdMs) onLongSchedule({ thread, durationMs: heldUpMs, ended: true });
+    // A watcher that was late (or a machine that slept) may not hold all that time against the others.
+    const countedMs = Math.min(sinceMs, 2 * everyMs);
+    for (const [watched, seen] of this.#watched) this.#lookAt(watched, seen, countedMs);
+  }
+
+  #lookAt(thread: number, seen: Watched, countedMs: number): void {
+    const { everyMs, thresholdMs, onLongSchedule } = this.#options;
+    const beats = this.#vitals[thread * FIELDS + BEATS] as number;
+    if (beats === seen.beats) {
+      seen.silentMs += countedMs;
+      if (seen.silentMs > 2 * everyMs) seen.sinceMs ??= this.#lookedAt - seen.silentMs;
+      // the turn began up to an interval after the last beat
+      if (seen.isStuck || seen.silentMs < thresholdMs + everyMs) return;
+      seen.isStuck = true;
+      this.#vitals[thread * FIELDS + STUCK] = 1;
+      onLongSchedule({ thread, durationMs: seen.silentMs, ended: false });
+      return;
+    }
+    const { isStuck, silentMs } = seen;
+    Object.assign(seen, { beats, silentMs: 0, isStuck: false, sinceMs: null });
+    this.#vitals[thread * FIELDS + STUCK] = 0;
+    const heldUpMs = (this.#vitals[thread * FIELDS + LATE] as number) + everyMs / 2;
+    this.#vitals[thread * FIELDS + LATE] = 0;
+    if (isStuck) onLongSchedule({ thread, durationMs: silentMs, ended: true });
+    else if (heldUpMs >= thresholdMs) onLongSchedule({ thread, durationMs: heldUpMs, ended: true });
+  }
+}
+
+/** Where a process goes whose spawner does not care: on each thread in turn, or where there is least to do. */
+export class Placer {
+  readonly #vitals: Float64Array;
+  /** The threads that processes are placed on. */
+  readonly #threads: readonly number[];
+  /** Placed by this thread since the thread there last said how many it has. */
+  readonly #placed = new Map<number, { beats: number; count: number }>();
+  #turn = 0;
+
+  /** Processes are placed on the threads `first` to `last`. */
+  constructor(vitals: SharedArrayBuffer | null, first: number, last: number) {
+    this.#vitals = vitals === null ? new Float64Array(FIELDS) : new Float64Array(vitals);
+    this.#threads = Array.from({ length: last - first + 1 }, (_, index) => first + index);
+  }
+
+  /** Not a thread that is away, while there is another. */
+  roundRobin(): number {
+    for (let left = this.#threads.length; ; left--) {
+      const thread = this.#threads[this.#turn++ % this.#threads.length] as number;
+      if (left === 1 || !this.isAway(thread)) return thread;
+    }
+  }
+
+  /** Lost, and another is about to take its place. */
+  readonly isAway = (thread: number): boolean => thread <= (this.#threads.at(-1) as number) && this.isLost(thread);
+
+  isLost(thread: number): boolean {
+    return this.#vitals[thread * FIELDS + AWAY] === 1;
+  }
+
+  /** Not a stuck thread; among those about as busy as the least busy one, the one with the fewest processes. */
+  leastLoaded(): number {
+    let best = this.#threads[0] as number;
+    let bestLoad = Infinity;
+    for (const thread of this.#threads) {
+      const load = this.#loadOf(thread);
+      if (load < bestLoad) [best, bestLoad] = [thread, load];
+    }
+    const placed = this.#placedOn(best);
+    placed.count += 1;
+    return best;
+  }
+
+  #loadOf(thread: number): number {
+    const at = thread * FIELDS;
+    if (this.isAway(thread)) return Infinity;
+    if (this.#vitals[at + STUCK] === 1) return Number.MAX_VALUE;
+    const tenths = Math.round((this.#vitals[at + UTILISATION] as number) * 10);
+    return tenths * 2 ** 32 + (this.#vitals[at + PROCESSES] as number) + this.#placedOn(thread).count;
+  }
+
+  #placedOn(thread: number): { beats: number; count: number } {
+    const beats = this.#vitals[thread * FIELDS] as number;
+    let placed = this.#placed.get(thread);
+    if (placed === undefined || placed.beats !== beats) {
+      placed = { beats, count: 0 };
+      this.#placed.set(thread, placed);
+    }
+    return placed;
+  }
+}
