@@ -4,8 +4,7 @@
  * go to stdout, everything else to stderr; a foreseeable failure is one line that names the remedy.
  */
 import { createRequire } from 'node:module';
-import { realEnv } from '../runtime/env.ts';
-import { hasCode } from '../runtime/errors.ts';
+import { hasCode, realEnv } from '../runtime/index.ts';
 import { endWith, EXIT_CODES } from './cli/exit-codes.ts';
 import { runNodeCommand } from './cli/node-command.ts';
 import { parseCommand } from './cli/options.ts';

@@ -5,7 +5,7 @@
  *
  * What a change function throws rejects as it is: nothing was written.
  */
-import { hasCode, QuorateError, type QuorateErrorOptions } from '../runtime/errors.ts';
+import { hasCode, QuorateError, type QuorateErrorOptions } from '../runtime/index.ts';
 
 export type StoreErrorCode =
   | 'no_quorum'

@@ -98,7 +98,7 @@ export type { GapReason } from './bucket/learner/learner.ts';
 export { startQuorate } from './node/quorate.ts';
 export type { Quorate } from './node/quorate.ts';
 export type { NodeBucket, QuorateOptions } from './node/quorate-options.ts';
-export type { LogFields, Logger, LogLevel, LogMethods } from '../runtime/log.ts';
+export type { LogFields, Logger, LogLevel, LogMethods } from '../runtime/index.ts';
 export type { Discovery } from './node/discovery.ts';
 export type { BucketStorage } from './bucket/partition.ts';
 export type { NodeName } from './paxos/messages.ts';

@@ -3,7 +3,7 @@
  * square: these stand under their digests, which begin with a character that no key has.
  */
 import { createHash } from 'node:crypto';
-import { HASHED_CHARACTERS_MAX } from '../runtime/term/map-keys.ts';
+import { HASHED_CHARACTERS_MAX } from '../runtime/internal.ts';
 
 function nameOf(key: string): string {
   return key.length <= HASHED_CHARACTERS_MAX ? key : `\uffff${createHash('sha256').update(key).digest('binary')}`;

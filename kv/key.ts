@@ -2,11 +2,17 @@
  * Keys and values as the store holds them: both as encoded terms, one character per byte. A value is encoded once, by
  * its caller's thread, travels and lies as that, and is decoded by who reads it.
  */
-import { TOO_LARGE } from '../runtime/codec/byte-writer.ts';
-import { canonicalKey, decodeCanonicalKey } from '../runtime/codec/canonical.ts';
-import { hasTooManyPatterns, termToText, textToTerm } from '../runtime/codec/terms.ts';
-import { hasCode, stringOf, type NotSendableError } from '../runtime/errors.ts';
-import { canBeName } from '../runtime/term/atom.ts';
+import {
+  canBeName,
+  canonicalKey,
+  decodeCanonicalKey,
+  hasTooManyPatterns,
+  stringOf,
+  termToText,
+  textToTerm,
+  TOO_LARGE,
+} from '../runtime/internal.ts';
+import { hasCode, type NotSendableError } from '../runtime/index.ts';
 
 /** Largest encoded value. */
 export const VALUE_BYTES_MAX: number = 1024 * 1024;

@@ -15,7 +15,7 @@ import { channel, type Channel } from 'node:diagnostics_channel';
 import { stackOf, stringOf } from './errors.ts';
 import { warnOrLose } from './log.ts';
 import { RUNTIME_LOG, type NodeReportFields } from './log-messages.ts';
-import { textOf, type EventOf } from './log-table.ts';
+import { logTextOf, type EventOf } from './log-table.ts';
 import type { Atom } from './term/atom.ts';
 import type { Pid } from './term/pid.ts';
 import type { TupleOf } from './term/tuple.ts';
@@ -122,7 +122,7 @@ export function subscribe<T>(to: Channel<unknown, T>, onReport: (report: T) => v
 
 /** Publishes a report about the node itself, as opposed to one of its connections. */
 export function reportOnNode(node: string, event: EventOf<NodeReportFields>): void {
-  distChannel.publish({ ...event, node, peer: node, message: textOf(RUNTIME_LOG, event) });
+  distChannel.publish({ ...event, node, peer: node, message: logTextOf(RUNTIME_LOG, event) });
 }
 
 /** Of what went wrong with something that another node sent, although it was well formed. */

@@ -22,6 +22,6 @@ export const info = <Fields>(text: (fields: Fields) => string): Entry<Fields> =>
 export const warn = <Fields>(text: (fields: Fields) => string): Entry<Fields> => ({ level: 'warn', text });
 export const error = <Fields>(text: (fields: Fields) => string): Entry<Fields> => ({ level: 'error', text });
 
-export function textOf<Fields>(table: LogTable<Fields>, event: EventOf<Fields>): string {
+export function logTextOf<Fields>(table: LogTable<Fields>, event: EventOf<Fields>): string {
   return table[event.code].text(event as Fields[keyof Fields]);
 }

@@ -3,7 +3,7 @@ import { realEnv, type Env } from './env.ts';
 import { stringOf } from './errors.ts';
 import { invalidType } from './invalid-argument.ts';
 import { RUNTIME_LOG, type RuntimeLogFields } from './log-messages.ts';
-import { textOf, type EventOf, type LogLevel, type LogTable } from './log-table.ts';
+import { logTextOf, type EventOf, type LogLevel, type LogTable } from './log-table.ts';
 import { plainLines } from './plain-text.ts';
 
 export type { LogLevel } from './log-table.ts';
@@ -41,7 +41,7 @@ export type Logger = ((...line: LogLine) => void) | LogMethods;
 
 /** Looks up the level and text of an event. The text may quote a peer, so control characters are escaped. */
 export function logLine<Fields>(table: LogTable<Fields>, node: string, event: EventOf<Fields>): LogLine {
-  const text = plainLines(textOf(table, event), LINE_CHARACTERS_MAX);
+  const text = plainLines(logTextOf(table, event), LINE_CHARACTERS_MAX);
   return [table[event.code].level, text, { ...event, code: String(event.code), node }];
 }
 
@@ -77,7 +77,7 @@ export function writeOrLose(text: string, stream: NodeJS.WritableStream = proces
 export function warnOrLose(event: EventOf<RuntimeLogFields>): void {
   // Node.js writes the warning at an unknown later time, so errors of stderr must be ignored from now on.
   process.stderr.off('error', ignore).on('error', ignore);
-  process.emitWarning(plainLines(textOf(RUNTIME_LOG, event), LINE_CHARACTERS_MAX), {
+  process.emitWarning(plainLines(logTextOf(RUNTIME_LOG, event), LINE_CHARACTERS_MAX), {
     code: `QUORATE_${event.code.toUpperCase()}`,
   });
 }

@@ -1,7 +1,8 @@
 /** The atoms of the protocols that behaviours speak, made once. */
-import { nameAtom, type Atom } from '../runtime/term/atom.ts';
+import type { Atom } from '../runtime/index.ts';
+import { nameAtom } from '../runtime/internal.ts';
 
-export { GEN_CALL, GEN_CAST } from '../runtime/process/message.ts';
+export { GEN_CALL, GEN_CAST } from '../runtime/internal.ts';
 
 function word<const N extends string>(name: N): Atom<N> {
   return nameAtom(name);

@@ -3,23 +3,34 @@
  * `StartError` carry an exit reason: a process that does not catch one exits with that reason.
  * The codes are explained in docs/errors.md.
  */
-import { describeCopies } from '../runtime/copies.ts';
 import {
+  addExplanation,
+  ATOM_CHARACTERS_MAX,
+  describeCopies,
+  describeValue,
   errorFactory,
-  QuorateError,
+  explainReason,
+  nameAtom,
+  nameOf,
   renderError,
-  type ErrorDetails,
+  textOf,
   type ErrorFactory,
   type ErrorFields,
+  type Explained,
+  type Explanation,
   type PlainError,
-} from '../runtime/errors.ts';
-import { ProcessExit } from '../runtime/process/exit.ts';
-import { ATOM_CHARACTERS_MAX, nameAtom, type Atom } from '../runtime/term/atom.ts';
-import { describeValue, textOf } from '../runtime/term/describe-value.ts';
-import { Exit } from '../runtime/term/exit-reason.ts';
-import { addExplanation, explainReason, nameOf, type Explained, type Explanation } from '../runtime/term/explain.ts';
-import { isPid, type Pid } from '../runtime/term/pid.ts';
-import { isTagged, isTuple } from '../runtime/term/tuple.ts';
+} from '../runtime/internal.ts';
+import {
+  Exit,
+  isPid,
+  isTagged,
+  isTuple,
+  ProcessExit,
+  QuorateError,
+  type Atom,
+  type ErrorDetails,
+  type Pid,
+} from '../runtime/index.ts';
 import {
   BAD_RETURN,
   BAD_RETURN_VALUE,

@@ -1,5 +1,5 @@
 /** The level and text of every log line of `Application`, by code. Supervisor reports are logged by the runtime. */
-import { error, info, warn, type LogTable } from '../runtime/log-table.ts';
+import { error, info, warn, type LogTable } from '../runtime/internal.ts';
 
 export interface ApplicationLogFields {
   shutdown_requested: { signal: string };

@@ -2,12 +2,8 @@
  * How a bucket's processes stay subscribed to the cluster's process: they ask for the view when they start, and again
  * when that process was restarted. Until it is back they go on with the view they have.
  */
-import { hasCode, QuorateError } from '../../runtime/errors.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { hasCode, isDown, QuorateError, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { innerOf, nameAtom } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import type { BucketView } from '../cluster/messages/view.ts';

@@ -4,7 +4,7 @@
  * Maurer, "Fail at Scale", 2015). That needs no deadline, which a signal does not tell; and the oldest still get turns.
  * Nobody overtakes a write of his own key.
  */
-import { Fifo, Line } from '../../runtime/fifo.ts';
+import { Fifo, Line } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Operation } from '../paxos/operation.ts';
 

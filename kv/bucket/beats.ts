@@ -9,9 +9,8 @@
  * `Known` is how many of this member's observations the sender needs no more, `Count` how many there are: those between
  * follow.
  */
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTuple, tuple } from '../../runtime/term/tuple.ts';
+import { isPid, isTuple, tuple, type Atom, type Pid } from '../../runtime/index.ts';
+import { nameAtom } from '../../runtime/internal.ts';
 import { PROTOCOL_VERSION } from '../cluster/messages/system-messages.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Ballot, Config } from '../paxos/messages.ts';

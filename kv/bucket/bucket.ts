@@ -3,18 +3,26 @@
  * at least a quorum of the cluster's nodes, ideally on all. Stopped on all nodes at once, its keys are gone; stopped on
  * some, the others go on.
  */
-import { describeCopies } from '../../runtime/copies.ts';
-import type { Env } from '../../runtime/env.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
-import { presentEnv, withScheduler } from '../../runtime/node/default.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import {
+  assertKnown,
+  describeCopies,
+  describeValue,
+  nameAtom,
+  presentEnv,
+  runProcess,
+  withScheduler,
+} from '../../runtime/internal.ts';
+import {
+  BadArgumentError,
+  isAtom,
+  QuorateError,
+  type Atom,
+  type Env,
+  type Pid,
+  type Self,
+} from '../../runtime/index.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { PARTITIONS_MAX } from '../cluster/partitions.ts';
-import { assertKnown } from '../../runtime/process/assert-options.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import { acceptorName } from '../cluster/messages/view.ts';
 import { destroyKept } from './acceptor/take-boot.ts';
 import { storageOfNode } from './attach.ts';

@@ -4,13 +4,8 @@
  * one may have done is `unknown` then, and the rest `ended`. Deadlines are the proposer's; should its thread not answer
  * at all, the caller's own clock ends the wait a little later.
  */
-import { TermWriter } from '../../runtime/codec/term-writer.ts';
-import type { TimerHandle } from '../../runtime/env.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
+import { isDown, type Pid, type Self, type TimerHandle } from '../../runtime/index.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
 import { UNKNOWN } from '../paxos/decide.ts';
 import {

@@ -1,11 +1,6 @@
 /** The live keys of a bucket, merged from what its connected members hold. */
-import type { TimerHandle } from '../../runtime/env.ts';
-import { messageOf } from '../../runtime/errors.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import type { Self, TimerHandle } from '../../runtime/index.ts';
+import { messageOf, nameAtom, runProcess, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 import { partitionOf } from '../cluster/partitions.ts';

@@ -1,5 +1,5 @@
 /** Configurations and their members, which travel as plain terms, and back. Everything wrong is a `bad_frame`. */
-import { textOf } from '../../runtime/term/describe-value.ts';
+import { textOf } from '../../runtime/internal.ts';
 import { isConfig, isIncarnation } from '../cluster/messages/system-shape.ts';
 import type { Config, Incarnation } from '../paxos/messages.ts';
 import { malformed } from './fields.ts';

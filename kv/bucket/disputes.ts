@@ -1,5 +1,5 @@
 /** Keys of a list on which the members differ: a write is under way, or was left half done. */
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Scheduler } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import type { Ballot, Cell, Key } from '../paxos/messages.ts';

@@ -1,7 +1,7 @@
 /**
  * What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps.
  */
-import { TermWriter } from '../../runtime/codec/term-writer.ts';
+import { TermWriter } from '../../runtime/internal.ts';
 import { isZero, ZERO } from '../paxos/ballot.ts';
 import type { Ballot, Entry, Holding, KeyedEntry, Observation } from '../paxos/messages.ts';
 import {

@@ -5,14 +5,16 @@
  * Reading is strict, so that nothing malformed reaches a core: nothing is missing, and no round is more than 2^40 above
  * the receiver's clock, since it would poison every clock that hears of it. Everything wrong is a `bad_frame`.
  */
-import { OWN_ATOMS } from '../../runtime/codec/atom-budget.ts';
-import { KEY_COST } from '../../runtime/codec/byte-reader.ts';
-import type { ByteWriter } from '../../runtime/codec/byte-writer.ts';
-import { readLatin1, writeLatin1 } from '../../runtime/codec/latin1.ts';
-import { TermReader } from '../../runtime/codec/term-reader.ts';
-import { TermWriter } from '../../runtime/codec/term-writer.ts';
-import { WireError } from '../../runtime/errors.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
+import {
+  KEY_COST,
+  OWN_ATOMS,
+  readLatin1,
+  TermReader,
+  TermWriter,
+  writeLatin1,
+  type ByteWriter,
+} from '../../runtime/internal.ts';
+import { isPid, WireError, type Pid } from '../../runtime/index.ts';
 import { VALUE_BYTES_MAX } from '../key.ts';
 import { isToken, isZero, ZERO } from '../paxos/ballot.ts';
 import { HISTORY_MAX, withLife } from '../paxos/change.ts';

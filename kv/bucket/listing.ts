@@ -1,5 +1,6 @@
 /** What a member says of its keys to whoever lists them: everything but the values. */
-import { afterTurn, type Env } from '../../runtime/env.ts';
+import type { Env } from '../../runtime/index.ts';
+import { afterTurn } from '../../runtime/internal.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import type { Cell, Config, Holding, Key, KeyedEntry } from '../paxos/messages.ts';
 import { knownChosen, quorumSize, type Choice } from '../paxos/quorum.ts';

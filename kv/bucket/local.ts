@@ -2,7 +2,7 @@
  * Partitions of buckets that run on this thread: callers here reach their proposers by a plain call instead of a
  * message. By scheduler, since several nodes may live in one thread, also without names.
  */
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Scheduler } from '../../runtime/internal.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Partition } from './partition.ts';

@@ -2,8 +2,7 @@
  * Those of one thread who list a bucket do so some at a time. Members drop a question that has waited for long: of
  * thousands at once most would find no quorum.
  */
-import { Fifo } from '../../runtime/fifo.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import { Fifo, type Scheduler } from '../../runtime/internal.ts';
 
 /** No fewer: members go through their table once for all who ask together. */
 export const LOOKS_AT_ONCE = 256;

@@ -2,15 +2,8 @@
  * The processes of one partition of a bucket: learner, acceptor and proposer under a supervisor that holds their table.
  * Partitions of one bucket live on different threads of the node, where there are some.
  */
-import { realEnv, sleep, type Env } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
+import { Exit, hasCode, isDown, realEnv, type Env, type Pid, type Ref, type Self } from '../../runtime/index.ts';
+import { innerOf, mayBeThreadEnd, nameAtom, sleep } from '../../runtime/internal.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { pidOf, startAndWait, type Starter } from '../../supervisors/start/start.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';

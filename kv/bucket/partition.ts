@@ -2,8 +2,7 @@
  * What the parts of one partition of a bucket know of each other; they are on one thread. Each server puts its own part
  * in when it starts, and it is gone with its process; the others say which they need, and may find none.
  */
-import type { Env } from '../../runtime/env.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Env, Pid } from '../../runtime/index.ts';
 import type { BucketView } from '../cluster/messages/view.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Cell, Key, RecordId, RegisterReply, RegisterRequest } from '../paxos/messages.ts';

@@ -5,11 +5,8 @@
  *   { cancel, Client, [Id, ...] }
  *   { outcomes, Bytes }            Bytes: id, kind, result, cell, ...
  */
-import { TermWriter } from '../../runtime/codec/term-writer.ts';
-import type { Env } from '../../runtime/env.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import { nameAtom, tuple2, tuple3, type TermWriter } from '../../runtime/internal.ts';
+import { isPid, isTagged, isTuple, type Atom, type Env, type Pid } from '../../runtime/index.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { touchChange, writeChange, type Change, type Expected } from '../paxos/change.ts';
 import type { Outcome } from '../paxos/decide.ts';

@@ -1,5 +1,6 @@
 /** Who has sent much makes a pause. */
-import { afterTurn, type Env } from '../../runtime/env.ts';
+import type { Env } from '../../runtime/index.ts';
+import { afterTurn } from '../../runtime/internal.ts';
 
 /**
  * Resolves when the thread has had a turn, and the connection has room. With false after `restMs`: others may keep it

@@ -2,11 +2,8 @@
  * From a thread to the proposer that has a key. The number of partitions is asked of the bucket's first proposer, once
  * for its life: it cannot change while the bucket runs.
  */
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import { nameAtom, runProcess, type Scheduler } from '../../runtime/internal.ts';
+import { hasCode, type Pid } from '../../runtime/index.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { partitionOf } from '../cluster/partitions.ts';
 import { proposerName } from '../cluster/messages/view.ts';

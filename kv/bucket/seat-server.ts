@@ -2,7 +2,7 @@
  * Gives up the bucket's seat when the bucket is stopped on this node: it is the last child of the bucket's supervisor,
  * so it is the first to be stopped, and the acceptors still vote while the others agree on going on without them.
  */
-import type { Self } from '../../runtime/process/self.ts';
+import type { Self } from '../../runtime/index.ts';
 import { Next, type CallResult, type CastResult, type ChildSpec, type InitResult } from '../../supervisors/index.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import { acceptorName } from '../cluster/messages/view.ts';

@@ -6,11 +6,9 @@
  * - a tuple: the tuples whose first elements are those of the prefix; a tuple of nothing: all tuples;
  * - an array: the arrays whose first elements are those of the prefix; an empty one: all arrays.
  */
-import { canonicalKey } from '../../runtime/codec/canonical.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
+import { addTo, canonicalKey, nameAtom, removeFrom } from '../../runtime/internal.ts';
 import { encodeKey, invalid, type Checked } from '../key.ts';
 import type { Key } from '../paxos/messages.ts';
-import { addTo, removeFrom } from '../../runtime/sets.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
 
 /** The encoding of the key, or of the prefix. */

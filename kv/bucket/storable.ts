@@ -4,8 +4,8 @@
  * trusts it. Everything wrong is a `bad_frame`.
  */
 import { isUtf8 } from 'node:buffer';
-import { canonicalKey, decodeCanonicalKey } from '../../runtime/codec/canonical.ts';
-import { hasCode } from '../../runtime/errors.ts';
+import { canonicalKey, decodeCanonicalKey } from '../../runtime/internal.ts';
+import { hasCode } from '../../runtime/index.ts';
 import { isName, VALUE_BYTES_MAX } from '../key.ts';
 import type { Cell, Key, KeyedEntry, RegisterRequest } from '../paxos/messages.ts';
 import { assertValueSize, malformed } from './fields.ts';

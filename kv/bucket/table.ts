@@ -3,7 +3,7 @@
  * process that is killed. A step is never interrupted in JavaScript, so the table is whole between steps; a step that
  * threw leaves it marked, and such a table is dropped: the acceptor comes back as a new boot.
  */
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/index.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Ballot, RegisterRequest } from '../paxos/messages.ts';
 import type { AcceptorDisk } from './disk/acceptor-disk.ts';

@@ -11,14 +11,17 @@
  * Proposer), so only the round is repeated; a reply goes to the pid that asked, whose proposer number is its own. The
  * parts and their strictness are in fields.ts.
  */
-import type { TermWriter } from '../../runtime/codec/term-writer.ts';
-import type { Env } from '../../runtime/env.ts';
-import { WireError } from '../../runtime/errors.ts';
-import type { RemoteName } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTuple, tuple } from '../../runtime/term/tuple.ts';
+import { nameAtom, textOf, type TermWriter } from '../../runtime/internal.ts';
+import {
+  isPid,
+  isTuple,
+  tuple,
+  WireError,
+  type Atom,
+  type Env,
+  type Pid,
+  type RemoteName,
+} from '../../runtime/index.ts';
 import { floorAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { withLife } from '../paxos/change.ts';
 import { hashText } from '../paxos/hash.ts';

@@ -1,5 +1,5 @@
 /** Commands that ask the cluster's process of a running node: `status`, `resize`, `replace`, `force-reset`. */
-import { realEnv } from '../../runtime/env.ts';
+import { realEnv } from '../../runtime/index.ts';
 import { counted } from '../cluster/list-names.ts';
 import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../cluster/status.ts';

@@ -2,18 +2,17 @@
  * How commands reach a running cluster: a node of their own, hidden and without a seat, connects with the cookie of the
  * state folder to the first node that answers.
  */
-import { hostOf } from '../../runtime/dist/node-name.ts';
-import type { ResolveNode } from '../../runtime/dist/node-directory.ts';
+import { createEpmd, hostOf, isHeldUp, nameAtom, runProcess, tcpTransport, tuple2 } from '../../runtime/internal.ts';
+import {
+  hasCode,
+  LocalNode,
+  QuorateError,
+  realEnv,
+  type Atom,
+  type ResolveNode,
+  type TupleOf,
+} from '../../runtime/index.ts';
 import { hostname } from 'node:os';
-import { isHeldUp } from '../../runtime/dist/epmd-client.ts';
-import { realEnv } from '../../runtime/env.ts';
-import { hasCode, QuorateError } from '../../runtime/errors.ts';
-import { LocalNode } from '../../runtime/index.ts';
-import { createEpmd } from '../../runtime/node/open-directory.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { tuple2, type TupleOf } from '../../runtime/term/tuple.ts';
-import { tcpTransport } from '../../runtime/transport/tcp.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
 import { list } from '../cluster/list-names.ts';

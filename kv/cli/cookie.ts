@@ -17,9 +17,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, isAbsolute, join, sep } from 'node:path';
-import { showFileError, showPath } from '../../runtime/show-path.ts';
-import type { Env } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
+import { showFileError, showPath } from '../../runtime/internal.ts';
+import { hasCode, type Env } from '../../runtime/index.ts';
 import { randomId } from '../cluster/random-id.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError } from './exit-codes.ts';

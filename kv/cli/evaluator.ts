@@ -8,7 +8,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { PassThrough } from 'node:stream';
 import { Recoverable, start } from 'node:repl';
-import { isThenable } from '../../runtime/process/context.ts';
+import { isThenable } from '../../runtime/internal.ts';
 import type { REPLEval, REPLServer } from 'node:repl';
 
 export type Evaluation =

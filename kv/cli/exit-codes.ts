@@ -2,7 +2,7 @@
  * How the command ends. Every foreseeable failure has an exit code of its own and one line that says what was found and
  * what to do; anything else is a bug and shows its stack.
  */
-import { QuorateError } from '../../runtime/errors.ts';
+import { QuorateError } from '../../runtime/index.ts';
 import { tell } from './print.ts';
 
 export const EXIT_CODES = {

@@ -2,13 +2,11 @@
  * Commands that use locks: their node becomes a guest of the cluster, which talks to all members as any client does and
  * never gets a seat. So what it holds does not hang on the one node that let it in.
  */
-import type { LocalNode } from '../../runtime/index.ts';
+import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
 import { startClusterRoot, stopClusterRoot } from '../node/cluster-tree.ts';
 import type { BucketSpec } from '../node/cluster-tree.ts';
-import { realEnv, sleep } from '../../runtime/env.ts';
+import { runProcess, sleep } from '../../runtime/internal.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { checkLockTimes, type LockTimes } from '../locks/times.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';

@@ -4,7 +4,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { REPLEval, REPLServer } from 'node:repl';
-import { isPlain } from '../../runtime/term/kind.ts';
+import { isPlain } from '../../runtime/internal.ts';
 
 type Bindings = Readonly<Record<string, unknown>>;
 

@@ -3,15 +3,11 @@
  * process in which typed code runs.
  */
 import { join } from 'node:path';
-import { createEpmd } from '../../runtime/node/open-directory.ts';
-import { tcpTransport } from '../../runtime/transport/tcp.ts';
-import { realEnv } from '../../runtime/env.ts';
-import { BLOCKED_HERE } from '../../runtime/transport/transport.ts';
-import { hasCode } from '../../runtime/errors.ts';
+import { BLOCKED_HERE, createEpmd, logLine, tcpTransport } from '../../runtime/internal.ts';
 import * as runtime from '../../runtime/index.ts';
+import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
 import * as supervisors from '../../supervisors/index.ts';
 import * as kv from '../index.ts';
-import type { LocalNode } from '../../runtime/index.ts';
 import { checkClusterOptions } from '../cluster/options.ts';
 import { isDiscovery } from '../node/discovery.ts';
 import { startQuorate } from '../node/quorate.ts';
@@ -24,7 +20,6 @@ import { createInspection } from './inspect.ts';
 import type { NodeCommand } from './commands.ts';
 import type { Session, SessionEvents } from './session.ts';
 import { ShellProcess } from './shell-process.ts';
-import { logLine } from '../../runtime/log.ts';
 import { NODE_LOG, type Log } from '../node/log-messages.ts';
 
 const HOST = '127.0.0.1';

@@ -5,11 +5,11 @@
 import { accessSync, constants, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { unescape } from 'node:querystring';
-import { hasCode } from '../../runtime/errors.ts';
+import { hasCode } from '../../runtime/index.ts';
 import { assertFolder } from '../cluster/options.ts';
 import { ownerOf, remedyOf } from '../cluster/record/record-file.ts';
 import { userStateFolder } from '../cluster/record/state-folder.ts';
-import { makeFolder } from '../../runtime/files.ts';
+import { makeFolder } from '../../runtime/internal.ts';
 import { CommandError } from './exit-codes.ts';
 
 /** The folder of all local nodes: the given one, or the user's. Throws `state` when there is none. */

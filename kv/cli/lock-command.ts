@@ -2,8 +2,7 @@
  * `quorate lock NAME -- COMMAND...`: runs a program while the lock is held, and ends as it does. When the lock is lost
  * the program is ended by the clock of this machine, before anybody else gets the lock.
  */
-import { realEnv, type Env } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
+import { hasCode, realEnv, type Env } from '../../runtime/index.ts';
 import type { Hold } from '../locks/hold.ts';
 import { Paxtor } from '../locks/paxtor.ts';
 import type { LockTimes } from '../locks/times.ts';

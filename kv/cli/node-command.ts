@@ -5,11 +5,16 @@
 import { once } from 'node:events';
 import { fstatSync } from 'node:fs';
 import { PassThrough, type Readable } from 'node:stream';
-import { realEnv } from '../../runtime/env.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { stringOf } from '../../runtime/errors.ts';
-import { formatLine, logLine, writeOrLose, type LogLine } from '../../runtime/log.ts';
-import { plainLines } from '../../runtime/plain-text.ts';
+import { realEnv } from '../../runtime/index.ts';
+import {
+  describeValue,
+  formatLine,
+  logLine,
+  plainLines,
+  stringOf,
+  writeOrLose,
+  type LogLine,
+} from '../../runtime/internal.ts';
 import { Evaluator, type Evaluation } from './evaluator.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import type { NodeCommand } from './commands.ts';

@@ -2,7 +2,7 @@
  * `quorate observe`: the observer page without a change to the program. This process becomes a guest of the cluster and
  * serves the page until it is interrupted; it shows all nodes, and none of them has to serve anything.
  */
-import { hasCode } from '../../runtime/errors.ts';
+import { hasCode } from '../../runtime/index.ts';
 import type { NodeFigures } from '../observe/answers.ts';
 import { Collector } from '../observe/collect.ts';
 import { serveObserver } from '../observe/observe.ts';

@@ -1,5 +1,5 @@
 /** Keys, names and errors are other people's texts: none gets to a terminal with characters that it obeys. */
-import { plainLines, plainText } from '../../runtime/plain-text.ts';
+import { plainLines, plainText } from '../../runtime/internal.ts';
 
 export function printLines(lines: readonly string[]): void {
   process.stdout.write(lines.map((line) => `${plainText(line, Infinity)}\n`).join(''));

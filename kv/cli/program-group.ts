@@ -5,8 +5,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
-import type { Env } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
+import { hasCode, type Env } from '../../runtime/index.ts';
 import { pause } from '../operations/run-request.ts';
 
 /**

@@ -3,7 +3,7 @@
  * tour and its nodes.
  */
 import { inspect } from 'node:util';
-import { plainText } from '../../runtime/plain-text.ts';
+import { plainText } from '../../runtime/internal.ts';
 import type { Evaluation } from './evaluator.ts';
 
 export interface Reply {

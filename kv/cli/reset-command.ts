@@ -1,7 +1,7 @@
 /** `quorate reset`: removes what stopped local nodes remember of their cluster, and says what that gives up. */
 import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { hasCode } from '../../runtime/errors.ts';
+import { hasCode } from '../../runtime/index.ts';
 import { hasValues, ownerOf, removeRecord, resetCommandFor } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';

@@ -2,7 +2,7 @@
  * What the command needs of a running node. The store and the runtime stand behind it; tests put something smaller
  * there.
  */
-import type { LogLine } from '../../runtime/log.ts';
+import type { LogLine } from '../../runtime/internal.ts';
 
 export interface SessionEvents {
   onLog(...line: LogLine): void;

@@ -1,5 +1,5 @@
 /** `quorate`: the tour, and then, on a terminal, a REPL on node 1 of a fresh cluster of three. */
-import type { Env } from '../../runtime/env.ts';
+import type { Env } from '../../runtime/index.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { TourCommand } from './commands.ts';
 import { createJsonReport, createTextReport } from './tour-report.ts';

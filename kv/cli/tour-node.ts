@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import type { Env } from '../../runtime/env.ts';
+import type { Env } from '../../runtime/index.ts';
 import { CommandError } from './exit-codes.ts';
 import type { Reply } from './reply.ts';
 

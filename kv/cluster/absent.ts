@@ -1,6 +1,5 @@
 /** Why nodes are missing, in words for a person: nobody is told to start one that runs. */
-import { hostOf } from '../../runtime/dist/node-name.ts';
-import { BLOCKED_HERE, isLoopback, isOutOfHandles } from '../../runtime/transport/transport.ts';
+import { BLOCKED_HERE, hostOf, isLoopback, isOutOfHandles } from '../../runtime/internal.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import { memberNamed } from './config.ts';

@@ -1,6 +1,5 @@
 /** Who waits for the answer to a request. One whose asker has gone, as a command by Ctrl-C, is wanted no more. */
-import type { Self } from '../../runtime/process/self.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
+import type { Ref, Self } from '../../runtime/index.ts';
 import { GenServer, type From } from '../../supervisors/index.ts';
 import type { RequestAnswer } from './state.ts';
 

@@ -1,6 +1,6 @@
 /** What the cluster's process of a node is asked, and what it tells its watchers. */
-import { encodeTerm } from '../../runtime/codec/terms.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { encodeTerm } from '../../runtime/internal.ts';
+import type { Pid } from '../../runtime/index.ts';
 import type { Call, RequestOf } from '../../supervisors/index.ts';
 import type { Incarnation, NodeName } from '../paxos/messages.ts';
 import type { Request, RequestAnswer } from './state.ts';

@@ -1,6 +1,5 @@
 /** What the cluster's process of a node is started with. */
-import type { Env } from '../../runtime/env.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Env, Pid } from '../../runtime/index.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import type { RunningBucket, Settings } from './messages/hello.ts';
 import type { CheckedClusterOptions } from './options.ts';

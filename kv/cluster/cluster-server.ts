@@ -4,15 +4,8 @@
  * the node goes on with the record that it has, and promises nothing until it can be saved again. Buckets and others on
  * the node subscribe to what they need.
  */
-import { isDown, isNodeDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { LogLimit } from '../../runtime/node/log-limit.ts';
-import { plainText } from '../../runtime/plain-text.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { equalTerms } from '../../runtime/term/equal.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
+import { isDown, isNodeDown, type Atom, type Pid, type Ref } from '../../runtime/index.ts';
+import { equalTerms, innerOf, LogLimit, nameAtom, plainText, tuple2 } from '../../runtime/internal.ts';
 import {
   GenServer,
   Next,

@@ -10,7 +10,7 @@
  * - *mergeAll*: after N-1, and after a vacate that leaves q, all members merge before they vote: two such steps in a
  *   row would otherwise leave a value with a minority.
  */
-import { QuorateError } from '../../runtime/errors.ts';
+import { QuorateError } from '../../runtime/index.ts';
 import { quorumSize, sameIncarnation, SEATS_MAX } from '../paxos/quorum.ts';
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 

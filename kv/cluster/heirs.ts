@@ -1,5 +1,5 @@
 /** Who gets the seat of a member that stops or is gone, and how long one that stops stays for that. */
-import { checkIntervalMs } from '../../runtime/dist/peer.ts';
+import { checkIntervalMs } from '../../runtime/internal.ts';
 import { isZero } from '../paxos/ballot.ts';
 import type { Config, Incarnation, NodeName } from '../paxos/messages.ts';
 import { hasMember, hasRecord, memberNamed } from './config.ts';

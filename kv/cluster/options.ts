@@ -1,11 +1,9 @@
 /** The options of a node's part in a cluster, checked before anything starts. */
 import { resolve } from 'node:path';
-import { hostOf, parseNodeName } from '../../runtime/dist/node-name.ts';
-import { BadArgumentError } from '../../runtime/errors.ts';
-import { isLoopback } from '../../runtime/transport/transport.ts';
+import { describeValue, hostOf, isLoopback, parseNodeName } from '../../runtime/internal.ts';
+import { BadArgumentError } from '../../runtime/index.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
 
 export interface ClusterOptions {
   /**

@@ -3,7 +3,7 @@
  * records. The value that a register answers is a configuration: what an earlier vote holds, else the proposer's own.
  * Only a decided one is adopted.
  */
-import { equalTerms } from '../../runtime/term/equal.ts';
+import { equalTerms } from '../../runtime/internal.ts';
 import type { Config, NodeName } from '../paxos/messages.ts';
 import { compareBallots, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { BACK_SOON_MS } from './bucket-plan.ts';

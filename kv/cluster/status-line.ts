@@ -1,5 +1,5 @@
 /** Decides when a node logs its quorum and the members that it sees. The texts are in kv/node/log-messages.ts. */
-import type { EventOf } from '../../runtime/log-table.ts';
+import type { EventOf } from '../../runtime/internal.ts';
 import type { StoreLogCode } from '../server/cast.ts';
 import type { ClusterState } from './state.ts';
 import { explainStuck, isAnswered, membersIn, peersOf, statusOf, type ClusterStatus } from './status.ts';

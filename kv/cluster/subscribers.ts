@@ -1,7 +1,6 @@
 /** The processes of this node that are told of the cluster, or of one bucket. */
-import type { Self } from '../../runtime/process/self.ts';
-import { equalTerms } from '../../runtime/term/equal.ts';
-import { samePid, type Pid } from '../../runtime/term/pid.ts';
+import { samePid, type Pid, type Self } from '../../runtime/index.ts';
+import { equalTerms } from '../../runtime/internal.ts';
 import { castTerm } from '../server/cast.ts';
 import type { ClusterNews } from './calls.ts';
 import type { BucketView, ViewCast } from './messages/view.ts';

@@ -10,9 +10,8 @@
  * - null stands for "nothing is there", for the function and for what it gives: a change to null ends the key.
  */
 import { isAsyncFunction } from 'node:util/types';
-import { runningScheduler } from '../../runtime/node/default.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import { runningScheduler, type Scheduler } from '../../runtime/internal.ts';
+import { hasCode } from '../../runtime/index.ts';
 import {
   applyChange,
   changeOf,

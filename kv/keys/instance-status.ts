@@ -2,7 +2,7 @@
  * How far a key is on each member of its bucket, for those who want to see the protocol at work, or why an operation
  * waits.
  */
-import { runningScheduler } from '../../runtime/node/default.ts';
+import { runningScheduler } from '../../runtime/internal.ts';
 import { collectInstance } from '../bucket/collect-keys.ts';
 import { encodeKey } from '../key.ts';
 import { readStatusOptions, type StatusOptions } from '../operations/kv-options.ts';

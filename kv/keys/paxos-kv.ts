@@ -9,9 +9,8 @@
  *
  * On the bucket's own thread a call costs no message; from another thread one there and one back.
  */
-import { runningScheduler, presentEnv } from '../../runtime/node/default.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { presentEnv, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
+import type { Pid } from '../../runtime/index.ts';
 import { streamKeys, type Asker } from '../bucket/collect-keys.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';

@@ -27,7 +27,7 @@ import type { Written } from '../paxos/change.ts';
 import type { Guard } from '../paxos/messages.ts';
 import { plain, type Done, type Style } from '../operations/results.ts';
 import { runRequest } from '../operations/run-request.ts';
-import { equalTerms } from '../../runtime/term/equal.ts';
+import { equalTerms } from '../../runtime/internal.ts';
 
 /**
  * The present value of a register, or of a key that was put; null when there is none.

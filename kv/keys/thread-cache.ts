@@ -2,7 +2,7 @@
  * What a thread remembers about the keys it used last, by node and bucket. Hints only: nothing is ever answered from
  * here.
  */
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Scheduler } from '../../runtime/internal.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';

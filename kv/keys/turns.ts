@@ -3,9 +3,7 @@
  * all, and a load that never drains. It is for speed alone; a swap out of turn is as safe as any.
  * The callers of one `once` take turns too: there it is the lock that keeps them apart.
  */
-import { Line } from '../../runtime/fifo.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import { Line, onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 

@@ -7,11 +7,8 @@
  * key)`: a version is announced there before it is written, so that no written one is unknown, and later announcements
  * say which are known to be written. A writer that ended in between leaves a hole, which `latest` skips.
  */
-import { runningScheduler, presentEnv } from '../../runtime/node/default.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isTagged, tuple } from '../../runtime/term/tuple.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import { describeValue, nameAtom, presentEnv, runningScheduler } from '../../runtime/internal.ts';
+import { copyTerm, isTagged, tuple, type Atom } from '../../runtime/index.ts';
 import { CASPaxos, missedTurn } from './cas-paxos.ts';
 import { StoreError } from '../errors.ts';
 import { decodeValue, encodeKey, encodeValue } from '../key.ts';

@@ -2,11 +2,8 @@
  * Election of a leader: whoever campaigns waits until nobody else leads, and says something of itself that all can
  * observe. Leading is a lock, with all that a lock promises.
  */
-import { runningScheduler } from '../../runtime/node/default.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import { onAbort, withAnyOf } from '../../runtime/on-abort.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
+import { onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
+import { copyTerm, currentSelf, hasCode } from '../../runtime/index.ts';
 import { aborted, StoreError } from '../errors.ts';
 import { decodeValue, encodeKey, encodeValue } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';

@@ -1,9 +1,6 @@
 /** Seeing who leads. */
-import { runningScheduler } from '../../runtime/node/default.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import { signalOption, withAnyOf } from '../../runtime/on-abort.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
+import { runningScheduler, signalOption, withAnyOf } from '../../runtime/internal.ts';
+import { copyTerm, currentSelf, hasCode } from '../../runtime/index.ts';
 import { encodeKey } from '../key.ts';
 import { accepted, type WatchOptions } from '../operations/kv-options.ts';
 import { refuseNoNode } from '../operations/run-request.ts';

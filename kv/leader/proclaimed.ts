@@ -2,8 +2,8 @@
  * What the leaders of an election have said, the newest of it, in one register. Only the leader writes there. Who
  * observes also finds what he was not told of in time.
  */
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { isTagged, type Atom } from '../../runtime/index.ts';
+import { nameAtom, tuple2 } from '../../runtime/internal.ts';
 import { isCount, isText, listOf, object } from '../server/shape.ts';
 
 /** What a leader said of itself, when it was elected or since. */

@@ -2,7 +2,7 @@
  * A node makes one change of a lock's queue at a time, which takes along all who have come or gone by then. With a
  * change for each caller, a few more of them than the round trips allow would leave nobody the time to get the lock.
  */
-import type { Env } from '../../runtime/env.ts';
+import type { Env } from '../../runtime/index.ts';
 import type { Settled } from '../bucket/requests.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key, Ticket } from '../paxos/messages.ts';

@@ -2,14 +2,8 @@
  * A holder hears of the loss of its lock when its thread gets to it. One with a thread of its own may be in a loop that
  * never ends: so somebody outside of that thread sees to its end, the lock server, or its stand-in when that is gone.
  */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { nobodyOf, samePid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple } from '../../runtime/term/tuple.ts';
+import { innerOf, nameAtom, nobodyOf, type Scheduler } from '../../runtime/internal.ts';
+import { Exit, isDown, isTagged, samePid, tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { tellTrouble } from '../server/cast.ts';
 import { LOCK_STAND_IN, type AcquireCast, type WorksForCast } from './messages.ts';
 import { leastTakeoverMs, type LockTimes } from './times.ts';

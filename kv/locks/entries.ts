@@ -1,8 +1,8 @@
 /** The entries of a node's tickets, by ticket, by lock and by process. */
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/index.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
-import { addTo, removeFrom } from '../../runtime/sets.ts';
+import { addTo, removeFrom } from '../../runtime/internal.ts';
 import type { Entry } from './entry.ts';
 
 const NONE: ReadonlySet<Entry> = new Set();

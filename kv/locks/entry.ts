@@ -1,5 +1,5 @@
 /** What a node knows of one ticket of its processes. */
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/index.ts';
 import type { Settled } from '../bucket/requests.ts';
 import { describeBallot, isLower, sameBallot, tokenOf, ZERO } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';

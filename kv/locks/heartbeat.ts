@@ -3,11 +3,8 @@
  * holders may go on (PROTOCOL.md, 10.5 to 10.8). It says so in time whatever happens to the network: by its own clock
  * alone.
  */
-import type { TimerHandle } from '../../runtime/env.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { pidThread, type Pid } from '../../runtime/term/pid.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
+import type { Atom, Pid, Self, TimerHandle } from '../../runtime/index.ts';
+import { nameAtom, pidThread, tuple2 } from '../../runtime/internal.ts';
 import { beatTerm, movedTerm, vouches, type Beaten, type Moved } from '../bucket/beats.ts';
 import type { Needs } from '../bucket/partition.ts';
 import { hasMember, stepRefusal } from '../cluster/config.ts';

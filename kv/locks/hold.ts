@@ -1,6 +1,6 @@
 /** A lock that is held, as its holder has it. */
-import type { Env } from '../../runtime/env.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import type { Env } from '../../runtime/index.ts';
+import { describeValue } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import type { HeldLock, HoldState } from '../operations/holding.ts';
 import type { RegisterOptions } from '../operations/kv-options.ts';

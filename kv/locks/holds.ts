@@ -2,9 +2,7 @@
  * The tickets of a node's processes: queued, granted, given back. Everything here is tried again until it is decided,
  * so that a lock is never left to somebody who does not know of it.
  */
-import type { TimerHandle } from '../../runtime/env.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Pid, Self, TimerHandle } from '../../runtime/index.ts';
 import type { Settled } from '../bucket/requests.ts';
 import type { LockDesk, Needs } from '../bucket/partition.ts';
 import { describeBallot, isLower, maxBallot, ZERO } from '../paxos/ballot.ts';

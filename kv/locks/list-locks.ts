@@ -1,6 +1,6 @@
 /** Who holds the locks of the cluster, and who waits for them, as the members have it now. */
-import { runningScheduler } from '../../runtime/node/default.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { runningScheduler } from '../../runtime/internal.ts';
+import type { Pid } from '../../runtime/index.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
 import { createPrefix } from '../bucket/selector.ts';
 import { StoreError } from '../errors.ts';

@@ -2,14 +2,8 @@
  * The way from a thread to the lock server of its node: one process per thread, whose own tickets are those of code
  * that runs in no process. It ends with the server, and then nobody on this thread has a lock any more.
  */
-import { isDown, type Down } from '../../runtime/process/message.ts';
-import type { ProcessState, Resident } from '../../runtime/process/process-state.ts';
-import type { Env, TimerHandle } from '../../runtime/env.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { pidThread, type Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
+import { isDown, type Down, type Env, type Pid, type Ref, type Self, type TimerHandle } from '../../runtime/index.ts';
+import { innerOf, pidThread, type ProcessState, type Resident, type Scheduler } from '../../runtime/internal.ts';
 import { castTerm } from '../server/cast.ts';
 import { createTicket } from '../bucket/wire.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';

@@ -1,6 +1,5 @@
 /** Options of locks: a wrong one is an `invalid_value` that names it, and nothing is asked for. */
-import type { Self } from '../../runtime/process/self.ts';
-import { isPid } from '../../runtime/term/pid.ts';
+import { isPid, type Self } from '../../runtime/index.ts';
 import { findUnknownOption, refuseOption } from '../errors.ts';
 import type { Manner } from '../paxos/tickets.ts';
 

@@ -3,10 +3,7 @@
  * or its process ends, and tells those who wait when it is theirs. It speaks for the node to the members (beats), and
  * stops the holders here when no quorum has heard it for too long.
  */
-import { isDown } from '../../runtime/process/message.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { isDown, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 import { CallError, callServer, Next, replyTo } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, ChildSpec, From, InitResult } from '../../supervisors/index.ts';
 import { Attachment } from '../bucket/attach.ts';

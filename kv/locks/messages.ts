@@ -8,9 +8,8 @@
  *
  * Nodes that do not reach each other say the last two by way of the members.
  */
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple, tuple3 } from '../../runtime/term/tuple.ts';
+import { isTagged, tuple, type Atom, type Pid } from '../../runtime/index.ts';
+import { nameAtom, tuple3 } from '../../runtime/internal.ts';
 import { assertKey } from '../bucket/storable.ts';
 import { fieldsOf, readAll, readTicket, writeTicket } from '../bucket/fields.ts';
 import type { Key, Ticket } from '../paxos/messages.ts';

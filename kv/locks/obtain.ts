@@ -1,9 +1,6 @@
 /** Waiting for a lock, and giving up. */
-import { refuseNextTurn } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import { describeValue, onAbort, refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
+import { hasCode } from '../../runtime/index.ts';
 import { StoreError } from '../errors.ts';
 import { asOperation } from '../operations/run-request.ts';
 import type { TicketHold } from './hold.ts';

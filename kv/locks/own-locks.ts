@@ -1,9 +1,6 @@
 /** A process has a lock once, however often it asks for it: each call gets a hold of its own on the one ticket. */
-import { BadArgumentError } from '../../runtime/errors.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
+import { BadArgumentError, copyTerm, type Self } from '../../runtime/index.ts';
+import { innerOf, onAbort } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 import { encodeKey } from '../key.ts';
 import { accepted, type RegisterOptions } from '../operations/kv-options.ts';

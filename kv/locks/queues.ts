@@ -1,5 +1,5 @@
 /** Queues of locks in the registers of their bucket, through the proposer of this node. */
-import type { Self } from '../../runtime/process/self.ts';
+import type { Self } from '../../runtime/index.ts';
 import type { Settled } from '../bucket/requests.ts';
 import type { Needs } from '../bucket/partition.ts';
 import type { Change } from '../paxos/change.ts';

@@ -2,7 +2,7 @@
  * What could not be decided is tried again as soon as there is a quorum, and what comes in masses is done in turn: a
  * part at a time.
  */
-import type { Env, TimerHandle } from '../../runtime/env.ts';
+import type { Env, TimerHandle } from '../../runtime/index.ts';
 import { AT_ONCE } from '../bucket/admission.ts';
 
 const AGAIN_MS = 20;

@@ -2,10 +2,10 @@
  * Who wants a lock of which this node has many tickets already waits here, before the queue. The queue is the value of
  * one register, and each step of it costs what all its tickets do.
  */
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/index.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
-import { addTo, removeFrom } from '../../runtime/sets.ts';
+import { addTo, removeFrom } from '../../runtime/internal.ts';
 import type { Entries } from './entries.ts';
 import type { AcquireCast } from './messages.ts';
 

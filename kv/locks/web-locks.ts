@@ -2,7 +2,7 @@
  * `locks`: the Web Locks API for the whole cluster. Code that was written for `navigator.locks` of a browser or of Node
  * runs on it unchanged, and then only one in the cluster is inside instead of only one in the program.
  */
-import { pidThread } from '../../runtime/term/pid.ts';
+import { pidThread } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from './hold.ts';
 import { listLocks, type LockTicket } from './list-locks.ts';

@@ -1,10 +1,7 @@
 /** Code that runs while locks are held, one or several: for code outside of processes too. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { runningScheduler } from '../../runtime/node/default.ts';
-import { abortWith, signalOption } from '../../runtime/on-abort.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
+import { abortWith, runningScheduler, signalOption, type Scheduler } from '../../runtime/internal.ts';
+import { copyTerm, currentSelf } from '../../runtime/index.ts';
 import type { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { KeyMap } from '../key-map.ts';

@@ -1,8 +1,6 @@
 /** The store's functions for one node, for programs that run several: each call is that of a process of the node. */
-import type { LocalNode } from '../../runtime/index.ts';
-import { currentSelf, runAs } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import { currentSelf, type LocalNode, type Self } from '../../runtime/index.ts';
+import { innerOf, runAs } from '../../runtime/internal.ts';
 import { markInternal } from '../server/processes.ts';
 
 type Functions = Readonly<Record<string, (...args: never[]) => unknown>>;

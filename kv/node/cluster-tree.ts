@@ -3,19 +3,23 @@
  * holds the boot record's folder, and under it a supervisor of the cluster's process and the buckets. The root answers
  * when the tree stands, or with the error that kept it from it.
  */
-import { realEnv, type Env } from '../../runtime/env.ts';
-import { QuorateError } from '../../runtime/errors.ts';
+import {
+  Exit,
+  isDown,
+  isExit,
+  isPid,
+  isTagged,
+  QuorateError,
+  realEnv,
+  tuple,
+  type Atom,
+  type Env,
+  type LocalNode,
+  type Pid,
+  type Self,
+} from '../../runtime/index.ts';
 import { nodeError } from './error-messages.ts';
-import type { LocalNode } from '../../runtime/index.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { DOWN, isDown, isExit } from '../../runtime/process/message.ts';
-import { reserveNames } from '../../runtime/process/names.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple, tuple2 } from '../../runtime/term/tuple.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2 } from '../../runtime/internal.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { waitForLog } from '../bucket/disk/log-server.ts';

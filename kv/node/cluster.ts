@@ -1,20 +1,24 @@
 /** The cluster service of a node: its size, what it waits for, and when it has a quorum. */
 import type { EventEmitter } from 'eventemitter3';
-import { realEnv } from '../../runtime/env.ts';
-import { QuorateError } from '../../runtime/errors.ts';
+import { Exit, isTagged, QuorateError, realEnv, type Pid, type Self } from '../../runtime/index.ts';
 import { nodeError, nodeStoreError } from './error-messages.ts';
-import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
-import { tellListeners } from '../../runtime/listeners.ts';
-import { logLine, stderrLogger, writeLog, type LogLine } from '../../runtime/log.ts';
-import { withScheduler } from '../../runtime/node/default.ts';
-import { silenceMsOf } from '../../runtime/node/networking.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import { assertKnown } from '../../runtime/process/assert-options.ts';
-import { isCleanExit } from '../../runtime/process/crash.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged } from '../../runtime/term/tuple.ts';
+import {
+  assertKnown,
+  DOWN,
+  GEN_CAST,
+  invalidArgument,
+  invalidType,
+  isCleanExit,
+  logLine,
+  onAbort,
+  runProcess,
+  silenceMsOf,
+  stderrLogger,
+  tellListeners,
+  withScheduler,
+  writeLog,
+  type LogLine,
+} from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { clusterChild, openStorage } from './cluster-tree.ts';
 import type { ClusterNews } from '../cluster/calls.ts';
@@ -35,8 +39,6 @@ import { aborted } from '../errors.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { asListener } from '../server/as-listener.ts';
-import { DOWN, GEN_CAST } from '../../runtime/process/message.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import { markInternal } from '../server/processes.ts';
 import { healthReason, NODE_LOG, type Log } from './log-messages.ts';
 

@@ -4,11 +4,8 @@
  */
 import { lookup, resolveSrv } from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
-import type { Env } from '../../runtime/env.ts';
-import { stringOf } from '../../runtime/errors.ts';
-import { invalidArgument } from '../../runtime/invalid-argument.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import type { Env, Self } from '../../runtime/index.ts';
+import { describeValue, invalidArgument, stringOf } from '../../runtime/internal.ts';
 import { isDialable } from '../cluster/options.ts';
 import { pause, RETRY_MS } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';

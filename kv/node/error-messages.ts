@@ -5,7 +5,7 @@ import {
   type ConditionWithCode,
   type ErrorFactory,
   type ErrorFields,
-} from '../../runtime/errors.ts';
+} from '../../runtime/internal.ts';
 import { StoreError, type OutcomeOfFailure, type StoreErrorCode } from '../errors.ts';
 
 export const NODE_ERRORS = {

@@ -2,11 +2,8 @@
  * The buckets of a node whose members are other servers. They run on the thread that called `startQuorate`, where the
  * clients of those servers are; other threads ask them there.
  */
-import type { Env } from '../../runtime/env.ts';
-import type { LocalNode } from '../../runtime/index.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import type { Env, LocalNode, Pid, Self } from '../../runtime/index.ts';
+import { runProcess } from '../../runtime/internal.ts';
 import { StartError } from '../../supervisors/index.ts';
 import { Bucket } from '../bucket/bucket.ts';
 import { localBucket } from '../bucket/local.ts';

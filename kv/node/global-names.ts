@@ -10,21 +10,12 @@
  * Not promised: a holder that is cut off from a majority, at once or one after the other, loses its name, as every key
  * bound to a pid goes, and is not told; monitor what must not run twice, or lock it.
  */
-import { sleep } from '../../runtime/env.ts';
-import { scheduler } from '../../runtime/node/default.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { equalTerms } from '../../runtime/term/equal.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
+import { describeValue, equalTerms, nameAtom, renderError, scheduler, sleep, tuple2 } from '../../runtime/internal.ts';
+import { Exit, isDown, isPid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { setGlobalRegistry, type NameRegistry } from '../../supervisors/index.ts';
 import { stateOfHolder, type HolderState } from '../../supervisors/start/start.ts';
 import { StoreError } from '../errors.ts';
 import { NODE_ERRORS } from './error-messages.ts';
-import { renderError } from '../../runtime/errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { Failed, Refused } from '../operations/results.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';

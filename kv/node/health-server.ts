@@ -1,7 +1,7 @@
 /** Answers the probes of an orchestrator and the scrapes of Prometheus over HTTP. */
 import type { Server, ServerResponse } from 'node:http';
-import { listenAfterFormer } from '../../runtime/dist/address-reuse.ts';
-import { realEnv } from '../../runtime/env.ts';
+import { listenAfterFormer } from '../../runtime/internal.ts';
+import { realEnv } from '../../runtime/index.ts';
 import { createBoundedServer, listenHttp } from '../server/http.ts';
 import type { Health } from './health.ts';
 

@@ -2,8 +2,7 @@
  * The state folder is had by the thread that started the node, until all of the node has ended: buckets on any thread
  * write there, also while the system thread is replaced, and after the store's own tree has stopped.
  */
-import { realEnv } from '../../runtime/env.ts';
-import type { LocalNode } from '../../runtime/index.ts';
+import { realEnv, type LocalNode } from '../../runtime/index.ts';
 import { allClosed } from '../bucket/disk/tenure.ts';
 import type { FolderLock } from '../cluster/record/folder-lock.ts';
 import { endsInTime } from '../cluster/record/hang.ts';

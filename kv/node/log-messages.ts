@@ -1,5 +1,5 @@
 /** The level and text of every log line and health reason of a node, by code. */
-import { error, info, textOf, warn, type EventOf, type LogTable } from '../../runtime/log-table.ts';
+import { error, info, logTextOf, warn, type EventOf, type LogTable } from '../../runtime/internal.ts';
 import type { ClusterLogFields, QuorumFields } from '../cluster/status-line.ts';
 
 /** The names of the node's buckets, by where they are stored. */
@@ -53,7 +53,7 @@ export type Log = (event: NodeLogEvent) => void;
 export type HealthReason = EventOf<HealthReasonFields> & { readonly message: string };
 
 export function healthReason(event: EventOf<HealthReasonFields>): HealthReason {
-  return { ...event, message: textOf(HEALTH_REASONS, event) };
+  return { ...event, message: logTextOf(HEALTH_REASONS, event) };
 }
 
 const detail = (fields: { detail: string }): string => fields.detail;

@@ -1,5 +1,5 @@
 /** The figures of a node under the names that others know them by: Prometheus, and OpenTelemetry (otel/). */
-import { plainText } from '../../runtime/plain-text.ts';
+import { plainText } from '../../runtime/internal.ts';
 import type { ThreadStats } from '../../runtime/index.ts';
 import { DURATIONS_MS } from '../bucket/proposer/operation-counts.ts';
 import { isAnswered, type ClusterStatus } from '../cluster/status.ts';

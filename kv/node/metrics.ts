@@ -1,9 +1,6 @@
 /** Figures of a node, as plain data. Nothing is counted for them while nobody asks. */
 import type { LocalNode, Self, ThreadStats } from '../../runtime/index.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import { innerOf, nameAtom, runProcess, tuple2 } from '../../runtime/internal.ts';
 import { CallError, callServer } from '../../supervisors/index.ts';
 import type { PartitionMetrics } from '../bucket/proposer/proposer-server.ts';
 import type { ClusterStatus } from '../cluster/status.ts';

@@ -1,5 +1,5 @@
 /** A child that holds its supervisor until a function has resolved: the siblings after it start only then. */
-import { nameAtom } from '../../runtime/term/atom.ts';
+import { nameAtom } from '../../runtime/internal.ts';
 import type { ChildSpec } from '../../supervisors/index.ts';
 
 const IGNORE = nameAtom('ignore');

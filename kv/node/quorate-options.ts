@@ -1,10 +1,15 @@
 /** The options of `startQuorate`, checked before anything starts. */
 import { nodeError } from './error-messages.ts';
-import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
-import { stderrLogger, type Logger } from '../../runtime/log.ts';
-import { assertHost, NODE_OPTIONS, type NodeOptions } from '../../runtime/node/options.ts';
-import { assertFlags, assertKnown } from '../../runtime/process/assert-options.ts';
-import { isAtom, type Atom } from '../../runtime/term/atom.ts';
+import {
+  assertFlags,
+  assertHost,
+  assertKnown,
+  invalidArgument,
+  invalidType,
+  NODE_OPTIONS,
+  stderrLogger,
+} from '../../runtime/internal.ts';
+import { isAtom, type Atom, type Logger, type NodeOptions } from '../../runtime/index.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { RedisStorage } from '../bucket/redis/storage.ts';
 import type { BucketStorage } from '../bucket/partition.ts';

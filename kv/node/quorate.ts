@@ -11,18 +11,23 @@
  */
 import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
-import { realEnv, type Env } from '../../runtime/env.ts';
-import { runtimeError } from '../../runtime/errors.ts';
+import { LocalNode, realEnv, type Env } from '../../runtime/index.ts';
+import {
+  assertKnown,
+  assertNodeOptions,
+  assertOptions,
+  assertTimeout,
+  asSystemLimit,
+  knownEvent,
+  logLine,
+  reserveNames,
+  runProcess,
+  runtimeError,
+  silenceMsOf,
+  tellListeners,
+  writeLog,
+} from '../../runtime/internal.ts';
 import { nodeError } from './error-messages.ts';
-import { asSystemLimit } from '../../runtime/node/file-descriptors.ts';
-import { LocalNode } from '../../runtime/index.ts';
-import { knownEvent, tellListeners } from '../../runtime/listeners.ts';
-import { logLine, writeLog } from '../../runtime/log.ts';
-import { silenceMsOf } from '../../runtime/node/networking.ts';
-import { assertNodeOptions } from '../../runtime/node/options.ts';
-import { assertKnown, assertOptions, assertTimeout } from '../../runtime/process/assert-options.ts';
-import { reserveNames } from '../../runtime/process/names.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
 import { PARTITION_MODULE } from '../bucket/partition-tree.ts';

@@ -1,10 +1,7 @@
 /** Waiting until a node does all that it is there for: what a rolling restart waits for before the next node. */
-import { hasCode } from '../../runtime/errors.ts';
+import { hasCode, type Self } from '../../runtime/index.ts';
 import { nodeStoreError } from './error-messages.ts';
-import { findScheduler } from '../../runtime/node/default.ts';
-import { runAs } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import { findScheduler, innerOf, runAs } from '../../runtime/internal.ts';
 import { Cluster } from './cluster.ts';
 import { isSettled, mergingNodes } from './health.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';

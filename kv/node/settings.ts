@@ -4,11 +4,9 @@
  * containers: `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
  */
 import { readFileSync, statSync } from 'node:fs';
-import { runtimeError } from '../../runtime/errors.ts';
+import { definedOf, runtimeError, showFileError } from '../../runtime/internal.ts';
 import { nodeError } from './error-messages.ts';
-import { showFileError } from '../../runtime/show-path.ts';
 import type { Discovery } from './discovery.ts';
-import { definedOf } from '../../runtime/process/assert-options.ts';
 import type { QuorateOptions } from './quorate-options.ts';
 import type { NodeLogEvent } from './log-messages.ts';
 

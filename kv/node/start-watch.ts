@@ -2,10 +2,9 @@
  * A start takes as long as there is to read, and as slow as the disk is: what is limited is the time of one step, so
  * that no program waits for ever for what went wrong.
  */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import { innerOf } from '../../runtime/internal.ts';
+import type { QuorateError, Self } from '../../runtime/index.ts';
 import { LOOK_MS } from '../cluster/record/hang.ts';
-import type { QuorateError } from '../../runtime/errors.ts';
 import { nodeError } from './error-messages.ts';
 import type { Log } from './log-messages.ts';
 

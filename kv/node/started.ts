@@ -3,8 +3,8 @@
  * program without ending it, evaluates its modules again, and those start their node again: they get the one that runs.
  */
 import { inspect } from 'node:util';
-import { hasStopped } from '../../runtime/node/default.ts';
-import type { LocalNode } from '../../runtime/node/local-node.ts';
+import { hasStopped } from '../../runtime/internal.ts';
+import type { LocalNode } from '../../runtime/index.ts';
 import type { NamedOptions } from './quorate-options.ts';
 
 interface Stoppable {

@@ -1,9 +1,7 @@
 /** Whether a node is being stopped, for those who wait for something of it. */
-import { refuseNextTurn } from '../../runtime/env.ts';
-import type { QuorateError } from '../../runtime/errors.ts';
+import { onAbort, refuseNextTurn } from '../../runtime/internal.ts';
+import type { LocalNode, QuorateError } from '../../runtime/index.ts';
 import { nodeError } from './error-messages.ts';
-import type { LocalNode } from '../../runtime/index.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
 import type { Log } from './log-messages.ts';
 
 export class Stopping {

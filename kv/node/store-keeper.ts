@@ -2,17 +2,27 @@
  * Keeps the store of a node running, from the thread that started the node. A system thread that dies takes the tree
  * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
  */
-import { distChannel, subscribe, type DistReport } from '../../runtime/channels.ts';
-import { realEnv, repeat, sleep } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import type { LocalNode } from '../../runtime/index.ts';
-import type { EventOf } from '../../runtime/log-table.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { Exit, mayBeThreadEnd } from '../../runtime/term/exit-reason.ts';
-import { explainReason } from '../../runtime/term/explain.ts';
-import { pidThread, type Pid } from '../../runtime/term/pid.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import {
+  distChannel,
+  Exit,
+  hasCode,
+  isDown,
+  realEnv,
+  type DistReport,
+  type LocalNode,
+  type Pid,
+  type Self,
+} from '../../runtime/index.ts';
+import {
+  explainReason,
+  mayBeThreadEnd,
+  pidThread,
+  repeat,
+  runProcess,
+  sleep,
+  subscribe,
+  type EventOf,
+} from '../../runtime/internal.ts';
 import { standInName } from '../cluster/messages/view.ts';
 import { defaultStateDir } from '../cluster/record/state-folder.ts';
 import type { ClusterStatus } from '../cluster/status.ts';

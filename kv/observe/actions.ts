@@ -1,9 +1,6 @@
 /** What the page can do where it is allowed to: the same as the commands, one thing at a time. */
-import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
+import { Exit, hasCode, type Self } from '../../runtime/index.ts';
+import { innerOf, nameAtom } from '../../runtime/internal.ts';
 import { takeAway, takeoverMsOf } from '../locks/take-away.ts';
 import { pause } from '../operations/run-request.ts';
 import { Schedule } from '../schedule/schedule.ts';

@@ -1,7 +1,6 @@
 /** What the page asks for, by its path below the token, and what it gets. */
 import type { LocalNode } from '../../runtime/index.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import { innerOf, runProcess } from '../../runtime/internal.ts';
 import { DURATIONS_MS } from '../bucket/proposer/operation-counts.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { act, isAction, stopRefusal } from './actions.ts';

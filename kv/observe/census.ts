@@ -2,14 +2,17 @@
  * The processes of a node as its threads see them. Each thread picks what is wanted of its own, so that a node with a
  * hundred thousand processes sends a page full and no more.
  */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Resident } from '../../runtime/process/process-state.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { makePid, pidCount, pidThread, type Pid } from '../../runtime/term/pid.ts';
-import { sameRef, type Ref } from '../../runtime/term/ref.ts';
-import { isTagged, tuple3 } from '../../runtime/term/tuple.ts';
+import {
+  describeValue,
+  innerOf,
+  makePid,
+  nameAtom,
+  pidCount,
+  pidThread,
+  tuple3,
+  type Resident,
+} from '../../runtime/internal.ts';
+import { isTagged, sameRef, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 import type { ObservedProcess, ProcessAnswer } from './answers.ts';
 import { sizeOf } from './size-of.ts';
 

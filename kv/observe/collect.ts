@@ -2,10 +2,7 @@
  * The whole cluster as one node can see it: asks the reporter of each node that somebody knows of. One that does not
  * answer in time is shown with what it said last.
  */
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import { nameAtom, runProcess, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { CallError, callServer } from '../../supervisors/index.ts';
 import type { NodeFigures, ObservedNode, StoreStatus } from './answers.ts';
 import { OBSERVER, type Question } from './reporter.ts';

@@ -2,11 +2,17 @@
  * What happened on a node of late: crashes, what supervisors did about them, nodes that came and went, and what the
  * store said. A few lines are kept whether somebody looks or not, since whoever looks wants to know what was before.
  */
-import { crashChannel, longScheduleChannel, subscribe, supervisorChannel } from '../../runtime/channels.ts';
-import type { CrashReport, LongScheduleReport, SupervisorReport } from '../../runtime/channels.ts';
-import type { LocalNode } from '../../runtime/index.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { explainReason } from '../../runtime/term/explain.ts';
+import {
+  crashChannel,
+  longScheduleChannel,
+  supervisorChannel,
+  type CrashReport,
+  type LocalNode,
+  type LongScheduleReport,
+  type Pid,
+  type SupervisorReport,
+} from '../../runtime/index.ts';
+import { explainReason, subscribe } from '../../runtime/internal.ts';
 import type { Happening } from './answers.ts';
 import { describeName } from './ids.ts';
 

@@ -3,7 +3,7 @@
  * what took long is not looked at again for ten times as long. So looking takes a tenth of a node's time at most,
  * however many look, and nothing when nobody does.
  */
-import type { Env } from '../../runtime/env.ts';
+import type { Env } from '../../runtime/index.ts';
 
 const TIMES_LONGER = 10;
 

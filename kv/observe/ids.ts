@@ -1,6 +1,6 @@
 /** What the page calls a key, and by which it asks for it again: its encoding, as a place in an address can have it. */
 import { createHash } from 'node:crypto';
-import { nameOf } from '../../runtime/term/explain.ts';
+import { nameOf } from '../../runtime/internal.ts';
 import { decodeKey, encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';
 import type { Key } from '../paxos/messages.ts';

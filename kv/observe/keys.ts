@@ -1,6 +1,5 @@
 /** Keys of a bucket for the page, and one of them in detail: its value, what its life hangs on, and who holds what. */
-import { presentEnv } from '../../runtime/node/default.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import { describeValue, presentEnv } from '../../runtime/internal.ts';
 import { decodeKey, decodeValue } from '../key.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { liveCell } from '../operations/lifetime.ts';

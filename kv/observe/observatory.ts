@@ -1,7 +1,6 @@
 /** The part that a node has in observing: its diary, the process that tells others how it is, and pages of its own. */
 import type { LocalNode } from '../../runtime/index.ts';
-import { runProcess } from '../../runtime/process/run.ts';
-import type { LogLine } from '../../runtime/log.ts';
+import { runProcess, type LogLine } from '../../runtime/internal.ts';
 import type { NodeFigures } from './answers.ts';
 import { Diary } from './diary.ts';
 import { nodeFigures, type Measured } from './figures.ts';

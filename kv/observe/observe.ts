@@ -4,10 +4,8 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
-import { plainText } from '../../runtime/plain-text.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import type { LocalNode } from '../../runtime/index.ts';
-import { assertFreeHandles } from '../../runtime/node/file-descriptors.ts';
+import { assertFreeHandles, plainText } from '../../runtime/internal.ts';
+import { hasCode, type LocalNode } from '../../runtime/index.ts';
 import { StoreError } from '../errors.ts';
 import { createBoundedServer, listenHttp } from '../server/http.ts';
 import { judge, type AccessRules } from './access.ts';

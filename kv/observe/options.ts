@@ -1,8 +1,6 @@
 /** The options of `quorate.observe`, checked before anything starts. */
-import { BadArgumentError } from '../../runtime/errors.ts';
-import { assertHost } from '../../runtime/node/options.ts';
-import { assertFlags, assertKnown } from '../../runtime/process/assert-options.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import { BadArgumentError } from '../../runtime/index.ts';
+import { assertFlags, assertHost, assertKnown, describeValue } from '../../runtime/internal.ts';
 
 export interface ObserveOptions {
   /** Default: a free one, which `url` has. */

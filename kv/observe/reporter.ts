@@ -2,12 +2,8 @@
  * The process `Quorate.Observer` of each node: says how the node is, to the observer page of any node. It only reads,
  * what it says is bounded, and while nobody asks it does nothing but keep the diary.
  */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { ThreadStats } from '../../runtime/index.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import { innerOf, nameAtom, runProcess } from '../../runtime/internal.ts';
+import type { Atom, Pid, Self, ThreadStats } from '../../runtime/index.ts';
 import { Next, replyTo, Supervisor } from '../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From } from '../../supervisors/index.ts';
 import { isText, union, type Shape } from '../server/shape.ts';

@@ -1,10 +1,7 @@
 /** What supervises what on a node, asked of the supervisors themselves. */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import { innerOf, pidCount, pidThread, runProcess } from '../../runtime/internal.ts';
+import { Exit, type Pid, type Self } from '../../runtime/index.ts';
 import { describeName } from './ids.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { pidCount, pidThread, type Pid } from '../../runtime/term/pid.ts';
-import { runProcess } from '../../runtime/process/run.ts';
 import { Supervisor, type ChildInfo } from '../../supervisors/index.ts';
 import { within } from '../operations/within.ts';
 import type { Branch, ObservedProcess } from './answers.ts';

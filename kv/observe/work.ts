@@ -1,6 +1,6 @@
 /** Locks, singletons, leaders and schedules: everything that the cluster agrees on by its locks, for the page. */
-import { hasCode } from '../../runtime/errors.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import { hasCode } from '../../runtime/index.ts';
+import { describeValue } from '../../runtime/internal.ts';
 import { Register } from '../keys/register.ts';
 import { leaderOf, proclaimedKeyOf, readProclaimed } from '../leader/proclaimed.ts';
 import { listLocks, type LockStatus, type LockTicket } from '../locks/list-locks.ts';

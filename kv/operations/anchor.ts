@@ -2,13 +2,8 @@
  * A key that is bound to a node is bound to a process that lives as long as that run of the node, too. So a member
  * that has not seen the node go, as it was started later, still finds out that it went.
  */
-import { GEN_CALL } from '../../runtime/process/message.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import { GEN_CALL, nameAtom, runProcess, tuple2, type Scheduler } from '../../runtime/internal.ts';
+import { isPid, isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { GenServer, replyTo, type From } from '../../supervisors/index.ts';
 import { isNoAnswer } from '../bucket/routes.ts';
 import { markInternal } from '../server/processes.ts';

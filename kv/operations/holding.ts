@@ -1,5 +1,5 @@
 /** The option `holding` of writes: a hold as the guard that goes with them, or why it cannot be one. */
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import { describeValue } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import { decodeKey, encodeKey, invalid, type Checked } from '../key.ts';
 import { isToken } from '../paxos/ballot.ts';

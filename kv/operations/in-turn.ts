@@ -1,5 +1,5 @@
 /** Some answers need no I/O. Who asks for these in a loop must not keep the thread for ever. */
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Scheduler } from '../../runtime/internal.ts';
 import type { Settle, Settled } from '../bucket/requests.ts';
 
 /** Answers that wait for the next turn; none overtakes them. */

@@ -1,7 +1,6 @@
 /** Options of store operations: a wrong one is an `invalid_value` that names it, and nothing is stored. */
-import { presentEnv } from '../../runtime/node/default.ts';
-import { isAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
+import { presentEnv } from '../../runtime/internal.ts';
+import { isAtom, isPid, type Atom, type Pid } from '../../runtime/index.ts';
 import { createPrefix, type Selector } from '../bucket/selector.ts';
 import { acceptorName } from '../cluster/messages/view.ts';
 import { findUnknownOption, StoreError } from '../errors.ts';

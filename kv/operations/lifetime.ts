@@ -1,9 +1,8 @@
 /** The lifetimes that a caller gave, as a cell has them. */
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { findScheduler, presentEnv, type Scheduler } from '../../runtime/internal.ts';
+import type { Pid } from '../../runtime/index.ts';
 import { ANCHOR, askAnchor } from './anchor.ts';
 import type { ReadLifetimes, CommonOptions } from './kv-options.ts';
-import { findScheduler, presentEnv } from '../../runtime/node/default.ts';
 import type { Cell, Lifetime } from '../paxos/messages.ts';
 import { plain, type Style } from './results.ts';
 import { runRequest } from './run-request.ts';

@@ -4,11 +4,17 @@
  * without a quorum, and waiting for a proposer that is being restarted. A bucket that does not run on this node rejects
  * with `no_bucket`.
  */
-import { refuseNextTurn, type Env } from '../../runtime/env.ts';
-import { noNode as noRuntimeNode, presentEnv, runningScheduler } from '../../runtime/node/default.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import { follower, type Follower } from '../../runtime/process/tracing.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Env } from '../../runtime/index.ts';
+import {
+  follower,
+  noNode as noRuntimeNode,
+  onAbort,
+  presentEnv,
+  refuseNextTurn,
+  runningScheduler,
+  type Follower,
+  type Scheduler,
+} from '../../runtime/internal.ts';
 import { isBucketHere, runElsewhere, type Cancel } from '../bucket/client.ts';
 import { localOf } from '../bucket/local.ts';
 import type { LocalProposer } from '../bucket/partition.ts';

@@ -1,6 +1,6 @@
 /** Waiting until a bucket of this node works. */
-import { runningScheduler, hasStopped } from '../../runtime/node/default.ts';
-import type { Atom } from '../../runtime/term/atom.ts';
+import { hasStopped, runningScheduler } from '../../runtime/internal.ts';
+import type { Atom } from '../../runtime/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { probeKeys, readiness } from '../bucket/routes.ts';

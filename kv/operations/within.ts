@@ -1,6 +1,6 @@
 /** A bound for work that has no deadline of its own. */
-import type { Env } from '../../runtime/env.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
+import type { Env } from '../../runtime/index.ts';
+import { onAbort } from '../../runtime/internal.ts';
 import { aborted } from '../errors.ts';
 import { pause } from './run-request.ts';
 

@@ -5,16 +5,18 @@
  * A span is made only inside of another one: what nobody asked for in a trace costs none. What the store does for an
  * operation, its own messages among them, is within that operation's span and has none.
  */
-import { isCleanExit } from '../../runtime/process/crash.ts';
-import { ProcessExit } from '../../runtime/process/exit.ts';
-import { follower, setFollower, type Follower, type Step } from '../../runtime/process/tracing.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/index.ts';
-import { isAtom } from '../../runtime/term/atom.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { isTagged, isTuple } from '../../runtime/term/tuple.ts';
+import {
+  describeValue,
+  follower,
+  innerOf,
+  isCast,
+  isCleanExit,
+  setFollower,
+  type Follower,
+  type Step,
+} from '../../runtime/internal.ts';
+import { isAtom, isTagged, isTuple, ProcessExit, type Self } from '../../runtime/index.ts';
 import { GEN_CALL } from '../../supervisors/atoms.ts';
-import { isCast } from '../../runtime/process/message.ts';
 import { describeServer } from '../../supervisors/server/call.ts';
 import type { ServerRef } from '../../supervisors/index.ts';
 

@@ -14,7 +14,7 @@
  *
  * Ballots, cells and configurations are shared between messages and tables and never changed once made.
  */
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/index.ts';
 
 /** Compared in this order. Epoch and round are safe integers, the proposer's number a random one of 53 bits. */
 export interface Ballot {

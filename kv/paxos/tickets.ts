@@ -6,7 +6,7 @@ import { sameBallot } from './ballot.ts';
 import { TOMBSTONE } from './change.ts';
 import type { Change, Draft } from './change.ts';
 import type { Ballot, Cell, Lifetime, Ticket } from './messages.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/index.ts';
 
 /** What a new ticket says; the ballots come from the change that queues it. */
 export type Wish = Omit<Ticket, 'life' | 'token'>;

@@ -3,8 +3,7 @@
  * length-prefixed terms over TCP. A server that does not answer counts as one that is down.
  */
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
-import { FrameParser } from '../../runtime/codec/frame.ts';
-import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
+import { decodeTerm, encodeTerm, FrameParser } from '../../runtime/internal.ts';
 import { VALUE_BYTES_MAX } from '../key.ts';
 import type { Accepted, Ballot, Nack, Promised } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';

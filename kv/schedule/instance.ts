@@ -2,17 +2,8 @@
  * One who runs a schedule: every instance of the program has one. All know the record, and when it is time the first to
  * change it has the tick. Who runs one is watched by the others.
  */
-import type { TimerHandle } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { equalTerms } from '../../runtime/term/equal.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { samePid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
+import { Exit, hasCode, isDown, samePid, type Ref, type Self, type TimerHandle } from '../../runtime/index.ts';
+import { describeValue, equalTerms, onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';

@@ -1,12 +1,7 @@
 /** One run of a job, in a process of its own, under a lock that tells when others have to take it for dead. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { hasCode } from '../../runtime/errors.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { showSafely } from '../../runtime/term/describe.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { explainReason } from '../../runtime/term/explain.ts';
+import { hasCode, type Self } from '../../runtime/index.ts';
+import { describeValue, explainReason, innerOf, onAbort, showSafely } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from '../locks/hold.ts';
 import { runWithLocks, type LockedFunction } from '../locks/with-locks.ts';

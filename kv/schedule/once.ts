@@ -1,11 +1,6 @@
 /** Work that is done once in the whole cluster, and whose result everybody gets. */
-import { runningScheduler } from '../../runtime/node/default.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
+import { describeValue, nameAtom, runningScheduler, tuple2 } from '../../runtime/internal.ts';
+import { copyTerm, currentSelf, hasCode } from '../../runtime/index.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { encodeValue, encodeKey, invalid } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';

@@ -2,11 +2,8 @@
  * Where the record of a schedule lies, and how it is changed. The cluster's register decides; a copy in a bucket that
  * outlives the cluster (`keptIn`) only follows it, and is looked at by instances that begin, and before each job.
  */
-import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import { hasCode, isTagged, type Atom, type Self } from '../../runtime/index.ts';
+import { innerOf, nameAtom, tuple2, tuple3 } from '../../runtime/internal.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../locks/until-known.ts';

@@ -2,12 +2,8 @@
  * Schedules: a job that runs once in the whole cluster at each planned time, on whichever instance comes first. No
  * instance is more than the others, and none of them has to be there for the next tick.
  */
-import { runningScheduler } from '../../runtime/node/default.ts';
-import { QuorateError } from '../../runtime/errors.ts';
-import { abortWith, onAbort } from '../../runtime/on-abort.ts';
-import { addTo, removeFrom } from '../../runtime/sets.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import { tuple } from '../../runtime/term/tuple.ts';
+import { abortWith, addTo, onAbort, removeFrom, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
+import { QuorateError, tuple } from '../../runtime/index.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { createPrefix } from '../bucket/selector.ts';

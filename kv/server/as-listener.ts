@@ -1,8 +1,6 @@
 /** Listeners of the application are called by processes of ours, which must not end by what ends "the caller". */
-import { currentSelf, runAs } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import { currentSelf, type Self } from '../../runtime/index.ts';
+import { innerOf, runAs, type Scheduler } from '../../runtime/internal.ts';
 import { markInternal } from './processes.ts';
 
 const listeners: WeakMap<Scheduler, Self> = new WeakMap();

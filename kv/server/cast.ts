@@ -1,11 +1,6 @@
 /** How the processes of the store take messages from other nodes, and tell those of their own node something. */
-import { hasCode } from '../../runtime/errors.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { nobodyOf } from '../../runtime/term/pid.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
-import { GEN_CAST } from '../../runtime/process/message.ts';
+import { hasCode, type Atom, type Self } from '../../runtime/index.ts';
+import { GEN_CAST, nameAtom, nobodyOf, tuple2, type Scheduler } from '../../runtime/internal.ts';
 
 /** The registered process that speaks for a node's boot record. */
 export const CLUSTER: Atom = nameAtom('$cluster.Acceptor');

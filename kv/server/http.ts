@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import type { RequestListener, Server } from 'node:http';
 import type { Socket } from 'node:net';
-import { QuorateError } from '../../runtime/errors.ts';
-import { importHttp } from '../../runtime/imports.ts';
+import { QuorateError } from '../../runtime/index.ts';
+import { importHttp } from '../../runtime/internal.ts';
 
 const CONNECTIONS_MAX = 100;
 const HEADERS_MS = 5000;

@@ -1,13 +1,6 @@
 /** Helpers for the processes that the store runs for itself. */
-import { hasCode } from '../../runtime/errors.ts';
-import { withScheduler } from '../../runtime/node/default.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { reserveNames } from '../../runtime/process/names.ts';
-import { runProcess } from '../../runtime/process/run.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
+import { currentSelf, Exit, hasCode, type Self } from '../../runtime/index.ts';
+import { innerOf, onAbort, reserveNames, runProcess, withScheduler } from '../../runtime/internal.ts';
 import { stopped } from '../errors.ts';
 
 // The store must be able to register its names even when the application has filled the name table.

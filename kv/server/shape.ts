@@ -2,8 +2,7 @@
  * Shapes of what other processes say: small checks that are put together. What a well-shaped term means is not judged
  * here.
  */
-import { isPid } from '../../runtime/term/pid.ts';
-import { isTuple } from '../../runtime/term/tuple.ts';
+import { isPid, isTuple } from '../../runtime/index.ts';
 import { isName } from '../key.ts';
 
 export type Shape = (value: unknown) => boolean;

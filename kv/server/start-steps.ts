@@ -1,7 +1,6 @@
 /** How the parts of a store that starts tell who waits for it (node/start-watch.ts) that it goes on. */
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { nobodyOf } from '../../runtime/term/pid.ts';
+import { nameAtom, nobodyOf, type Scheduler } from '../../runtime/internal.ts';
+import type { Atom } from '../../runtime/index.ts';
 
 export const START_WATCH: Atom = nameAtom('$start');
 

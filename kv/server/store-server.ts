@@ -2,11 +2,8 @@
  * A server of the store. A malformed message must not crash it, so calls and casts are checked against `asks` and
  * `tells` before they are handled. Each server decodes its other messages strictly in `handleInfo`.
  */
-import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
+import { Exit, hasCode } from '../../runtime/index.ts';
+import { innerOf, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import {
   GenServer,
   Next,

@@ -2,7 +2,7 @@
  * Work that grows with the number of keys is done a few milliseconds at a time. The thread also answers the beats of
  * lock holders, and members that stand still together for most of a second cost everybody their locks.
  */
-import type { Env } from '../../runtime/env.ts';
+import type { Env } from '../../runtime/index.ts';
 
 const TURN_MS = 2;
 

@@ -3,16 +3,8 @@
  * it; until that is known all uses of the thread wait for the same answer, in their order. Then it is remembered until
  * the process ends.
  */
-import { isDown, type Down } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { copyInner } from '../../runtime/term/copy.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged } from '../../runtime/term/tuple.ts';
+import { Exit, isDown, isPid, isTagged, type Atom, type Down, type Pid, type Self } from '../../runtime/index.ts';
+import { copyInner, describeValue, innerOf, nameAtom, type Scheduler } from '../../runtime/internal.ts';
 import { StartError } from '../../supervisors/index.ts';
 import { KeyMap } from '../key-map.ts';
 import { StoreError } from '../errors.ts';

@@ -2,13 +2,8 @@
  * What a singleton leaves to the next one of its name when it ends as planned. It lies in the store until that one
  * runs, whoever that is, and is written under the lock of the name: a state that comes too late is refused.
  */
-import { hasCode } from '../../runtime/errors.ts';
-import { isAnswerTo } from '../../runtime/process/message.ts';
-import type { ProcessInfo, Self } from '../../runtime/process/self.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Tuple } from '../../runtime/term/tuple.ts';
+import { Exit, hasCode, type Pid, type ProcessInfo, type Self, type Tuple } from '../../runtime/index.ts';
+import { describeValue, isAnswerTo } from '../../runtime/internal.ts';
 import type { Start } from '../../supervisors/index.ts';
 import {
   argsAfter,

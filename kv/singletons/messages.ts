@@ -12,9 +12,8 @@
  *   cast to the others       { kind: 'taken', .. } the lock has another runner
  *   { taken, Runner }                              from Paxtor.Names to who looks
  */
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { isTagged, type Atom, type Pid } from '../../runtime/index.ts';
+import { nameAtom, tuple2 } from '../../runtime/internal.ts';
 import type { Call, Shutdown } from '../../supervisors/index.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';

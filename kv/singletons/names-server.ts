@@ -3,13 +3,8 @@
  * and starts here what other nodes place on it. It also says when a singleton has another runner: who still calls one
  * on a node that stands still would go on until that is disconnected.
  */
-import { isDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
+import { Exit, isDown, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { addTo, innerOf, nameAtom, removeFrom, tuple2 } from '../../runtime/internal.ts';
 import {
   Next,
   replyTo,
@@ -26,7 +21,6 @@ import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { isNamesCast, isNamesRequest, NAMES_SERVER, NODE_STOPS, takenTerm } from './messages.ts';
 import type { LeaveRequest, LooksCast, NamesCast, NamesRequest, RunsCast, TakenCast } from './messages.ts';
-import { addTo, removeFrom } from '../../runtime/sets.ts';
 import { runWhenAsked } from './runner.ts';
 import { askRunner } from './runners.ts';
 import { findStart, toStart } from './spec.ts';

@@ -2,15 +2,8 @@
  * Singletons: one process of a name in the whole cluster. Who uses the name first, on any node, has the process started
  * on one of them. What runs holds the lock of its name, so there are never two.
  */
-import { afterTurn } from '../../runtime/env.ts';
-import { runningScheduler } from '../../runtime/node/default.ts';
-import { definedOf } from '../../runtime/process/assert-options.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Tuple } from '../../runtime/term/tuple.ts';
+import { afterTurn, definedOf, describeValue, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
+import { currentSelf, type Pid, type Self, type Tuple } from '../../runtime/index.ts';
 import type { BehaviourClass, ChildSpec, NameOfServer, NameRegistry, ViaName } from '../../supervisors/index.ts';
 import type {
   DynamicSupervisor,

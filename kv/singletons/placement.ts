@@ -1,9 +1,6 @@
 /** On which node a singleton is started: one that can run it, and has little to do, unless the program says which. */
-import { hasCode, messageOf } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import { hasCode, type Atom, type Self } from '../../runtime/index.ts';
+import { describeValue, innerOf, messageOf, nameAtom } from '../../runtime/internal.ts';
 import { multiCallFrom } from '../../supervisors/index.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';

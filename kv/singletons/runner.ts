@@ -3,16 +3,17 @@
  * where it is, and ends with it. So there are never two: the lock goes to the next runner when this one has ended, or
  * when it must have ended by the clock of its node, which is cut off.
  */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isAnswerTo, GEN_CALL, isExit } from '../../runtime/process/message.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { isTagged, tuple2, type Tuple } from '../../runtime/term/tuple.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import {
+  describeValue,
+  GEN_CALL,
+  innerOf,
+  isAnswerTo,
+  nameAtom,
+  runProcess,
+  tuple2,
+  type Scheduler,
+} from '../../runtime/internal.ts';
+import { isExit, isTagged, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../runtime/index.ts';
 import { replyTo, type From } from '../../supervisors/index.ts';
 import { askToHandOver, readHandedOver, type HandedOver } from '../../supervisors/server/hand-over.ts';
 import type { StartResult } from '../../supervisors/start/start.ts';

@@ -1,11 +1,6 @@
 /** Runners as others see them: whom the lock of a name knows, what they are asked, and how other nodes start them. */
-import { hasCode } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import type { Atom } from '../../runtime/term/atom.ts';
-import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
+import { hasCode, isDown, isPid, samePid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { innerOf, tuple2 } from '../../runtime/internal.ts';
 import { CallError, callServer, type ServerRef } from '../../supervisors/index.ts';
 import { queueOf } from '../locks/queue.ts';
 import type { Key } from '../paxos/messages.ts';

@@ -3,13 +3,11 @@
  * `Paxtor.name` too, or what its application registered in `modules`. Functions, and classes that are given functions,
  * run only in the thread that has them.
  */
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import { isSendable } from '../../runtime/term/copy.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
+import { describeValue, isSendable, type Scheduler } from '../../runtime/internal.ts';
 import type { ChildSpec, RunnableClass, Shutdown, Start, StartFunction } from '../../supervisors/index.ts';
 import { checkChildSpec } from '../../supervisors/start/child-spec.ts';
 import { exportedOf, isLibraryModule, isRunnable, STARTABLE } from '../../supervisors/start/start-class.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
+import { copyTerm } from '../../runtime/index.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey } from '../key.ts';
 import { accepted } from '../operations/kv-options.ts';

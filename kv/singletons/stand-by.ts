@@ -1,10 +1,6 @@
 /** Singletons that always run: who waits on each node until it is its turn to run one. */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isExit } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { samePid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged } from '../../runtime/term/tuple.ts';
+import { innerOf } from '../../runtime/internal.ts';
+import { Exit, isExit, isTagged, samePid, type Pid, type Self } from '../../runtime/index.ts';
 import { endChild } from '../../supervisors/supervisor/start-child.ts';
 import { StoreError } from '../errors.ts';
 import type { TicketHold } from '../locks/hold.ts';

@@ -1,12 +1,6 @@
 /** What runs below a singleton, as far as its supervisors are on its thread: none of it may outlast the lock. */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import { revived } from '../../runtime/process/reason-limit.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { pidThread, type Pid } from '../../runtime/term/pid.ts';
-import { runProcess } from '../../runtime/process/run.ts';
+import { innerOf, pidThread, revived, runProcess, type Scheduler } from '../../runtime/internal.ts';
+import { Exit, isDown, type Pid, type Self } from '../../runtime/index.ts';
 import { inherit } from '../../supervisors/supervisor/orphans.ts';
 import { begunChildren, endChildren, mayLive } from '../../supervisors/supervisor/start-child.ts';
 import { LOCK_SERVER } from '../locks/messages.ts';

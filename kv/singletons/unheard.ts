@@ -2,9 +2,8 @@
  * Casts of a thread to one name that no singleton has said it has taken, in their order. A server says so before it
  * handles one or hands it over, and its end comes after that: what is left here then is for the next one.
  */
-import { GEN_CAST } from '../../runtime/process/message.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import { GEN_CAST, tuple2, tuple3 } from '../../runtime/internal.ts';
+import { isTuple, type Pid } from '../../runtime/index.ts';
 
 /** Of a name whose processes all end before they take anything. */
 const TRIES_MAX = 20;

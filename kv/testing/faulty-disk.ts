@@ -3,7 +3,8 @@
  * folder was not synced for, fills up, fails to sync and has lost what was written then, and rots.
  */
 import type { Random } from './random.ts';
-import type { Folder, Patch, ReadableFile, WritableFile } from '../../runtime/files.ts';
+import type { Folder, ReadableFile, WritableFile } from '../../runtime/index.ts';
+import type { Patch } from '../../runtime/internal.ts';
 
 /** `cache` is what programs see, `disk` what is there after a loss of power, as far as it was synced. */
 interface Content {

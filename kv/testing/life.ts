@@ -3,8 +3,7 @@
  * stands still. When it has ended nothing of it runs any more, and nothing that it still tries reaches the world.
  */
 import { AsyncResource } from 'node:async_hooks';
-import type { Env, TimerHandle } from '../../runtime/env.ts';
-import type { Folder } from '../../runtime/files.ts';
+import type { Env, Folder, TimerHandle } from '../../runtime/index.ts';
 import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import type { BootRecord } from '../cluster/record/record.ts';
 import { FaultyDisk } from './faulty-disk.ts';

@@ -1,7 +1,6 @@
 /** What a test says of its cluster, checked before anything starts. */
-import { BadArgumentError } from '../../runtime/errors.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { assertKnown } from '../../runtime/process/assert-options.ts';
+import { BadArgumentError } from '../../runtime/index.ts';
+import { assertKnown, describeValue } from '../../runtime/internal.ts';
 import { assertQuorateOptions, type QuorateOptions } from '../node/quorate-options.ts';
 import type { TestNode } from './test-node.ts';
 

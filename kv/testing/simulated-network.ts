@@ -7,13 +7,8 @@ import type { Random } from './random.ts';
 import type { Clockwork } from './clockwork.ts';
 import type { Journal } from './journal.ts';
 import type { Life } from './life.ts';
-import type {
-  Address,
-  CloseReason,
-  Connection,
-  ConnectionEvents,
-  Transport,
-} from '../../runtime/transport/transport.ts';
+import type { Transport } from '../../runtime/index.ts';
+import type { Address, CloseReason, Connection, ConnectionEvents } from '../../runtime/internal.ts';
 
 export interface NetworkOptions {
   readonly clockwork: Clockwork;

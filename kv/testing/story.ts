@@ -1,6 +1,7 @@
 /** What happened in a simulated cluster, in words, and how it gets into the error of a test. */
 import { inspect } from 'node:util';
-import { hasCode, messageOf } from '../../runtime/errors.ts';
+import { hasCode } from '../../runtime/index.ts';
+import { messageOf } from '../../runtime/internal.ts';
 
 /** How much of what happened an error tells. */
 const TOLD_LINES = 30;

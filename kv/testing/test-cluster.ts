@@ -2,11 +2,8 @@
  * A cluster of real nodes in the process of a test, under virtual time: minutes pass in milliseconds, and a seed
  * decides everything that is left to chance, so that what was found once is found again.
  */
-import type { Env } from '../../runtime/env.ts';
-import { BadArgumentError, QuorateError } from '../../runtime/errors.ts';
-import { isThenable } from '../../runtime/process/context.ts';
-import { assertKnown } from '../../runtime/process/assert-options.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
+import { BadArgumentError, Exit, QuorateError, type Env } from '../../runtime/index.ts';
+import { assertKnown, isThenable } from '../../runtime/internal.ts';
 import type { QuorateOptions } from '../node/quorate-options.ts';
 import { startQuorate } from '../node/quorate.ts';
 import { Clockwork, nextTurn } from './clockwork.ts';

@@ -1,6 +1,5 @@
 /** One node of a simulated cluster, as a test sees it. */
-import { BadArgumentError, hasCode, QuorateError } from '../../runtime/errors.ts';
-import type { Self } from '../../runtime/index.ts';
+import { BadArgumentError, hasCode, QuorateError, type Self } from '../../runtime/index.ts';
 import type { Quorate } from '../node/quorate.ts';
 import { describeFunction, describeResult, shorten } from './story.ts';
 

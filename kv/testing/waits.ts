@@ -2,7 +2,7 @@
  * When time runs: while somebody waits for something, and only then. So a test that reads a file between two steps, or
  * is slow, is the same test; and whoever waits never has to move the clock himself.
  */
-import { runOutside } from '../../runtime/process/context.ts';
+import { runOutside } from '../../runtime/internal.ts';
 import { nextTurn, settle } from './clockwork.ts';
 import type { SimulatedWorld } from './world.ts';
 

@@ -3,7 +3,7 @@
  * simulated machines under virtual time. This starts and ends their programs. It knows no copy of the library by
  * itself: the simulations of this repository run broken ones in it.
  */
-import type { Exit } from '../../runtime/term/exit-reason.ts';
+import type { Exit } from '../../runtime/index.ts';
 import type { BootRecord } from '../cluster/record/record.ts';
 import type { QuorateOptions } from '../node/quorate-options.ts';
 import type { Quorate, startQuorate } from '../node/quorate.ts';

@@ -1,13 +1,6 @@
 /** Who feeds a watch: a learner for each partition that may have one of its keys. */
-import { refuseNextTurn } from '../../runtime/env.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { RemoteName, Self } from '../../runtime/process/self.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { isTuple, tuple2 } from '../../runtime/term/tuple.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
+import { innerOf, nameAtom, refuseNextTurn, tuple2, type Scheduler } from '../../runtime/internal.ts';
+import { isDown, isTuple, type Pid, type Ref, type RemoteName, type Self } from '../../runtime/index.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { isLearnedTerm } from '../bucket/learner/feed-terms.ts';

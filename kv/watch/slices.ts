@@ -2,9 +2,8 @@
  * Watches run on the application's thread, and a thousand changes for a thousand of them are a million events. So all
  * of a thread together have a slice of each turn; who comes after its end waits in line for one of the next.
  */
-import { afterTurn, type Env } from '../../runtime/env.ts';
-import { Fifo } from '../../runtime/fifo.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
+import type { Env } from '../../runtime/index.ts';
+import { afterTurn, Fifo, type Scheduler } from '../../runtime/internal.ts';
 
 const SLICE_MS = 10;
 /** On a busy thread it is as long as the rest of the turn was, up to this. */

@@ -2,7 +2,7 @@
  * Watches of one thread that have the same question share the answer. Not the one that is under way when they come,
  * which may be older than what they know: the next one, which the first of them asks for.
  */
-import { onAbort } from '../../runtime/on-abort.ts';
+import { onAbort } from '../../runtime/internal.ts';
 import { aborted } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 

@@ -1,10 +1,6 @@
 /** Watching keys: what is chosen for them, as it happens. */
-import { refuseNextTurn } from '../../runtime/env.ts';
-import { hasStopped, presentEnv, runningScheduler } from '../../runtime/node/default.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
+import { hasStopped, onAbort, presentEnv, refuseNextTurn, runningScheduler } from '../../runtime/internal.ts';
+import { currentSelf, Exit, type Self } from '../../runtime/index.ts';
 import { createPrefix, type Selector } from '../bucket/selector.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey, type Checked } from '../key.ts';

@@ -6,10 +6,8 @@
  * Order matters: first it is fed, then it looks, so that nothing falls between the two. Where it hears the same twice
  * its tracks tell.
  */
-import { refuseNextTurn } from '../../runtime/env.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import { refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
+import { hasCode, type Self } from '../../runtime/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { collectCells, isUnchanged } from '../bucket/collect-keys.ts';
 import { isLearnedTerm, readLearned, takenTerm } from '../bucket/learner/feed-terms.ts';

@@ -10,7 +10,7 @@
  */
 import { QuorateError } from '../errors.ts';
 import { RUNTIME_LOG, type ConnectionFields } from '../log-messages.ts';
-import { textOf, type EventOf } from '../log-table.ts';
+import { logTextOf, type EventOf } from '../log-table.ts';
 import { plainText } from '../plain-text.ts';
 
 export interface Address {
@@ -32,7 +32,7 @@ export type ConnectionFailure = EventOf<ConnectionFields>;
 export function connectionError(failure: ConnectionFailure, remote: string, node: string | null = null): QuorateError {
   const peer = plainText(node ?? remote);
   const { code, ...fields } = failure;
-  const message = plainText(textOf(RUNTIME_LOG, { ...failure, peer, remote }));
+  const message = plainText(logTextOf(RUNTIME_LOG, { ...failure, peer, remote }));
   return new QuorateError(code, message, { details: { ...fields, peer, remote } });
 }
 

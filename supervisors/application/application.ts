@@ -22,21 +22,32 @@
  * Source: OTP 25, application(3), of a permanent application.
  */
 import { constants } from 'node:os';
-import { sleep } from '../../runtime/env.ts';
-import { invalidArgument } from '../../runtime/invalid-argument.ts';
-import type { EventOf } from '../../runtime/log-table.ts';
-import { logLine, stderrLogger, writeLog, type Logger } from '../../runtime/log.ts';
-import { withScheduler } from '../../runtime/node/default.ts';
-import { onAbort } from '../../runtime/on-abort.ts';
-import { assertKnown } from '../../runtime/process/assert-options.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown, isExit, type ExitMessage } from '../../runtime/process/message.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { explainReason } from '../../runtime/term/explain.ts';
-import { samePid, type Pid } from '../../runtime/term/pid.ts';
+import {
+  assertKnown,
+  explainReason,
+  innerOf,
+  invalidArgument,
+  logLine,
+  nameAtom,
+  onAbort,
+  sleep,
+  stderrLogger,
+  withScheduler,
+  writeLog,
+  type EventOf,
+  type Scheduler,
+} from '../../runtime/internal.ts';
+import {
+  Exit,
+  isDown,
+  isExit,
+  samePid,
+  type Atom,
+  type ExitMessage,
+  type Logger,
+  type Pid,
+  type Self,
+} from '../../runtime/index.ts';
 import { otpError } from '../errors.ts';
 import { APPLICATION_LOG, type ApplicationLogFields } from '../log-messages.ts';
 import type { ChildSpec } from '../start/child-spec.ts';

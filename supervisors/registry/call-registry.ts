@@ -1,10 +1,7 @@
 /** Asking a `Registry` or a scope of `Pg`, whose name is easily mixed up with that of the other, or of a supervisor. */
 import { otpError } from '../errors.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import type { Atom } from '../../runtime/term/atom.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { textOf, tuple2 } from '../../runtime/internal.ts';
 import { ERROR, UNKNOWN_REQUEST } from '../atoms.ts';
 import { callServer } from '../server/call.ts';
 

@@ -3,10 +3,8 @@
  * told of it.
  */
 import { canonicalId } from '../start/canonical-id.ts';
-import { addTo, removeFrom } from '../../runtime/sets.ts';
-import { SteadyMap } from '../../runtime/steady-map.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
+import { addTo, removeFrom, SteadyMap, tuple2 } from '../../runtime/internal.ts';
+import type { Pid } from '../../runtime/index.ts';
 import type { PidEntry } from './pid-table.ts';
 
 interface Membership extends PidEntry {

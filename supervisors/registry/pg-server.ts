@@ -3,16 +3,22 @@
  * Groups}`; after that each tells the others `{join, Scope, Group, Pids}` and `{leave, Scope, Pids, Groups}`, and
  * monitors them: with a scope or its node go its members.
  */
-import { SteadyMap } from '../../runtime/steady-map.ts';
+import { innerOf, nameAtom, SteadyMap, textOf, tuple2, tuple3 } from '../../runtime/internal.ts';
 import { canonicalId } from '../start/canonical-id.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown, type Down } from '../../runtime/process/message.ts';
-import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isRef, type Ref } from '../../runtime/term/ref.ts';
-import { isTagged, isTuple, tuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import {
+  Exit,
+  isAtom,
+  isDown,
+  isPid,
+  isRef,
+  isTagged,
+  isTuple,
+  tuple,
+  type Atom,
+  type Down,
+  type Pid,
+  type Ref,
+} from '../../runtime/index.ts';
 import { GEN_CAST, OK } from '../atoms.ts';
 import { GenServer } from '../server/gen-server.ts';
 import {

@@ -10,22 +10,16 @@
  *
  * Source: OTP 25, pg(3).
  */
-import { definedOf } from '../../runtime/process/assert-options.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
+import { definedOf, innerOf, invalidType, nameAtom, tuple2, tuple3 } from '../../runtime/internal.ts';
+import { isPid, isRef, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 
-import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { otpError } from '../errors.ts';
-import { invalidType } from '../../runtime/invalid-argument.ts';
 import { callRegistry } from './call-registry.ts';
 import { inProcess, requireCaller, type CallerOptions } from '../start/caller.ts';
 import type { ChildOptions, ChildSpec } from '../start/child-spec.ts';
 import { PgServer } from './pg-server.ts';
 import type { StartOptions } from '../start/start.ts';
 import { stopServer } from '../server/system.ts';
-import { isRef, type Ref } from '../../runtime/term/ref.ts';
 import { markOf, noteAsked } from '../server/answer.ts';
 import { OK } from '../atoms.ts';
 

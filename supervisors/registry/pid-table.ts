@@ -2,9 +2,8 @@
  * Entries of processes under keys, found by either in the order in which they came; the keys have no order. A change
  * costs no more the larger the table is.
  */
-import { addTo, removeFrom } from '../../runtime/sets.ts';
-import { SteadyMap } from '../../runtime/steady-map.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { addTo, removeFrom, SteadyMap } from '../../runtime/internal.ts';
+import type { Pid } from '../../runtime/index.ts';
 
 export interface PidEntry {
   /** Of the key: its `canonicalId`. */

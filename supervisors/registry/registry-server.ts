@@ -2,17 +2,10 @@
  * The process of a registry, and its table. Requests are lists, `['register', key, value]`; who asks is who is
  * registered.
  */
-import { assertKnown } from '../../runtime/process/assert-options.ts';
-import type { QuorateError } from '../../runtime/errors.ts';
+import { assertKnown, innerOf, invalidArgument, nameAtom, tuple2 } from '../../runtime/internal.ts';
+import { Exit, isExit, isPid, samePid, tuple, type Atom, type Pid, type QuorateError } from '../../runtime/index.ts';
 import { otpError } from '../errors.ts';
-import { invalidArgument } from '../../runtime/invalid-argument.ts';
 import { canonicalId } from '../start/canonical-id.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isExit } from '../../runtime/process/message.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
-import { tuple, tuple2 } from '../../runtime/term/tuple.ts';
 import { ERROR, OK } from '../atoms.ts';
 import { GenServer } from '../server/gen-server.ts';
 import { PidTable, type PidEntry } from './pid-table.ts';

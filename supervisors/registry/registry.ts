@@ -14,16 +14,18 @@
  *
  * Source: Elixir 1.14, Registry.
  */
-import { definedOf } from '../../runtime/process/assert-options.ts';
-import type { QuorateError } from '../../runtime/errors.ts';
-import { invalidType } from '../../runtime/invalid-argument.ts';
-import { scheduler } from '../../runtime/node/default.ts';
-import { runProcess } from '../../runtime/process/run.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple2, type TupleOf } from '../../runtime/term/tuple.ts';
+import { definedOf, givingWay, invalidType, nameAtom, runProcess, scheduler, tuple2 } from '../../runtime/internal.ts';
+import {
+  copyTerm,
+  isAtom,
+  isPid,
+  isTagged,
+  type Atom,
+  type Pid,
+  type QuorateError,
+  type Self,
+  type TupleOf,
+} from '../../runtime/index.ts';
 import { ERROR } from '../atoms.ts';
 import { callRegistry } from './call-registry.ts';
 import { CALLER_OPTIONS, type CallerOptions, inProcess, requireCaller } from '../start/caller.ts';
@@ -38,7 +40,6 @@ import {
   type RegistryOptions,
 } from './registry-server.ts';
 import type { StartOptions } from '../start/start.ts';
-import { givingWay } from '../../runtime/process/internal-self.ts';
 import { stopServer } from '../server/system.ts';
 
 /** A registry by its name on this node. */

@@ -14,17 +14,18 @@
  *
  * Source: Elixir 1.14, Agent.
  */
-import { definedOf } from '../../runtime/process/assert-options.ts';
+import {
+  definedOf,
+  innerOf,
+  invalidArgument,
+  invalidType,
+  isThenable,
+  nameAtom,
+  NodeLocal,
+  tuple2,
+} from '../../runtime/internal.ts';
 import { otpError } from '../errors.ts';
-import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
-import { isThenable } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
-import { NodeLocal } from '../../runtime/term/node-local.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { copyTerm, isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { OK } from '../atoms.ts';
 import { callServer, castServer, placeOfTarget, resolveServer } from './call.ts';
 import { CALL_OPTIONS, type CallerOptions, inProcess, withCaller } from '../start/caller.ts';

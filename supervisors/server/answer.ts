@@ -1,13 +1,7 @@
 /** Waiting for an answer that was asked for earlier, as that of a request or a task. */
-import type { QuorateError } from '../../runtime/errors.ts';
+import type { Atom, Matcher, Pid, QuorateError, Ref, Self } from '../../runtime/index.ts';
 import { otpError } from '../errors.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { createDown, DOWN } from '../../runtime/process/message.ts';
-import type { MailMark } from '../../runtime/process/receiver.ts';
-import type { Matcher, Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
+import { createDown, DOWN, innerOf, nameAtom, type MailMark } from '../../runtime/internal.ts';
 
 export const ABANDONED: Atom = nameAtom('abandoned');
 

@@ -3,7 +3,7 @@
  * answered. Typed from the class on, by the `~types` that it names.
  */
 import { otpError } from '../errors.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import type { Self } from '../../runtime/index.ts';
 import { castServer, replyTo } from './call.ts';
 import { CALL_OPTIONS, type CallerOptions, inProcess, requireCaller, withCaller } from '../start/caller.ts';
 import { classChild, type ChildOptions } from '../start/child-spec.ts';

@@ -6,24 +6,41 @@
  * A call that gets no reply rejects with a `CallError` that carries the caller's exit reason as OTP has it, `{Why,
  * {gen_server, call, Args}}`.
  */
-import type { Env } from '../../runtime/env.ts';
-import type { PlainError, QuorateError } from '../../runtime/errors.ts';
-import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
-import { follower } from '../../runtime/process/tracing.ts';
-import { givingWay, innerOf } from '../../runtime/process/internal-self.ts';
-import { aliasOf, isAnswerTo } from '../../runtime/process/message.ts';
-import { OF_REQUEST } from '../../runtime/process/process-state.ts';
-import type { MailMark } from '../../runtime/process/receiver.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
-import { explainReason, nameOf } from '../../runtime/term/explain.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { ImproperList } from '../../runtime/term/opaque.ts';
-import { isPid, pidThread, samePid, type Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { isTuple, tuple2, tuple3, type Tuple } from '../../runtime/term/tuple.ts';
+import {
+  copyTerm,
+  Exit,
+  ImproperList,
+  isAtom,
+  isPid,
+  isTuple,
+  samePid,
+  type Atom,
+  type Env,
+  type Pid,
+  type QuorateError,
+  type Ref,
+  type Self,
+  type Tuple,
+} from '../../runtime/index.ts';
+import {
+  aliasOf,
+  explainReason,
+  follower,
+  givingWay,
+  innerOf,
+  invalidArgument,
+  invalidType,
+  isAnswerTo,
+  nameAtom,
+  nameOf,
+  OF_REQUEST,
+  pidThread,
+  textOf,
+  tuple2,
+  tuple3,
+  type MailMark,
+  type PlainError,
+} from '../../runtime/internal.ts';
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
 import { CallError, renderOtpError, type CallErrorCode } from '../errors.ts';
 import type { From, ServerRef } from './gen-server-types.ts';

@@ -3,9 +3,8 @@
  * requests as a union of `Call<Request, Reply>`; `call(server, request)` then finds the reply by the request's type.
  * Nothing here but `Outcome` exists at run time.
  */
-import { givenReason } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { TupleOf } from '../../runtime/term/tuple.ts';
+import { givenReason } from '../../runtime/internal.ts';
+import type { Pid, TupleOf } from '../../runtime/index.ts';
 import type { ChildSpec } from '../start/child-spec.ts';
 import type { DirectRef, GlobalName, ViaName } from '../start/names.ts';
 

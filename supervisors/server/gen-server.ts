@@ -24,11 +24,8 @@
  *
  * Source: OTP 25, gen_server(3).
  */
-import { type OptionNames } from '../../runtime/process/assert-options.ts';
-import { ProcessError } from '../../runtime/process/exit.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
+import { givingWay, nameAtom, type OptionNames } from '../../runtime/internal.ts';
+import { isPid, ProcessError, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { Behaviour, type BehaviourClass, type CallOptions, type InstanceOf } from './behaviour.ts';
 import { callServer, resolveServer } from './call.ts';
 import {
@@ -60,7 +57,6 @@ import type { ServerName } from '../start/names.ts';
 import { abcastFrom, multiCallFrom, receiveResponseIn, sendRequestFrom, waitResponseIn } from './request.ts';
 import type { MultiCallResult, RequestId, Response } from './request.ts';
 import { runServer } from './server-process.ts';
-import { givingWay } from '../../runtime/process/internal-self.ts';
 import type { Starter } from '../start/start.ts';
 
 export type AnyServer = GenServer<unknown, AnyCall, unknown, unknown, unknown>;

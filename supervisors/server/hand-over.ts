@@ -5,16 +5,20 @@
  * it has not begun is not lost: `Casts` are for the next one, and who waits for the answer to a call gets `noproc`,
  * which tells him that nothing was done. Casts whose senders wait to hear of them are among `Casts` as far as they fit.
  */
-import { encodeTerm } from '../../runtime/codec/terms.ts';
-import { aliasOf, createDown, DOWN, isCast, isFrom } from '../../runtime/process/message.ts';
-import { reasonOf } from '../../runtime/process/exit.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { pidThread, type Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { isTagged, tuple3, type Tuple } from '../../runtime/term/tuple.ts';
+import {
+  aliasOf,
+  createDown,
+  DOWN,
+  encodeTerm,
+  innerOf,
+  isCast,
+  isFrom,
+  nameAtom,
+  pidThread,
+  reasonOf,
+  tuple3,
+} from '../../runtime/internal.ts';
+import { Exit, isTagged, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../runtime/index.ts';
 import { GEN_CALL, OK, SYSTEM } from '../atoms.ts';
 import { replyTo, sendRequestTo } from './call.ts';
 import type { From } from './gen-server-types.ts';

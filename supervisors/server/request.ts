@@ -3,17 +3,8 @@
  * and calls of one name on many nodes. Each request has its own monitor and alias, as a call has.
  */
 import { otpError } from '../errors.ts';
-import { Line } from '../../runtime/fifo.ts';
-import { keepFollowed } from '../../runtime/process/tracing.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { answeredBy, isAnswerTo, isDown } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { tuple2, type Tuple } from '../../runtime/term/tuple.ts';
+import { answeredBy, innerOf, isAnswerTo, keepFollowed, Line, nameAtom, tuple2 } from '../../runtime/internal.ts';
+import { copyTerm, Exit, isDown, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../runtime/index.ts';
 import { GEN_CALL, GEN_CAST } from '../atoms.ts';
 import { holdLane, type GlobalName, type ViaName } from '../start/names.ts';
 import { abandon, receiveAnswer } from './answer.ts';

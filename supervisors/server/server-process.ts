@@ -6,19 +6,38 @@
  * A callback returns an outcome (see `Next`). As with OTP's `throw`, a thrown value that is not an Error counts as
  * returned. An exit or error stops the server after `terminate`, which sees the state from before the callback.
  */
-import { traceChannel, type ServerDetails, type TraceReport } from '../../runtime/channels.ts';
-import { isThenable } from '../../runtime/process/context.ts';
-import { isCleanExit, type ServerFace } from '../../runtime/process/crash.ts';
-import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
-import { assertAlive, givingWay, hurryTo, innerOf } from '../../runtime/process/internal-self.ts';
-import { isCast, isFrom } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { follower, type Follower } from '../../runtime/process/tracing.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { isPid, samePid, type Pid } from '../../runtime/term/pid.ts';
-import { assertSendable } from '../../runtime/term/sendable.ts';
-import { isTagged, tuple, Tuple, tuple2 } from '../../runtime/term/tuple.ts';
+import {
+  Exit,
+  isPid,
+  isTagged,
+  ProcessExit,
+  samePid,
+  traceChannel,
+  tuple,
+  Tuple,
+  type Atom,
+  type Pid,
+  type Self,
+  type ServerDetails,
+  type TraceReport,
+} from '../../runtime/index.ts';
+import {
+  assertAlive,
+  assertSendable,
+  follower,
+  givingWay,
+  hurryTo,
+  innerOf,
+  isCast,
+  isCleanExit,
+  isFrom,
+  isThenable,
+  nameAtom,
+  reasonOf,
+  tuple2,
+  type Follower,
+  type ServerFace,
+} from '../../runtime/internal.ts';
 import { BAD_RETURN_VALUE, EXIT, GEN_CALL, IGNORE, OK, SYSTEM, TIMEOUT } from '../atoms.ts';
 import type { ServerName } from '../start/names.ts';
 import { acknowledge, claimName, failedStart, parentOf, releaseName, type Starter } from '../start/start.ts';

@@ -2,21 +2,30 @@
  * System messages, `{system, From, Request}`: the functions that send them and the code that answers them. They follow
  * OTP's `sys` module, so an Erlang node can send them too. A server answers them between its other messages.
  */
-import type { QuorateError } from '../../runtime/errors.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import { truncateReason } from '../../runtime/process/reason-limit.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
-import { describeTerm } from '../../runtime/term/describe.ts';
-import { equalTerms } from '../../runtime/term/equal.ts';
-import { Exit, givenReason } from '../../runtime/term/exit-reason.ts';
-import { explainReason } from '../../runtime/term/explain.ts';
-import { NodeLocal } from '../../runtime/term/node-local.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isTagged, isTuple, tuple, tuple2 } from '../../runtime/term/tuple.ts';
+import {
+  copyTerm,
+  describeTerm,
+  Exit,
+  isDown,
+  isTagged,
+  isTuple,
+  tuple,
+  type Atom,
+  type Pid,
+  type QuorateError,
+  type Self,
+} from '../../runtime/index.ts';
+import {
+  equalTerms,
+  explainReason,
+  givenReason,
+  innerOf,
+  nameAtom,
+  NodeLocal,
+  textOf,
+  truncateReason,
+  tuple2,
+} from '../../runtime/internal.ts';
 import { ERROR, NOTSUP, OK, SYSTEM } from '../atoms.ts';
 import { otpError, type CallError, type CallErrorCode } from '../errors.ts';
 import { CALL_OPTIONS, inProcess, type CallerOptions } from '../start/caller.ts';

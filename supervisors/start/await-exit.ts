@@ -1,11 +1,6 @@
 /** Waits for a child or task to exit after it was told to shut down, and kills it on timeout. */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown, type Down } from '../../runtime/process/message.ts';
-import type { MailMark } from '../../runtime/process/receiver.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
+import { innerOf, type MailMark } from '../../runtime/internal.ts';
+import { Exit, isDown, type Down, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 
 /** Resolves to the DOWN of `monitor`, which comes behind `mark`; after `timeoutMs` the process is killed for it. */
 export async function killUnlessDown(

@@ -4,15 +4,20 @@
  * link.
  */
 import { otpError } from '../errors.ts';
-import { scheduler, withScheduler } from '../../runtime/node/default.ts';
-import { assertKnown, assertTimeout, type OptionNames } from '../../runtime/process/assert-options.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
-import { keepFollowed } from '../../runtime/process/tracing.ts';
-import { givingWay, innerOf } from '../../runtime/process/internal-self.ts';
-import { runProcess } from '../../runtime/process/run.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { copyInner, copyTerm } from '../../runtime/term/copy.ts';
-import { nobodyOf } from '../../runtime/term/pid.ts';
+import {
+  assertKnown,
+  assertTimeout,
+  copyInner,
+  givingWay,
+  innerOf,
+  keepFollowed,
+  nobodyOf,
+  runProcess,
+  scheduler,
+  withScheduler,
+  type OptionNames,
+} from '../../runtime/internal.ts';
+import { copyTerm, currentSelf, type Self } from '../../runtime/index.ts';
 
 /** Every function of this folder that needs a process takes this last. */
 export interface CallerOptions {

@@ -2,16 +2,28 @@
  * Child specifications: types, defaults, and the checks that OTP makes, in its order and with its reasons, before
  * anything starts. An error names the child, the field, what was found and what would be right.
  */
-import { definedOf, hasFields, type OptionNames } from '../../runtime/process/assert-options.ts';
-import type { Placement, Self } from '../../runtime/process/self.ts';
-import { isAtom, nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isSendable } from '../../runtime/term/copy.ts';
-import { describeTerm } from '../../runtime/term/describe.ts';
-import { kindOf } from '../../runtime/term/kind.ts';
-import { termKey } from '../../runtime/term/map-keys.ts';
-import { isStruct, struct } from '../../runtime/term/opaque.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isTuple, tuple, tuple2 } from '../../runtime/term/tuple.ts';
+import {
+  definedOf,
+  hasFields,
+  isSendable,
+  kindOf,
+  nameAtom,
+  termKey,
+  tuple2,
+  type OptionNames,
+} from '../../runtime/internal.ts';
+import {
+  describeTerm,
+  isAtom,
+  isStruct,
+  isTuple,
+  struct,
+  tuple,
+  type Atom,
+  type Pid,
+  type Placement,
+  type Self,
+} from '../../runtime/index.ts';
 import { INFINITY } from '../atoms.ts';
 import { ChildSpecError, renderOtpError } from '../errors.ts';
 import type { ModuleStart } from './load.ts';

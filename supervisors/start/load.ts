@@ -2,8 +2,8 @@
  * Loads code by module and export name. A module name from another node must never get here unless the application
  * registered it, so every server that takes one checks the origin of the request when it arrives (see `NodeLocal`).
  */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
+import { innerOf } from '../../runtime/internal.ts';
+import type { Self } from '../../runtime/index.ts';
 
 /** A function or server class by where it is exported: can be sent to a supervisor on another thread. */
 export interface ModuleStart {

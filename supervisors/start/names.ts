@@ -6,18 +6,18 @@
  * A registry frees a name when its holder ends; a server frees its own only when its init refuses to run.
  */
 import { otpError } from '../errors.ts';
-import { invalidArgument } from '../../runtime/invalid-argument.ts';
-import { isThenable } from '../../runtime/process/context.ts';
-import { createDeadError } from '../../runtime/process/exit.ts';
-import { sendFollowed } from '../../runtime/process/tracing.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { RemoteName, Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
-import { describeTerm } from '../../runtime/term/describe.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import {
+  createDeadError,
+  innerOf,
+  invalidArgument,
+  isThenable,
+  nameAtom,
+  sendFollowed,
+  tuple2,
+  tuple3,
+  type Scheduler,
+} from '../../runtime/internal.ts';
+import { copyTerm, describeTerm, isPid, type Atom, type Pid, type RemoteName, type Self } from '../../runtime/index.ts';
 import { loadExport } from './load.ts';
 import { canonicalId } from './canonical-id.ts';
 

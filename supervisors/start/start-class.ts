@@ -2,15 +2,9 @@
  * Starting an instance of a class as a process: on this thread from the class itself, on another from the module that
  * exports it. The new process runs `runIn` of the class.
  */
-import { runtimeError } from '../../runtime/errors.ts';
+import { assertAlive, innerOf, invalidArgument, nameAtom, runtimeError } from '../../runtime/internal.ts';
 import { otpError } from '../errors.ts';
-import { invalidArgument } from '../../runtime/invalid-argument.ts';
-import { assertAlive, innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import type { ModuleTable, PlacedFunction } from '../../runtime/process/spawn/load-function.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
+import type { Atom, ModuleTable, Pid, PlacedFunction, Ref, Self } from '../../runtime/index.ts';
 import {
   alreadyStarted,
   holderOf,

@@ -2,19 +2,38 @@
  * Starts a process and waits for its init to finish, like OTP's `proc_lib`. The new process sends an acknowledgement
  * with the result of the start. If it exits first, the start fails with its exit reason. If it times out, it is killed.
  */
-import { hurryTo, innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown, isExit } from '../../runtime/process/message.ts';
-import { runProcess } from '../../runtime/process/run.ts';
-import type { Scheduler } from '../../runtime/process/scheduler.ts';
-import type { Placement, Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { isSendable } from '../../runtime/term/copy.ts';
-import { describeValue } from '../../runtime/term/describe-value.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { isStruct, struct } from '../../runtime/term/opaque.ts';
-import { isPid, makePid, pidThread, type Pid } from '../../runtime/term/pid.ts';
-import { isRef, sameRef, type Ref } from '../../runtime/term/ref.ts';
-import { isTagged, isTuple, tuple2, tuple3, tupleOf, type TupleOf } from '../../runtime/term/tuple.ts';
+import {
+  describeValue,
+  hurryTo,
+  innerOf,
+  isSendable,
+  makePid,
+  nameAtom,
+  pidThread,
+  runProcess,
+  tuple2,
+  tuple3,
+  tupleOf,
+  type Scheduler,
+} from '../../runtime/internal.ts';
+import {
+  Exit,
+  isDown,
+  isExit,
+  isPid,
+  isRef,
+  isStruct,
+  isTagged,
+  isTuple,
+  sameRef,
+  struct,
+  type Atom,
+  type Pid,
+  type Placement,
+  type Ref,
+  type Self,
+  type TupleOf,
+} from '../../runtime/index.ts';
 import { ERROR, IGNORE, OK, TIMEOUT } from '../atoms.ts';
 import { StartError } from '../errors.ts';
 import type { CallerOptions } from './caller.ts';

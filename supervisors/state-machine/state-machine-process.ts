@@ -7,18 +7,27 @@
  * the postponed ones, oldest first, then what was queued, then timeouts of 0. An event timeout of 0 comes only when
  * nothing is queued. A change of state cancels the state timeout, any event the event timeout.
  */
-import type { ServerDetails } from '../../runtime/channels.ts';
-import { SteadyMap } from '../../runtime/steady-map.ts';
+import {
+  isTagged,
+  isTuple,
+  ProcessError,
+  type Atom,
+  type Ref,
+  type Self,
+  type ServerDetails,
+} from '../../runtime/index.ts';
+import {
+  assertAlive,
+  equalTerms,
+  Fifo,
+  givingWay,
+  isThenable,
+  nameAtom,
+  SteadyMap,
+  tuple2,
+  tuple3,
+} from '../../runtime/internal.ts';
 import { canonicalId } from '../start/canonical-id.ts';
-import { Fifo } from '../../runtime/fifo.ts';
-import { ProcessError } from '../../runtime/process/exit.ts';
-import { isThenable } from '../../runtime/process/context.ts';
-import { assertAlive, givingWay } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { equalTerms } from '../../runtime/term/equal.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
 import { replyTo } from '../server/call.ts';
 import { Next, type CallResult, type CastResult, type From, type InitResult } from '../server/gen-server-types.ts';
 import type { Face, ServerCallbacks } from '../server/server-process.ts';

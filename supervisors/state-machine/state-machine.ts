@@ -23,9 +23,8 @@
  *
  * Source: OTP 25, gen_statem(3).
  */
-import { ProcessError } from '../../runtime/process/exit.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
+import { ProcessError, type Atom, type Self } from '../../runtime/index.ts';
+import { nameAtom } from '../../runtime/internal.ts';
 import { GEN_CALL } from '../atoms.ts';
 import {
   Behaviour,

@@ -2,14 +2,16 @@
  * The interface between a supervisor's process and the `ChildKeeper` that manages its children, and the helpers that
  * all keepers share. Results are OTP terms.
  */
-import { supervisorChannel, type SupervisorReport } from '../../runtime/channels.ts';
-import { isCleanExit } from '../../runtime/process/crash.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import { isExit, type ExitMessage } from '../../runtime/process/message.ts';
-import type { MailMark } from '../../runtime/process/receiver.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import {
+  Exit,
+  isExit,
+  supervisorChannel,
+  type ExitMessage,
+  type Pid,
+  type Self,
+  type SupervisorReport,
+} from '../../runtime/index.ts';
+import { innerOf, isCleanExit, type MailMark } from '../../runtime/internal.ts';
 import type { Restart, Shutdown } from '../start/child-spec.ts';
 import type { CheckedFlags } from './supervisor-flags.ts';
 

@@ -12,14 +12,11 @@
  * it, ended with it or its node. The answer is that of a start function: `{ok, Pid}`, `ignore`, `{error, Reason}`. A
  * start waits for init; starts do not wait for each other.
  */
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { isTagged, type Atom, type Self } from '../../runtime/index.ts';
+import { nameAtom, reasonOf, textOf, tuple2 } from '../../runtime/internal.ts';
 import { ERROR, UNKNOWN_REQUEST, NOTSUP } from '../atoms.ts';
 import { GenServer } from '../server/gen-server.ts';
 import { Next, type Call, type CallResult, type From, type InitResult } from '../server/gen-server-types.ts';
-import { reasonOf } from '../../runtime/process/exit.ts';
-import type { Self } from '../../runtime/process/self.ts';
 import { assertRunnable, startClass, type RunnableClass } from '../start/start-class.ts';
 import { startTerm } from '../start/start.ts';
 

@@ -2,12 +2,8 @@
  * Manages children that are started on demand and identified only by pid, for `simpleOneForOne` supervisors and for
  * `DynamicSupervisor`.
  */
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { describeTerm } from '../../runtime/term/describe.ts';
-import { equalTerms } from '../../runtime/term/equal.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { tuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { describeTerm, isPid, tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { equalTerms, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import { ERROR, NOTSUP, OK, TOO_MANY_RESTARTS } from '../atoms.ts';
 import { ChildSpecError } from '../errors.ts';
 import {

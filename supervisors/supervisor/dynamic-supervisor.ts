@@ -11,12 +11,8 @@
  *
  * Source: Elixir 1.14, DynamicSupervisor.
  */
-import { definedOf, hasFields } from '../../runtime/process/assert-options.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { describeTerm } from '../../runtime/term/describe.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
+import { definedOf, hasFields, nameAtom, tuple2 } from '../../runtime/internal.ts';
+import { describeTerm, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { IGNORE, SUPERVISOR_DATA } from '../atoms.ts';
 import { BoundedChildren } from './dynamic-children.ts';
 import { inProcess, type CallerOptions } from '../start/caller.ts';

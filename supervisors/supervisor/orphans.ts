@@ -2,7 +2,7 @@
  * A supervisor that is killed does not wait for its children, and those that trap exits go on for a while. Whoever has
  * to see a whole tree gone is told of them here, as far as the supervisors in between are on his thread.
  */
-import type { Pid } from '../../runtime/term/pid.ts';
+import type { Pid } from '../../runtime/index.ts';
 
 type Heir = (orphans: readonly Pid[]) => void;
 

@@ -2,7 +2,7 @@
  * What a supervisor does when a child has ended, as data. `planExit` decides about the child itself; the strategies say
  * which siblings end and start with it. All of it is pure; `supervisor.ts` carries plans out.
  */
-import { isCleanExit } from '../../runtime/process/crash.ts';
+import { isCleanExit } from '../../runtime/internal.ts';
 import type { AutoShutdown, Restart } from '../start/child-spec.ts';
 
 /** What the planners need to know of a child. Lists of them are in the order of start. */

@@ -3,14 +3,18 @@
  * OTP's reason `{'EXIT', {Error, Stack}}`, in a dynamic supervisor of Elixir's `{Error, Stack}`; one that lets a
  * StartError pass gives that error's own reason.
  */
-import { ProcessExit, reasonOf } from '../../runtime/process/exit.ts';
-import { assertAlive, innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown, isExit, type Down, type ExitMessage } from '../../runtime/process/message.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
+import {
+  Exit,
+  isDown,
+  isExit,
+  ProcessExit,
+  type Down,
+  type ExitMessage,
+  type Pid,
+  type Ref,
+  type Self,
+} from '../../runtime/index.ts';
+import { assertAlive, innerOf, reasonOf, tuple2 } from '../../runtime/internal.ts';
 import { EXIT } from '../atoms.ts';
 import { placeOf, type ClassStart, type Shutdown, type Start } from '../start/child-spec.ts';
 import { StartError } from '../errors.ts';

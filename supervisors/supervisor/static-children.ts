@@ -3,11 +3,8 @@
  * strategies. The list is kept in the order of start. `restarting`: a restart failed and is tried again when what is in
  * the mailbox has been dealt with.
  */
-import { SteadyMap } from '../../runtime/steady-map.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { tuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { nameAtom, SteadyMap, tuple2 } from '../../runtime/internal.ts';
+import { tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { CHILD, ERROR, FAILED_TO_START_CHILD, OK, TOO_MANY_RESTARTS } from '../atoms.ts';
 import {
   CHILD_TYPES,

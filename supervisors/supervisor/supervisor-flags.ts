@@ -1,9 +1,6 @@
 /** A supervisor's flags: types, defaults and OTP's checks. */
-import { nameAtom } from '../../runtime/term/atom.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
-import { describeTerm } from '../../runtime/term/describe.ts';
-import { isStruct } from '../../runtime/term/opaque.ts';
-import { tuple2 } from '../../runtime/term/tuple.ts';
+import { nameAtom, textOf, tuple2, type OptionNames } from '../../runtime/internal.ts';
+import { describeTerm, isStruct } from '../../runtime/index.ts';
 import {
   AUTO_SHUTDOWNS,
   createWords,
@@ -13,7 +10,6 @@ import {
   type Words,
 } from '../start/child-spec.ts';
 import { ChildSpecError, renderOtpError } from '../errors.ts';
-import type { OptionNames } from '../../runtime/process/assert-options.ts';
 
 /**
  * `oneForOne`: only the child that ended restarts. `oneForAll`: all do. `restForOne`: it and those started after it.

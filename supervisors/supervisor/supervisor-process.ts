@@ -2,14 +2,8 @@
  * The process of a supervisor: a server that traps exits and handles the requests of OTP's supervisor, such as
  * `which_children`. It replies with OTP terms, so an Erlang node can call it too. A `ChildKeeper` manages the children.
  */
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { copyTerm } from '../../runtime/term/copy.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { NodeLocal } from '../../runtime/term/node-local.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged, isTuple, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import { innerOf, nameAtom, NodeLocal, tuple2, tuple3 } from '../../runtime/internal.ts';
+import { copyTerm, Exit, isPid, isTagged, isTuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import {
   BAD_RETURN,
   BAD_START_SPEC,

@@ -15,13 +15,8 @@
  *
  * Source: OTP 25, supervisor(3).
  */
-import { invalidType } from '../../runtime/invalid-argument.ts';
-import { definedOf } from '../../runtime/process/assert-options.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { textOf } from '../../runtime/term/describe-value.ts';
-import { isPid, type Pid } from '../../runtime/term/pid.ts';
-import { isTagged, isTuple, tuple2 } from '../../runtime/term/tuple.ts';
+import { definedOf, invalidType, nameAtom, textOf, tuple2 } from '../../runtime/internal.ts';
+import { isPid, isTagged, isTuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { ERROR, IGNORE } from '../atoms.ts';
 import { callServer } from '../server/call.ts';
 import { CALL_OPTIONS, CALLER_OPTIONS, type CallerOptions, inProcess } from '../start/caller.ts';

@@ -3,14 +3,18 @@
  * owner has told it the reference that its result is to go to. If the owner ends first, so does the task, with
  * `{shutdown, Reason}`.
  */
-import { assertAlive, innerOf } from '../../runtime/process/internal-self.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import type { PlacedSpawnOptions, Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isRef, type Ref } from '../../runtime/term/ref.ts';
-import { isTagged, tuple2 } from '../../runtime/term/tuple.ts';
+import { assertAlive, innerOf, nameAtom, tuple2 } from '../../runtime/internal.ts';
+import {
+  Exit,
+  isDown,
+  isRef,
+  isTagged,
+  type Atom,
+  type Pid,
+  type PlacedSpawnOptions,
+  type Ref,
+  type Self,
+} from '../../runtime/index.ts';
 import { loadFunction, type ModuleStart } from '../start/load.ts';
 
 const GO: Atom = nameAtom('$task');

@@ -1,8 +1,5 @@
 /** What a task gives its owner: a message `{Ref, Result}`, or the DOWN of the monitor with that reference. */
-import type { Self } from '../../runtime/process/self.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
-import { isRef, sameRef, type Ref } from '../../runtime/term/ref.ts';
-import { isTuple } from '../../runtime/term/tuple.ts';
+import { isRef, isTuple, sameRef, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 import { DOWN } from '../atoms.ts';
 import { describeDown } from '../server/call.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';

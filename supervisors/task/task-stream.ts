@@ -4,19 +4,21 @@
  * running, so that a slow consumer is never flooded.
  */
 import { availableParallelism } from 'node:os';
-import { refuseNextTurn } from '../../runtime/env.ts';
-import { Fifo } from '../../runtime/fifo.ts';
-import { presentEnv, scheduler } from '../../runtime/node/default.ts';
-import { currentSelf, isThenable } from '../../runtime/process/context.ts';
-import { createDeadError } from '../../runtime/process/exit.ts';
-import { isDown } from '../../runtime/process/message.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { isTagged, tuple2, tuple3 } from '../../runtime/term/tuple.ts';
-import { invalidArgument, invalidType } from '../../runtime/invalid-argument.ts';
+import {
+  createDeadError,
+  Fifo,
+  innerOf,
+  invalidArgument,
+  invalidType,
+  isThenable,
+  nameAtom,
+  presentEnv,
+  refuseNextTurn,
+  scheduler,
+  tuple2,
+  tuple3,
+} from '../../runtime/internal.ts';
+import { currentSelf, Exit, isDown, isTagged, type Atom, type Ref, type Self } from '../../runtime/index.ts';
 import { CallError, otpError, renderOtpError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 import { readOutcome, refOfResult, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';

@@ -10,10 +10,8 @@
  *
  * Source: Elixir 1.14, Task.Supervisor.
  */
-import { assertKnown, type OptionNames } from '../../runtime/process/assert-options.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom } from '../../runtime/term/atom.ts';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { assertKnown, nameAtom, type OptionNames } from '../../runtime/internal.ts';
+import type { Pid, Self } from '../../runtime/index.ts';
 import { inProcess, requireCaller, type CallerOptions } from '../start/caller.ts';
 import type { ChildSpec, Shutdown } from '../start/child-spec.ts';
 import { DynamicSupervisor } from '../supervisor/dynamic-supervisor.ts';

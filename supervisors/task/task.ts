@@ -13,17 +13,19 @@
  *
  * Source: Elixir 1.14, Task.
  */
-import { invalidType } from '../../runtime/invalid-argument.ts';
-import { scheduler } from '../../runtime/node/default.ts';
-import { assertKnown, assertTimeout, definedOf, type OptionNames } from '../../runtime/process/assert-options.ts';
-import { currentSelf } from '../../runtime/process/context.ts';
-import { innerOf } from '../../runtime/process/internal-self.ts';
-import type { Self } from '../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
-import { Exit } from '../../runtime/term/exit-reason.ts';
-import { samePid, type Pid } from '../../runtime/term/pid.ts';
-import type { Ref } from '../../runtime/term/ref.ts';
-import { tuple2, tuple3 } from '../../runtime/term/tuple.ts';
+import {
+  assertKnown,
+  assertTimeout,
+  definedOf,
+  innerOf,
+  invalidType,
+  nameAtom,
+  scheduler,
+  tuple2,
+  tuple3,
+  type OptionNames,
+} from '../../runtime/internal.ts';
+import { currentSelf, Exit, samePid, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 import { otpError, type CallError } from '../errors.ts';
 import {
   abandon,

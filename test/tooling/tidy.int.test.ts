@@ -29,6 +29,9 @@ const planted: readonly (readonly [rule: string, path: string, text: string])[] 
   ['arrow', 'kv/bucket/a.ts', `${header}import { a } from '../operations/run-request.ts';\n`],
   ['arrow', 'supervisors/server/a.ts', `${header}import { a } from '../task/task.ts';\n`],
   ['arrow', 'runtime/codec/a.ts', `${header}export type A = import('../process/a.ts').A;\n`],
+  ['arrow', 'runtime/node/a.ts', `${header}import { a } from '../internal.ts';\n`],
+  ['runtime-import', 'kv/bucket/a.ts', `${header}import type { Pid } from '../../runtime/term/pid.ts';\n`],
+  ['runtime-import', 'supervisors/a.ts', `${header}export { a } from '../runtime/env.ts';\n`],
   ['line-length', 'test/a.ts', `const a = '${'x'.repeat(200)}';\n`],
   ['comment-length', 'test/a.ts', `// ${'x'.repeat(120)}\n`],
   ['header', 'kv/a.ts', 'export const a = 1;\n'],
@@ -42,7 +45,7 @@ for (const [rule, path, text] of planted) {
 }
 
 test('a folder may import what is below it, and what is there for all', () => {
-  const known = ['./b.ts', '../cluster/a.ts', '../key.ts', '../../runtime/node/a.ts'];
+  const known = ['./b.ts', '../cluster/a.ts', '../key.ts', '../../runtime/index.ts', '../../runtime/internal.ts'];
   const text = known.map((path) => `import '${path}';\n`).join('');
   assert.deepEqual(findProblems('kv/bucket/a.ts', header + text), []);
 });

@@ -52,16 +52,27 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'kv/roles': ['kv/paxos'],
 };
 const FOR_ALL =
-  /^runtime\/(?!index\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors)\.ts$|^kv\/(?:errors|key|key-map|sets)\.ts$/;
+  /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors)\.ts$|^kv\/(?:errors|key|key-map|sets)\.ts$/;
 
 /** `kv/bucket` of whatever lies in it. */
 const folderOf = (path: string): string => path.split('/', 2).join('/');
 
-/** Between `runtime`, `supervisors` and `kv` the compiler sees to it. */
+/** The repository path of the file that a line imports, if the import is relative. */
+function importedPath(line: string, path: string): string | undefined {
+  const specifier = /\b(?:from|import) ?\(?'(\.[^']+)'/.exec(line)?.[1];
+  return specifier === undefined ? undefined : join(dirname(path), specifier);
+}
+
+function checkRuntimeImport(line: string, path: string): string | undefined {
+  const target = importedPath(line, path);
+  if (target === undefined || !/^runtime\/(?!(?:index|internal)\.ts$)/.test(target)) return undefined;
+  return `${target}: import public names from runtime/index.ts and all others from runtime/internal.ts`;
+}
+
+/** Checks the order of directories within a layer. The compiler checks the order of the layers. */
 function checkImport(line: string, path: string): string | undefined {
-  const said = /\b(?:from|import) ?\(?'(\.[^']+)'/.exec(line)?.[1];
-  if (said === undefined) return undefined;
-  const target = join(dirname(path), said);
+  const target = importedPath(line, path);
+  if (target === undefined) return undefined;
   const [from, to] = [folderOf(path), folderOf(target)];
   const isOfOtherFloor = dirname(from) !== dirname(to);
   if (isOfOtherFloor || to === from || FOR_ALL.test(target) || MAY_IMPORT[from]?.includes(to) === true)
@@ -84,8 +95,14 @@ const RULES: readonly Rule[] = [
     (path) => isLayer(path) && !/^runtime\/term\/(?:pid|ref|atom)\.ts$/.test(path),
     'what only inherits from one passes too: use isPid, isRef or isAtom',
   ),
-  forbid('export-star', /^export \* from/, (path) => path.endsWith('index.ts'), 'list the names, each is a decision'),
+  forbid(
+    'export-star',
+    /^export \* from/,
+    (path) => /(?:index|internal)\.ts$/.test(path),
+    'list the names, each is a decision',
+  ),
   { name: 'arrow', applies: (path) => folderOf(path) in MAY_IMPORT, check: checkImport },
+  { name: 'runtime-import', applies: (path) => /^(?:supervisors|kv)\/.*\.tsx?$/.test(path), check: checkRuntimeImport },
   {
     name: 'line-length',
     applies: isCode,

@@ -4,9 +4,8 @@
  * It has the table only while it is the present owner, and holds nothing itself that a restarted acceptor process
  * would miss.
  */
-import { QuorateError } from '../../../runtime/errors.ts';
-import { reasonOf } from '../../../runtime/process/exit.ts';
-import type { Self } from '../../../runtime/process/self.ts';
+import { QuorateError, type Self } from '../../../runtime/index.ts';
+import { reasonOf } from '../../../runtime/internal.ts';
 import { stepAcceptor, type Acceptor, type AcceptorEffect } from '../../paxos/acceptor.ts';
 import { isZero } from '../../paxos/ballot.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';

@@ -2,11 +2,8 @@
  * The process `<bucket>.Acceptor`: it votes. It gets its boot from the cluster's process, once per table: killed and
  * restarted it goes on with the table it had, and with a new boot when a step threw in it.
  */
-import { QuorateError } from '../../../runtime/errors.ts';
-import type { Self } from '../../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
-import { Exit } from '../../../runtime/term/exit-reason.ts';
-import { isTagged, tuple2 } from '../../../runtime/term/tuple.ts';
+import { Exit, isTagged, QuorateError, type Atom, type Self } from '../../../runtime/index.ts';
+import { GEN_CAST, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import {
   GenServer,
   Next,
@@ -40,7 +37,6 @@ import { readRequestTerm } from '../wire.ts';
 import { isSwamped, troubleOf } from '../table.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
-import { GEN_CAST } from '../../../runtime/process/message.ts';
 
 const SWEEP: Atom = nameAtom('$sweep');
 const SWEEP_MS = LOOK_MS;

@@ -3,11 +3,8 @@
  * message does; but what only the others have has one copy fewer than it could have. So the member looks through what
  * they hold, a part at a time, and fetches what is newer there.
  */
-import { hasCode, messageOf } from '../../../runtime/errors.ts';
-import { innerOf } from '../../../runtime/process/internal-self.ts';
-import type { RemoteName, Self } from '../../../runtime/process/self.ts';
-import { nameAtom } from '../../../runtime/term/atom.ts';
-import { tuple2 } from '../../../runtime/term/tuple.ts';
+import { hasCode, type RemoteName, type Self } from '../../../runtime/index.ts';
+import { innerOf, messageOf, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import { CallError, GenServer } from '../../../supervisors/index.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';

@@ -8,10 +8,8 @@
  *   { $keyGone, Key, Ballot }           back, once
  *   { $keySpread, Key }                 to the acceptor that has the key: the other members are to hear of it
  */
-import type { Self } from '../../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../../runtime/term/pid.ts';
-import { isTagged, tuple, tuple2, tuple3 } from '../../../runtime/term/tuple.ts';
+import { isPid, isTagged, tuple, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
+import { nameAtom, tuple2, tuple3 } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import { partitionOf } from '../../cluster/partitions.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';

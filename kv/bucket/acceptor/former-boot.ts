@@ -1,11 +1,7 @@
 /** What a start makes of the files that it finds: it goes on with them, gives them up, or is refused. */
 import { dirname, join } from 'node:path';
-import { sleep } from '../../../runtime/env.ts';
-import { QuorateError } from '../../../runtime/errors.ts';
-import type { Folder } from '../../../runtime/files.ts';
-import { innerOf } from '../../../runtime/process/internal-self.ts';
-import type { Self } from '../../../runtime/process/self.ts';
-import type { Pid } from '../../../runtime/term/pid.ts';
+import { innerOf, sleep } from '../../../runtime/internal.ts';
+import { QuorateError, type Folder, type Pid, type Self } from '../../../runtime/index.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
 import { hasMember } from '../../cluster/config.ts';
 import { partitionsRefusal } from '../../cluster/partitions.ts';

@@ -3,11 +3,8 @@
  * pages at a time, and goes on where it broke off. A page that was asked for is lost only with the connection or the
  * process that was asked, or when nothing has come for long.
  */
-import { isDown } from '../../../runtime/process/message.ts';
-import type { RemoteName, Self } from '../../../runtime/process/self.ts';
-import { nameAtom } from '../../../runtime/term/atom.ts';
-import type { Ref } from '../../../runtime/term/ref.ts';
-import { tuple2 } from '../../../runtime/term/tuple.ts';
+import { isDown, type Ref, type RemoteName, type Self } from '../../../runtime/index.ts';
+import { nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import { hasMember } from '../../cluster/config.ts';
 import { acceptorName, isPresent, type BucketView } from '../../cluster/messages/view.ts';
 import { randomSecret } from '../../cluster/random-id.ts';

@@ -1,9 +1,8 @@
 /** The table of a member whose values are on a disk: found again at a start, and kept from then on. */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import type { Env } from '../../../runtime/env.ts';
-import { innerOf } from '../../../runtime/process/internal-self.ts';
-import type { Self } from '../../../runtime/process/self.ts';
+import type { Env, Folder, Self } from '../../../runtime/index.ts';
+import { innerOf, openFolder } from '../../../runtime/internal.ts';
 import { endsInTime, givenUp } from '../../cluster/record/hang.ts';
 import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
 import { StateError } from '../../errors.ts';
@@ -18,7 +17,6 @@ import { numberOf, tidy } from '../disk/log-files.ts';
 import { withPieces } from '../disk/pieces.ts';
 import type { Share } from '../disk/own-log.ts';
 import { LogClient } from '../disk/log-server.ts';
-import { openFolder, type Folder } from '../../../runtime/files.ts';
 import type { Tenure } from '../disk/tenure.ts';
 import { DamagedError, recover, type Recovered } from '../disk/recover.ts';
 

@@ -3,18 +3,22 @@
  * sees is filed as this acceptor's own observation; the erase is asked of the upkeep, and again by a slow sweep while
  * the key is still there. It holds nothing that cannot be made again from the table.
  */
-import { SteadyMap } from '../../../runtime/steady-map.ts';
-import { isDown, isNodeDown } from '../../../runtime/process/message.ts';
-import type { Self } from '../../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
-import { isPid } from '../../../runtime/term/pid.ts';
-import type { Ref } from '../../../runtime/term/ref.ts';
+import { nameAtom, SteadyMap } from '../../../runtime/internal.ts';
+import {
+  isDown,
+  isNodeDown,
+  isPid,
+  type Atom,
+  type Env,
+  type Ref,
+  type Self,
+  type TimerHandle,
+} from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
 import { describeBallot, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { isIncarnationGone, observe } from '../../paxos/lifetimes.ts';
 import type { Ballot, Bind, Key, NodeName } from '../../paxos/messages.ts';
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
 import { isName } from '../../key.ts';
 import { BoundKeys } from '../memory/bound-keys.ts';
 import type { KeyTable } from '../memory/key-table.ts';

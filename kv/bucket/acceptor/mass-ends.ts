@@ -3,7 +3,7 @@
  * would wake each three times and fill the heap with those that wait. So they stay in the list that they were in, and
  * the observation is filed when it is needed: when somebody prepares the key, or when this member has room to erase it.
  */
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { bytesOf } from '../../paxos/entries.ts';

@@ -2,11 +2,8 @@
  * Small requests can ask for hundreds of megabytes, and a node without a seat cannot know that it does. After a large
  * answer its further requests wait, in their order, until the thread has had a turn and its connection has room.
  */
-import { Line } from '../../../runtime/fifo.ts';
-import { innerOf } from '../../../runtime/process/internal-self.ts';
-import type { Self } from '../../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
-import { tuple2 } from '../../../runtime/term/tuple.ts';
+import { innerOf, Line, nameAtom, tuple2 } from '../../../runtime/internal.ts';
+import type { Atom, Self } from '../../../runtime/index.ts';
 import { awaitRoom } from '../room.ts';
 import type { RequestBatch } from '../wire.ts';
 

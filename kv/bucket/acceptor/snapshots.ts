@@ -3,11 +3,8 @@
  * The first page says only what is to come; the others are bounded by entries and by bytes, so that votes do not wait
  * long behind one.
  */
-import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
-import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../../runtime/term/pid.ts';
-import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
+import { nameAtom, TermWriter } from '../../../runtime/internal.ts';
+import { isPid, isTuple, tuple, type Atom, type Env, type Pid, type TimerHandle } from '../../../runtime/index.ts';
 import { PROTOCOL_VERSION } from '../../cluster/messages/system-messages.ts';
 import { isId } from '../../cluster/messages/system-shape.ts';
 import type { Acceptor, SealedState } from '../../paxos/acceptor.ts';

@@ -4,7 +4,7 @@
  * that made them is gone. So are such tombstones while a member is down and nothing can be collected: keys bound to
  * what was erased wait for that to be known.
  */
-import type { TimerHandle } from '../../../runtime/env.ts';
+import type { TimerHandle } from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { sameBallot } from '../../paxos/ballot.ts';

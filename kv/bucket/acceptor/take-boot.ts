@@ -2,14 +2,9 @@
  * How a bucket gets its boot on this node: the number by which the cluster knows what its tables hold. It is a new one
  * for empty tables, and the one before for those that are still there, in memory or on the disk.
  */
-import type { Env } from '../../../runtime/env.ts';
-import { messageOf, QuorateError } from '../../../runtime/errors.ts';
-import type { Folder } from '../../../runtime/files.ts';
+import { QuorateError, type Env, type Folder, type Pid, type Self } from '../../../runtime/index.ts';
+import { innerOf, messageOf, presentEnv } from '../../../runtime/internal.ts';
 import { StateError } from '../../errors.ts';
-import { presentEnv } from '../../../runtime/node/default.ts';
-import { innerOf } from '../../../runtime/process/internal-self.ts';
-import type { Self } from '../../../runtime/process/self.ts';
-import type { Pid } from '../../../runtime/term/pid.ts';
 import type { CallOptions } from '../../../supervisors/index.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';

@@ -4,12 +4,16 @@
  * only when its own clock must have told it long ago to stop. What is heard is the node's lock server: the next one
  * knows nothing of its tickets, and does not speak for them.
  */
-import type { TimerHandle } from '../../../runtime/env.ts';
-import { isDown, type Down } from '../../../runtime/process/message.ts';
-import type { Self } from '../../../runtime/process/self.ts';
-import { Exit } from '../../../runtime/term/exit-reason.ts';
-import { isPid, type Pid } from '../../../runtime/term/pid.ts';
-import type { Ref } from '../../../runtime/term/ref.ts';
+import {
+  Exit,
+  isDown,
+  isPid,
+  type Down,
+  type Pid,
+  type Ref,
+  type Self,
+  type TimerHandle,
+} from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { AcceptorEffect } from '../../paxos/acceptor.ts';
 import { sameBallot, ZERO } from '../../paxos/ballot.ts';

@@ -6,8 +6,8 @@
  *
  * Nothing here is needed for safety, and only fetches must be kept: the sweep finds again what else was lost.
  */
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
-import { Fifo } from '../../../runtime/fifo.ts';
+import type { Env, TimerHandle } from '../../../runtime/index.ts';
+import { Fifo } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import { valueBytes } from '../../key.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';

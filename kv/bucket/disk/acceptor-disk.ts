@@ -11,11 +11,9 @@
  * begins with it, and says how much of the one before counts: that takes no more room than what is to be written.
  * Nothing is promised until then. It is tried again, less and less often, and leaves nothing behind when it fails.
  */
-import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
-import { hasCode } from '../../../runtime/errors.ts';
+import { isFull, TermWriter } from '../../../runtime/internal.ts';
+import { hasCode, type Env, type Folder, type TimerHandle } from '../../../runtime/index.ts';
 import { sizeOf, SLICE_BYTES, writeCheckpoint, type Kept } from './checkpoint.ts';
-import { isFull, type Folder } from '../../../runtime/files.ts';
 import { firstBatch, LACKING, numberOf, type Former } from './log-files.ts';
 import { Mark, NO_LOG, type LogEnd } from './mark.ts';
 import { OwnLog, type Share } from './own-log.ts';

@@ -9,7 +9,7 @@
  * Content that has the sign in it is scrambled: a value that looks like a batch would make a torn write seem damage.
  */
 import { createCipheriv, createHash } from 'node:crypto';
-import type { ReadableFile } from '../../../runtime/files.ts';
+import type { ReadableFile } from '../../../runtime/index.ts';
 import { hashText } from '../../paxos/hash.ts';
 
 const NUMBER_AT = 4;

@@ -1,7 +1,6 @@
 /** What a checkpoint holds: the whole table of an acceptor. */
-import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import { afterTurn, type Env } from '../../../runtime/env.ts';
-import type { Folder } from '../../../runtime/files.ts';
+import { afterTurn, TermWriter } from '../../../runtime/internal.ts';
+import type { Env, Folder } from '../../../runtime/index.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import type { Ballot } from '../../paxos/messages.ts';
 import { frameOf } from './batches.ts';

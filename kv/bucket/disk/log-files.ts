@@ -1,6 +1,6 @@
 /** The files of an acceptor: their numbers, and how one log goes on after another. */
-import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import type { Folder } from '../../../runtime/files.ts';
+import { TermWriter } from '../../../runtime/internal.ts';
+import type { Folder } from '../../../runtime/index.ts';
 import { marksOf, type LogEnd } from './mark.ts';
 import { writeRecord } from './records.ts';
 

@@ -3,14 +3,8 @@
  * starts it, and it ends with the cluster's process. Nothing depends on it alone: whoever gets no answer syncs his own
  * file, and starts another one.
  */
-import type { Env } from '../../../runtime/env.ts';
-import { innerOf } from '../../../runtime/process/internal-self.ts';
-import type { Scheduler } from '../../../runtime/process/scheduler.ts';
-import { isDown } from '../../../runtime/process/message.ts';
-import type { Self } from '../../../runtime/process/self.ts';
-import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
-import { isTagged } from '../../../runtime/term/tuple.ts';
-import { runProcess } from '../../../runtime/process/run.ts';
+import { isDown, isTagged, type Atom, type Env, type Self } from '../../../runtime/index.ts';
+import { innerOf, nameAtom, runProcess, type Scheduler } from '../../../runtime/internal.ts';
 import { replyTo, type From } from '../../../supervisors/index.ts';
 import { CALL_TIMEOUT_MS, requestReply } from '../../../supervisors/server/call.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';

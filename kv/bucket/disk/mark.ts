@@ -3,9 +3,7 @@
  * last write was torn. The mark is the name of an empty file, `synced-7-1234` for 1234 batches of log-7, so that it
  * changes in one step and takes no room. Nobody waits for it: it may be behind, and is never ahead.
  */
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
-import { hasCode } from '../../../runtime/errors.ts';
-import type { Folder } from '../../../runtime/files.ts';
+import { hasCode, type Env, type Folder, type TimerHandle } from '../../../runtime/index.ts';
 
 /** A log, and how many of its batches count. */
 export interface LogEnd {

@@ -10,10 +10,8 @@
  * that does not run holds nothing up here, and its folder is whole by itself. Pieces that cannot be written, as on a
  * full disk, stay, and who reads is given them.
  */
-import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import type { Env } from '../../../runtime/env.ts';
-import { hasCode } from '../../../runtime/errors.ts';
-import type { Folder, WritableFile } from '../../../runtime/files.ts';
+import { TermWriter } from '../../../runtime/internal.ts';
+import { hasCode, type Env, type Folder, type WritableFile } from '../../../runtime/index.ts';
 import { frameOf, readBatches } from './batches.ts';
 import { LACKING } from './log-files.ts';
 import { byFile, readPieces, writePiece, type Piece } from './pieces.ts';

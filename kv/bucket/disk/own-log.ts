@@ -2,7 +2,8 @@
  * A log of an acceptor while it is written. A batch is safe when the log of the node has it (node-log.ts); this file
  * gets many of those at once, a moment later. What that one does not take is written and synced here.
  */
-import type { Patch, WritableFile } from '../../../runtime/files.ts';
+import type { WritableFile } from '../../../runtime/index.ts';
+import type { Patch } from '../../../runtime/internal.ts';
 import { frameOf } from './batches.ts';
 
 /** Gives bytes of a file to the log of the node: are they safe there? Never rejects. */

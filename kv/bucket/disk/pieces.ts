@@ -1,6 +1,6 @@
 /** What the log of a node holds (node-log.ts): bytes of the files of acceptors, and where they belong. */
-import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import type { Folder, Patch } from '../../../runtime/files.ts';
+import type { Patch, TermWriter } from '../../../runtime/internal.ts';
+import type { Folder } from '../../../runtime/index.ts';
 import { isCount, object, type Shape } from '../../server/shape.ts';
 import { FieldReader, readCount, readText, writeCount, writeText } from '../fields.ts';
 

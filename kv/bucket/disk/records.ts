@@ -2,7 +2,7 @@
  * What an acceptor keeps on its disk (PROTOCOL.md, 3.5), as records in the order in which it happened. Each says
  * how something stands from then on, so that reading one twice does no harm.
  */
-import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
+import type { TermWriter } from '../../../runtime/internal.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { writeEntryAt } from '../memory/sealed-table.ts';
 import { readConfig, readIncarnation } from '../config-terms.ts';

@@ -1,7 +1,7 @@
 /** An acceptor as its disk has it. */
 import { readBatches, type End } from './batches.ts';
 import { LACKING, numberOf, type Former } from './log-files.ts';
-import type { Folder } from '../../../runtime/files.ts';
+import type { Folder } from '../../../runtime/index.ts';
 import { marksOf, NO_LOG, type LogEnd } from './mark.ts';
 import { Recovery } from './records.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';

@@ -3,12 +3,8 @@
  * one, on whichever thread, would read too little and give its own the same names. So a process with a registered name
  * stands for the writer until nothing of his is under way any more.
  */
-import type { Folder, WritableFile } from '../../../runtime/files.ts';
-import { onAbort } from '../../../runtime/on-abort.ts';
-import { assertAlive, innerOf } from '../../../runtime/process/internal-self.ts';
-import { isDown } from '../../../runtime/process/message.ts';
-import type { Scheduler } from '../../../runtime/process/scheduler.ts';
-import type { Self } from '../../../runtime/process/self.ts';
+import { isDown, type Folder, type Self, type WritableFile } from '../../../runtime/index.ts';
+import { assertAlive, innerOf, onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import { writerName } from '../../cluster/messages/view.ts';
 import { HANGS, LOOK_MS, LOOKS_MAX } from '../../cluster/record/hang.ts';
 import { StateError } from '../../errors.ts';

@@ -1,6 +1,6 @@
 /** What is wrong with the disk of an acceptor, in words. */
-import { hasCode } from '../../../runtime/errors.ts';
-import { isFull } from '../../../runtime/files.ts';
+import { hasCode } from '../../../runtime/index.ts';
+import { isFull } from '../../../runtime/internal.ts';
 import { HANGS, LOOKS_MAX, TRIED_AGAIN } from '../../cluster/record/hang.ts';
 import { remedyOf } from '../../cluster/record/record-file.ts';
 

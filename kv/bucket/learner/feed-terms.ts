@@ -6,10 +6,8 @@
  *
  * Id is the watcher's own.
  */
-import { messageOf } from '../../../runtime/errors.ts';
-import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../../runtime/term/pid.ts';
-import { isTagged, tuple, tuple3 } from '../../../runtime/term/tuple.ts';
+import { messageOf, nameAtom, tuple3 } from '../../../runtime/internal.ts';
+import { isPid, isTagged, tuple, type Atom, type Pid } from '../../../runtime/index.ts';
 import { unlessUnreadable } from '../../errors.ts';
 import type { Fed, GapReason } from './learner.ts';
 import {

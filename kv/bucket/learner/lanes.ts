@@ -2,9 +2,8 @@
  * Each watcher is sent its own copy: one large value for a thousand of them is a gigabyte. So feeds with much to send
  * take turns, in a lane for each node, which rests until the thread has had a turn and the connection has room.
  */
-import type { Env } from '../../../runtime/env.ts';
-import { Line } from '../../../runtime/fifo.ts';
-import type { Atom } from '../../../runtime/term/atom.ts';
+import type { Atom, Env } from '../../../runtime/index.ts';
+import { Line } from '../../../runtime/internal.ts';
 import { awaitRoom } from '../room.ts';
 
 /** Between two rests: to this node, to another, and into a connection that stays full. */

@@ -3,10 +3,8 @@
  * nothing that is not in the acceptor's table: restarted it begins anew, and its watchers, which see its end, come back
  * and look for themselves what is there.
  */
-import { innerOf } from '../../../runtime/process/internal-self.ts';
-import { isDown, type Down } from '../../../runtime/process/message.ts';
-import { samePid, type Pid } from '../../../runtime/term/pid.ts';
-import type { Ref } from '../../../runtime/term/ref.ts';
+import { innerOf } from '../../../runtime/internal.ts';
+import { isDown, samePid, type Down, type Pid, type Ref } from '../../../runtime/index.ts';
 import {
   Next,
   type Call,

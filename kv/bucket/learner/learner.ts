@@ -7,15 +7,13 @@
  *
  * A watcher that does not keep up costs a bounded number of entries: what is over that is dropped, and it is told so.
  */
-import type { Env } from '../../../runtime/env.ts';
-import { Fifo } from '../../../runtime/fifo.ts';
-import type { Atom } from '../../../runtime/term/atom.ts';
+import type { Atom, Env } from '../../../runtime/index.ts';
+import { addTo, Fifo, removeFrom } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import { valueBytes } from '../../key.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
-import { addTo, removeFrom } from '../../../runtime/sets.ts';
 import { Prefixes, selectsOf, type Selector, type Selects } from '../selector.ts';
 import { Lanes, type Drained } from './lanes.ts';
 

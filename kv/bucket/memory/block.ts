@@ -3,8 +3,7 @@
  * a note in its head says later when it ended. So whoever knows how full the blocks were at some moment has what was
  * there then, without a copy.
  */
-import type { ByteWriter } from '../../../runtime/codec/byte-writer.ts';
-import { readLatin1, writeLatin1 } from '../../../runtime/codec/latin1.ts';
+import { readLatin1, writeLatin1, type ByteWriter } from '../../../runtime/internal.ts';
 
 /** Bytes, as a writer has them. */
 export type Written = Pick<ByteWriter, 'buffer' | 'position'>;

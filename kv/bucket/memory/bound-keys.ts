@@ -1,5 +1,5 @@
 /** The keys that end with the same thing, each with the ballot that set its lifetime. Many lie outside of the heap. */
-import { TermWriter } from '../../../runtime/codec/term-writer.ts';
+import { TermWriter } from '../../../runtime/internal.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { FieldReader, readBallot, writeBallot } from '../fields.ts';
 import { Cursor } from './block.ts';

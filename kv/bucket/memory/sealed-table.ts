@@ -1,5 +1,5 @@
 /** A table as it was at some moment: where it lies, and where it has arrived. Both know its shards. */
-import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
+import type { TermWriter } from '../../../runtime/internal.ts';
 import type { SealedEntries } from '../../paxos/entries.ts';
 import { hashText } from '../../paxos/hash.ts';
 import type { Key, KeyedEntry } from '../../paxos/messages.ts';

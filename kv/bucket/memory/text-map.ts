@@ -6,7 +6,7 @@
  * Texts have one byte a character. Open addressing with linear probing (Knuth, The Art of Computer Programming,
  * volume 3, section 6.4).
  */
-import { realEnv } from '../../../runtime/env.ts';
+import { realEnv } from '../../../runtime/index.ts';
 import { Block, type Frozen, type ReadValue, type Written } from './block.ts';
 
 /** A place is the number of a block and a word in it. A record that is longer than a block has one of its own. */

@@ -1,9 +1,6 @@
 /** What a proposer has ready for the other members. All of them are told the same: it is encoded once. */
-import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import { innerOf } from '../../../runtime/process/internal-self.ts';
-import type { Self } from '../../../runtime/process/self.ts';
-import { nameAtom } from '../../../runtime/term/atom.ts';
-import { tuple2 } from '../../../runtime/term/tuple.ts';
+import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal.ts';
+import type { Self } from '../../../runtime/index.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
 import type { Config, RegisterRequest } from '../../paxos/messages.ts';
 import type { Needs } from '../partition.ts';

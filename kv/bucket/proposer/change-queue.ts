@@ -3,7 +3,7 @@
  * the one after can go on with the ballot that was promised to the one before. One by one they are also answered in the
  * order in which they were asked for.
  */
-import { Line } from '../../../runtime/fifo.ts';
+import { Line } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Key } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';

@@ -2,10 +2,8 @@
  * The proposer's side of `client.ts`: outcomes for one client go back as one message per turn, and what it cancels is
  * cancelled.
  */
-import { TermWriter } from '../../../runtime/codec/term-writer.ts';
-import type { Env } from '../../../runtime/env.ts';
-import type { Self } from '../../../runtime/process/self.ts';
-import type { Pid } from '../../../runtime/term/pid.ts';
+import { TermWriter } from '../../../runtime/internal.ts';
+import type { Env, Pid, Self } from '../../../runtime/index.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import type { LocalProposer } from '../partition.ts';
 import { createOperationOf, outcomesTerm, pushOutcome, readRuns, type Settle } from '../requests.ts';

@@ -3,7 +3,7 @@
  * asking, more of them come than get through, and then none does. So once an operation has lost an attempt it contends
  * alone for its proposer: the others on that key wait for its answer. This only decides when attempts are made.
  */
-import { Line } from '../../../runtime/fifo.ts';
+import { Line } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { attempt, hasQuorum } from '../../paxos/attempt.ts';

@@ -4,7 +4,7 @@
  * have to end in `unknown`. By the time a batch leaves here, whatever was sent before its tombstones were accepted has
  * arrived.
  */
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import type { Forget } from '../../paxos/messages.ts';
 
 const HOLD_MS = 100;

@@ -6,9 +6,8 @@
  * An operation is answered exactly once. When the process ends, operations that are still running are `unknown` if
  * their change was sent, since it may have been accepted, and `ended` if not.
  */
-import type { TimerHandle } from '../../../runtime/env.ts';
-import { reasonOf } from '../../../runtime/process/exit.ts';
-import type { Self } from '../../../runtime/process/self.ts';
+import type { Self, TimerHandle } from '../../../runtime/index.ts';
+import { reasonOf } from '../../../runtime/internal.ts';
 import { hasQuorum, wake } from '../../paxos/attempt.ts';
 import { GAVE_UP } from '../../paxos/decide.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';

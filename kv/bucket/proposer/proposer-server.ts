@@ -12,9 +12,8 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import { innerOf } from '../../../runtime/process/internal-self.ts';
-import { Exit } from '../../../runtime/term/exit-reason.ts';
-import { tuple } from '../../../runtime/term/tuple.ts';
+import { innerOf } from '../../../runtime/internal.ts';
+import { Exit, tuple } from '../../../runtime/index.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import type { Key } from '../../paxos/messages.ts';

@@ -2,9 +2,8 @@
  * One Redis or Valkey server, through the client that the application has. What is asked of it here is a script of
  * scripts.ts; a server that does not know it gets its text.
  */
-import type { Env } from '../../../runtime/env.ts';
-import { messageOf } from '../../../runtime/errors.ts';
-import { plainText } from '../../../runtime/plain-text.ts';
+import type { Env } from '../../../runtime/index.ts';
+import { messageOf, plainText } from '../../../runtime/internal.ts';
 import type { Config } from '../../paxos/messages.ts';
 import { isKey, isProbe } from '../storable.ts';
 import { readReplyOf, type Reply } from './replies.ts';

@@ -3,7 +3,7 @@
  * erased by whoever meets it next, when a quorum of the servers says by their own clocks that it is over
  * (PROTOCOL.md, 5). What hangs on a process, a node or another key would never end, so it is refused.
  */
-import type { Env } from '../../../runtime/env.ts';
+import type { Env } from '../../../runtime/index.ts';
 import { isForgettable, type Change } from '../../paxos/change.ts';
 import type { Ballot, Bind, Cell, Lifetime } from '../../paxos/messages.ts';
 import { createErase, renewOperation, type Operation } from '../../paxos/operation.ts';

@@ -3,9 +3,8 @@
  * hears what they answer. Beside that they are looked at now and then, and at once after anything unexpected; what is
  * due then (plan.ts) is done here.
  */
-import { sleep, type Env, type TimerHandle } from '../../../runtime/env.ts';
-import { QuorateError } from '../../../runtime/errors.ts';
-import { plainText } from '../../../runtime/plain-text.ts';
+import { QuorateError, type Env, type TimerHandle } from '../../../runtime/index.ts';
+import { plainText, sleep } from '../../../runtime/internal.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
 import { SWEEP_TIMES, type SweepTimes } from '../table.ts';
 import type { BucketView } from '../../cluster/messages/view.ts';

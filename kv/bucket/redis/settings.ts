@@ -1,8 +1,8 @@
 /**
  * What a server must be set to, so that it forgets nothing that it has answered: looked at once for each of its runs.
  */
-import { QuorateError } from '../../../runtime/errors.ts';
-import { plainText } from '../../../runtime/plain-text.ts';
+import { QuorateError } from '../../../runtime/index.ts';
+import { plainText } from '../../../runtime/internal.ts';
 import { malformed } from './texts.ts';
 
 type Send = (command: string, ...args: string[]) => Promise<unknown>;

@@ -2,7 +2,7 @@
  * What goes to one server: all that is asked in a turn as one command. Hints wait for company, as nobody waits for
  * them.
  */
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import type { Ballot, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import type { RedisServer } from './client.ts';
 import type { Reply } from './replies.ts';

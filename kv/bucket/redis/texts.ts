@@ -8,7 +8,7 @@
  * Characters above U+007F travel as UTF-8, which every client of Redis does by itself, both ways.
  */
 import { createHash } from 'node:crypto';
-import { QuorateError } from '../../../runtime/errors.ts';
+import { QuorateError } from '../../../runtime/index.ts';
 import { ZERO } from '../../paxos/ballot.ts';
 import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Ballot, Cell, Config, Entry, Holding, Observation } from '../../paxos/messages.ts';

@@ -3,7 +3,7 @@
  * that goes through all keys of each server every few minutes: one that was away lacks some. One client does that for
  * all; should two do it, no harm is done.
  */
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { createCollect, createErase, type Operation } from '../../paxos/operation.ts';

@@ -3,10 +3,8 @@
  * version, the kind, the sender's pid (replies go to the registered name on its node) and a plain object. These are
  * rare; nothing here is hot.
  */
-import { WireError } from '../../../runtime/errors.ts';
-import { isAtom, nameAtom } from '../../../runtime/term/atom.ts';
-import { isPid, type Pid } from '../../../runtime/term/pid.ts';
-import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
+import { isAtom, isPid, isTuple, tuple, WireError, type Pid } from '../../../runtime/index.ts';
+import { nameAtom } from '../../../runtime/internal.ts';
 import type { Ballot, Config, NodeName } from '../../paxos/messages.ts';
 import type { Hello } from './hello.ts';
 import type { SystemSnapshot, VoteReply } from '../record/record.ts';

@@ -3,7 +3,7 @@
  * node that sends on what it is given could be made to answer for it. So a question carries a secret that only its
  * receiver is told, and an answer counts only with that.
  */
-import type { Env } from '../../../runtime/env.ts';
+import type { Env } from '../../../runtime/index.ts';
 import type { NodeName } from '../../paxos/messages.ts';
 import { randomSecret } from '../random-id.ts';
 import type { SystemMessage } from './system-messages.ts';

@@ -11,8 +11,8 @@
 import { access, mkdtemp, open, readdir, realpath, rename, rm, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import { realEnv, sleep } from '../../../runtime/env.ts';
-import { hasCode } from '../../../runtime/errors.ts';
+import { hasCode, realEnv } from '../../../runtime/index.ts';
+import { sleep } from '../../../runtime/internal.ts';
 import { randomId } from '../random-id.ts';
 
 const SHOWN = 'lock-';

@@ -2,7 +2,7 @@
  * A disk that hangs, as a network drive does while it is away, gives no error. It is taken for one that fails when it
  * has done nothing for so many looks: these are counted, as the time that the program stood still is not the disk's.
  */
-import type { Env, TimerHandle } from '../../../runtime/env.ts';
+import type { Env, TimerHandle } from '../../../runtime/index.ts';
 
 export const LOOK_MS = 2000;
 export const LOOKS_MAX = 5;

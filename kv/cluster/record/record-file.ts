@@ -5,14 +5,13 @@
 import { createHash } from 'node:crypto';
 import { link, open, readdir, readFile, rename, rm, rmdir, unlink, utimes } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { realEnv } from '../../../runtime/env.ts';
-import { hasCode } from '../../../runtime/errors.ts';
+import { hasCode, realEnv } from '../../../runtime/index.ts';
 import { StateError } from '../../errors.ts';
 import { FolderInUse, isLockThere, lockFolder, type FolderLock } from './folder-lock.ts';
 import { endsInTime, HANGS, LOOKS_MAX } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import { createTurns, inTurns, type RecordStorage } from './record-storage.ts';
-import { assertNoDeadLink, isOverQuota, makeFolder, syncFolder } from '../../../runtime/files.ts';
+import { assertNoDeadLink, isOverQuota, makeFolder, syncFolder } from '../../../runtime/internal.ts';
 
 const RECORD_FILE = 'record.json';
 /** Beside it: what this node keeps of buckets that are on disk. */

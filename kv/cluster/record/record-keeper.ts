@@ -1,5 +1,5 @@
 /** Saves the boot record of a node that goes on when that fails or hangs: it is tried again, less and less often. */
-import type { Env } from '../../../runtime/env.ts';
+import type { Env } from '../../../runtime/index.ts';
 import { list } from '../list-names.ts';
 import { endsInTime, HANGS, TRIED_AGAIN } from './hang.ts';
 import { keptBoot, type BootRecord } from './record.ts';

@@ -1,6 +1,5 @@
 /** What the cluster and its buckets wait for, in words for a person: names, and what would help. */
-import { hostOf } from '../../../runtime/dist/node-name.ts';
-import { isLoopback } from '../../../runtime/transport/transport.ts';
+import { hostOf, isLoopback } from '../../../runtime/internal.ts';
 import type { Config, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { hasMember, hasRecord, memberNamed, resetsOf, vacantSeats } from '../config.ts';

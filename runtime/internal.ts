@@ -1,0 +1,126 @@
+/**
+ * Everything that supervisors/ and kv/ use from the runtime beyond its public API. Those layers import public names
+ * from index.ts and all other names from this file, which test/tooling/tidy.ts enforces. The package does not export
+ * this file.
+ */
+
+// Environment, errors, logging and general utilities
+export { subscribe } from './channels.ts';
+export { describeCopies } from './copies.ts';
+export { afterTurn, refuseNextTurn, repeat, sleep } from './env.ts';
+export {
+  errorFactory,
+  messageOf,
+  renderError,
+  runtimeError,
+  stringOf,
+  type ConditionWithCode,
+  type ErrorFactory,
+  type ErrorFields,
+  type PlainError,
+} from './errors.ts';
+export { Fifo, Line } from './fifo.ts';
+export { assertNoDeadLink, isFull, isOverQuota, makeFolder, openFolder, syncFolder, type Patch } from './files.ts';
+export { importHttp } from './imports.ts';
+export { invalidArgument, invalidType } from './invalid-argument.ts';
+export { knownEvent, tellListeners } from './listeners.ts';
+export { error, info, logTextOf, warn, type EventOf, type LogTable } from './log-table.ts';
+export { formatLine, logLine, stderrLogger, writeLog, writeOrLose, type LogLine } from './log.ts';
+export { abortWith, onAbort, signalOption, withAnyOf } from './on-abort.ts';
+export { plainLines, plainText } from './plain-text.ts';
+export { addTo, removeFrom } from './sets.ts';
+export { showFileError, showPath } from './show-path.ts';
+export { SteadyMap } from './steady-map.ts';
+
+// Terms: the values that processes can send
+export { ATOM_CHARACTERS_MAX, canBeName, nameAtom } from './term/atom.ts';
+export { copyInner, isSendable } from './term/copy.ts';
+export { describeValue, textOf } from './term/describe-value.ts';
+export { showSafely } from './term/describe.ts';
+export { equalTerms } from './term/equal.ts';
+export { givenReason, mayBeThreadEnd } from './term/exit-reason.ts';
+export { addExplanation, explainReason, nameOf, type Explained, type Explanation } from './term/explain.ts';
+export { isPlain, kindOf } from './term/kind.ts';
+export { HASHED_CHARACTERS_MAX, shortened, termKey } from './term/map-keys.ts';
+export { NodeLocal } from './term/node-local.ts';
+export { makePid, nobodyOf, pidCount, pidThread } from './term/pid.ts';
+export { assertSendable } from './term/sendable.ts';
+export { tuple2, tuple3, tupleOf } from './term/tuple.ts';
+
+// Encoding and decoding of terms
+export { OWN_ATOMS } from './codec/atom-budget.ts';
+export { KEY_COST } from './codec/byte-reader.ts';
+export { TOO_LARGE, type ByteWriter } from './codec/byte-writer.ts';
+export { canonicalKey, decodeCanonicalKey } from './codec/canonical.ts';
+export { FrameParser } from './codec/frame.ts';
+export { readLatin1, writeLatin1 } from './codec/latin1.ts';
+export { TermReader } from './codec/term-reader.ts';
+export { TermWriter } from './codec/term-writer.ts';
+export { decodeTerm, encodeTerm, hasTooManyPatterns, termToText, textToTerm } from './codec/terms.ts';
+
+// Sockets and TLS
+export { tcpTransport } from './transport/tcp.ts';
+export {
+  BLOCKED_HERE,
+  isLoopback,
+  isOutOfHandles,
+  type Address,
+  type CloseReason,
+  type Connection,
+  type ConnectionEvents,
+} from './transport/transport.ts';
+
+// Node names and discovery
+export { listenAfterFormer } from './dist/address-reuse.ts';
+export { isHeldUp } from './dist/epmd-client.ts';
+export { hostOf, parseNodeName } from './dist/node-name.ts';
+export { checkIntervalMs } from './dist/peer.ts';
+
+// Process internals, for behaviors and store servers
+export {
+  assertFlags,
+  assertKnown,
+  assertOptions,
+  assertTimeout,
+  definedOf,
+  hasFields,
+  type OptionNames,
+} from './process/assert-options.ts';
+export { isThenable, runAs, runOutside } from './process/context.ts';
+export { isCleanExit, type ServerFace } from './process/crash.ts';
+export { createDeadError, reasonOf } from './process/exit.ts';
+export { assertAlive, givingWay, hurryTo, innerOf } from './process/internal-self.ts';
+export {
+  aliasOf,
+  answeredBy,
+  createDown,
+  DOWN,
+  GEN_CALL,
+  GEN_CAST,
+  isAnswerTo,
+  isCast,
+  isFrom,
+} from './process/message.ts';
+export { reserveNames } from './process/names.ts';
+export { OF_REQUEST, type ProcessState, type Resident } from './process/process-state.ts';
+export { revived, truncateReason } from './process/reason-limit.ts';
+export type { MailMark } from './process/receiver.ts';
+export { runProcess } from './process/run.ts';
+export type { Scheduler } from './process/scheduler.ts';
+export { follower, keepFollowed, sendFollowed, setFollower, type Follower, type Step } from './process/tracing.ts';
+
+// The node and its options
+export {
+  findScheduler,
+  hasStopped,
+  noNode,
+  presentEnv,
+  runningScheduler,
+  scheduler,
+  withScheduler,
+} from './node/default.ts';
+export { assertFreeHandles, asSystemLimit } from './node/file-descriptors.ts';
+export { LogLimit } from './node/log-limit.ts';
+export { silenceMsOf } from './node/networking.ts';
+export { createEpmd } from './node/open-directory.ts';
+export { assertHost, assertNodeOptions, NODE_OPTIONS } from './node/options.ts';
