@@ -112,7 +112,6 @@ export const OTP_ERRORS = {
   ],
   already_registered: ['already_registered', '<operation> failed: the key is already registered by <pid>.'],
   keys_not_unique: ['badarg', '<operation> requires a registry with unique keys.'],
-  entry_too_deep: ['badarg', '<operation>: the key or the value is nested too deeply.'],
   join_remote: [
     'badarg',
     'Pg.join: one of the processes belongs to another node. A process must join on its own node.',

@@ -105,7 +105,7 @@ export function explainUnreachable(state: ClusterState): readonly string[] {
 
 /** Why a node without a quorum may find none of the others, or they not it, although they run. */
 export function aloneText({ lookupFailure, unreachable, record }: ClusterState): string {
-  const unfound = `; other hosts could not reach ${record.name} when it started: its log says why (out_of_reach)`;
+  const unfound = `; other hosts could not reach ${record.name} when it started: its log says why`;
   return (
     (lookupFailure === null ? '' : `; ${lookupFailure}`) +
     (unreachable.get(record.name) === 'out_of_reach' ? unfound : '')

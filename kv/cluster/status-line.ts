@@ -3,11 +3,10 @@ import type { EventOf } from '../../runtime/internal.ts';
 import type { StoreLogCode } from '../server/cast.ts';
 import type { ClusterState } from './state.ts';
 import { explainStuck, isAnswered, membersIn, peersOf, statusOf, type ClusterStatus } from './status.ts';
+import { STARTUP_MS } from './words/wait-log.ts';
 
 /** Members that are connected do not vote for a moment at each start, and when a seat changes hands. */
 const PASSING_MS = 1000;
-/** A healthy start reaches its quorum within this time, so the steps on the way there are not logged. */
-export const STARTUP_MS = 5000;
 
 export interface QuorumFields {
   readonly hasQuorum: boolean;
@@ -111,7 +110,7 @@ function voteChanges(
   now: ClusterStatus,
 ): Pick<QuorumFields, 'promoted' | 'demoted'> {
   if (before === undefined) return { promoted: [], demoted: [] };
-  // The first configuration that a node learns is no change, except for an initial member that was counted and has no vote.
+  // The first configuration is no change, except for an initial member that was counted and got no vote.
   if (before.configuration === null)
     return { promoted: [], demoted: now.connected < before.connected ? now.clients : [] };
   const seated = membersIn(now.configuration, 'active', 'merging');

@@ -3,7 +3,7 @@
  * never ends: so somebody outside of that thread sees to its end, the lock server, or its stand-in when that is gone.
  */
 import { innerOf, nameAtom, nobodyOf, type Scheduler } from '../../runtime/internal.ts';
-import { Exit, isDown, isTagged, samePid, tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { Exit, isDown, isPid, isTagged, samePid, tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { tellTrouble } from '../server/cast.ts';
 import { LOCK_STAND_IN, type AcquireCast, type WorksForCast } from './messages.ts';
 import { leastTakeoverMs, type LockTimes } from './times.ts';
@@ -86,8 +86,8 @@ export async function standInForLocks(self: Self, times: LockTimes): Promise<nev
   const watched = new Set<string>();
   for (const isAnyDown = isDown(); ;) {
     const message = await self.receive();
-    if (isTagged(message, HOLDING, 4)) {
-      const pids = message.slice(1, 3) as [Pid, Pid];
+    if (isTagged(message, HOLDING, 4) && isPid(message[1]) && isPid(message[2])) {
+      const pids = [message[1], message[2]] as const;
       if (message[3] === true) holders.set(pids[0].key, pids);
       else holders.delete(pids[0].key);
       for (const pid of pids) if (!watched.has(pid.key) && watched.add(pid.key)) self.monitor(pid);

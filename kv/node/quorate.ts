@@ -82,7 +82,7 @@ export interface Quorate {
   readonly versions: typeof Versions;
   /** As this node sees it now. */
   readonly status: ClusterStatus | null;
-  /** @throws `badarg` for an event that there is not */
+  /** @throws `badarg` for an unknown event */
   on<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this;
   off<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this;
   /**

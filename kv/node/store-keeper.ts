@@ -211,5 +211,5 @@ export class StoreKeeper {
 
 function standIn(self: Self): Promise<unknown> {
   markInternal(self);
-  return self.receive();
+  return self.receive(() => false);
 }

@@ -3,8 +3,9 @@
  * that has not seen the node go, as it was started later, still finds out that it went.
  */
 import { GEN_CALL, nameAtom, runProcess, tuple2, type Scheduler } from '../../runtime/internal.ts';
-import { isPid, isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
-import { GenServer, replyTo, type From } from '../../supervisors/index.ts';
+import { isPid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { GenServer, replyTo } from '../../supervisors/index.ts';
+import { isRequest } from '../../supervisors/server/call.ts';
 import { isNoAnswer } from '../bucket/routes.ts';
 import { markInternal } from '../server/processes.ts';
 
@@ -16,7 +17,7 @@ export async function runAnchor(self: Self): Promise<never> {
   markInternal(self);
   for (;;) {
     const message = await self.receive();
-    if (isTagged(message, GEN_CALL, 3) && message[2] === WHO) replyTo(self, message[1] as From, self.pid);
+    if (isRequest(message, GEN_CALL) && message[2] === WHO) replyTo(self, message[1], self.pid);
   }
 }
 

@@ -16,7 +16,7 @@ import {
   type RequestOf,
 } from '../../supervisors/index.ts';
 import { StateError } from '../errors.ts';
-import { castTo, CLUSTER } from './cast.ts';
+import { tellTrouble } from './cast.ts';
 import { markInternal } from './processes.ts';
 import type { Shape } from './shape.ts';
 
@@ -73,7 +73,7 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
     const count = ++this.#refusedCount;
     if (!Number.isInteger(Math.log10(count))) return;
     const name = innerOf(this.self).registeredName?.name ?? this.constructor.name;
-    castTo(this.self, CLUSTER, { kind: 'trouble', text: `${name} refused a malformed message (${count} so far)` });
+    tellTrouble(innerOf(this.self).scheduler, 'cluster_error', `${name} refused a malformed message (${count} so far)`);
   }
 }
 

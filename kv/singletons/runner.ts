@@ -14,7 +14,8 @@ import {
   type Scheduler,
 } from '../../runtime/internal.ts';
 import { isExit, isTagged, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../runtime/index.ts';
-import { replyTo, type From } from '../../supervisors/index.ts';
+import { replyTo } from '../../supervisors/index.ts';
+import { isRequest, type RequestMessage } from '../../supervisors/server/call.ts';
 import { askToHandOver, readHandedOver, type HandedOver } from '../../supervisors/server/hand-over.ts';
 import type { StartResult } from '../../supervisors/start/start.ts';
 import { startChildProcess } from '../../supervisors/supervisor/start-child.ts';
@@ -56,11 +57,11 @@ const START_MS = 10_000;
 /** Of singletons of this thread, by the pid of their runner. */
 const holds: Map<string, Hold> = new Map();
 
-const isAsked = (message: unknown, what: Atom): message is Tuple =>
-  isTagged(message, GEN_CALL, 3) && message[2] === what;
-const isWhere = (message: unknown): message is Tuple => isAsked(message, WHERE);
-const isMove = (message: unknown): message is Tuple => isAsked(message, MOVE);
-const isQuestion = (message: unknown): message is Tuple => isWhere(message) || isMove(message);
+const isAsked = (message: unknown, what: Atom): message is RequestMessage =>
+  isRequest(message, GEN_CALL) && message[2] === what;
+const isWhere = (message: unknown): message is RequestMessage => isAsked(message, WHERE);
+const isMove = (message: unknown): message is RequestMessage => isAsked(message, MOVE);
+const isQuestion = (message: unknown): message is RequestMessage => isWhere(message) || isMove(message);
 
 /** How a run ended. */
 interface End {
@@ -193,7 +194,7 @@ export class Runner {
     const resting = await this.#letRest(singleton);
     for (;;) {
       const message = await self.receive();
-      if (isWhere(message)) replyTo(self, message[1] as From, tuple2(OK, singleton));
+      if (isWhere(message)) replyTo(self, message[1], tuple2(OK, singleton));
       else if (isEnd(message)) return { reason: message.reason, left: null };
       else if (isStop(message)) return { reason: message.reason, left: await this.#end(singleton, resting) };
       else if (resting !== null && isAnswerTo(resting, message)) {
@@ -203,7 +204,7 @@ export class Runner {
         return { reason, left, isAsleep: true };
       } else if (isMove(message)) {
         const isPossible = await this.#aside((own) => canMove(own, this.#job, this.#parent !== null));
-        if (!isPossible) replyTo(self, message[1] as From, OK);
+        if (!isPossible) replyTo(self, message[1], OK);
         else {
           self.send(self.pid, message); // answered when it is done
           const left = await this.#end(singleton, resting);
@@ -276,7 +277,7 @@ async function answerAll(self: Self, answer: unknown): Promise<void> {
   for (;;) {
     const question = await self.receive(isQuestion, { timeoutMs: 0, otherwise: null });
     if (question === null) return;
-    replyTo(self, question[1] as From, answer);
+    replyTo(self, question[1], answer);
   }
 }
 

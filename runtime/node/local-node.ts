@@ -308,7 +308,7 @@ export class LocalNode {
     this.#threads.kill(thread);
   }
 
-  /** @throws `badarg` for an event that there is not */
+  /** @throws `badarg` for an unknown event */
   on<E extends keyof NodeEvents>(event: E, listener: (...args: NodeEvents[E]) => void): this {
     this.#events.on(knownEvent(event, NODE_EVENTS), listener as never);
     return this;

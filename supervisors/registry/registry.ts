@@ -22,7 +22,6 @@ import {
   isTagged,
   type Atom,
   type Pid,
-  type QuorateError,
   type Self,
   type TupleOf,
 } from '../../runtime/index.ts';
@@ -30,7 +29,7 @@ import { ERROR } from '../atoms.ts';
 import { callRegistry } from './call-registry.ts';
 import { CALLER_OPTIONS, type CallerOptions, inProcess, requireCaller } from '../start/caller.ts';
 import type { ChildOptions, ChildSpec } from '../start/child-spec.ts';
-import { otpError, SupervisorError } from '../errors.ts';
+import { SupervisorError } from '../errors.ts';
 import type { NameRegistry, ViaName } from '../start/names.ts';
 import {
   ALREADY_REGISTERED,
@@ -149,7 +148,6 @@ export class Registry {
     const self = requireCaller(options, 'Registry.register');
     const answer = await callRegistry(self, registry, ['register', key, value]);
     if (!isTagged(answer, ERROR, 2)) return;
-    if (isAtom(answer[1])) throw tooDeep('register');
     const why = answer[1] as readonly unknown[];
     const holder = isPid(why[1]) ? why[1] : undefined;
     throw new SupervisorError(
@@ -277,12 +275,8 @@ async function update<Value>(
   const [entry] = await Registry.lookup(registry, key, { self });
   if (entry?.pid.equals(self.pid) !== true) return undefined;
   const value = change(entry.value as Value);
-  if (isTagged(await callRegistry(self, registry, ['update', key, value]), ERROR, 2)) throw tooDeep('updateValue');
+  await callRegistry(self, registry, ['update', key, value]);
   return value;
-}
-
-function tooDeep(what: string): QuorateError {
-  return otpError('entry_too_deep', { operation: `Registry.${what}` });
 }
 
 function nodeWhereis(registry: RegistryRef): Pid | undefined {

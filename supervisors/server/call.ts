@@ -12,6 +12,7 @@ import {
   ImproperList,
   isAtom,
   isPid,
+  isTagged,
   isTuple,
   samePid,
   type Atom,
@@ -31,6 +32,7 @@ import {
   invalidArgument,
   invalidType,
   isAnswerTo,
+  isFrom,
   nameAtom,
   nameOf,
   OF_REQUEST,
@@ -385,4 +387,12 @@ export function castServer(self: Self, server: ServerRef, message: unknown): voi
 export function replyTo(self: Self, from: From, reply: unknown): void {
   const tag = from[1];
   innerOf(self).sendMade(aliasOf(tag) ?? from[0], tuple2(tag, reply));
+}
+
+/** `{Label, From, Request}`, as `requestReply` sends it. */
+export type RequestMessage = readonly [label: Atom, from: From, request: unknown];
+
+/** A process without a server loop must check this before `replyTo`, which throws for a malformed `From`. */
+export function isRequest(message: unknown, label: Atom): message is RequestMessage {
+  return isTagged(message, label, 3) && isFrom(message[1]);
 }

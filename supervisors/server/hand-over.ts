@@ -12,7 +12,6 @@ import {
   encodeTerm,
   innerOf,
   isCast,
-  isFrom,
   nameAtom,
   pidThread,
   reasonOf,
@@ -20,7 +19,7 @@ import {
 } from '../../runtime/internal.ts';
 import { Exit, isTagged, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../runtime/index.ts';
 import { GEN_CALL, OK, SYSTEM } from '../atoms.ts';
-import { replyTo, sendRequestTo } from './call.ts';
+import { isRequest, replyTo, sendRequestTo } from './call.ts';
 import type { From } from './gen-server-types.ts';
 import type { Shutdown } from '../start/child-spec.ts';
 
@@ -179,8 +178,7 @@ export function giveHanded(self: Self, from: From, handed: unknown): void {
     .filter(isKept)
     .map((cast) => takeCast(self, cast));
   replyTo(self, from, tuple3(HANDED_OVER, handed, casts));
-  for (const message of messages)
-    if (isTagged(message, GEN_CALL, 3) && isFrom(message[1])) refuse(self, message[1] as From);
+  for (const message of messages) if (isRequest(message, GEN_CALL)) refuse(self, message[1]);
 }
 
 /** The caller sees what he would have seen had he called a moment later. */

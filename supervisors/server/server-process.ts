@@ -204,7 +204,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     return isTagged(message, EXIT, 3) && isPid(message[1]) && samePid(message[1], this.parent);
   }
 
-  /** A trace follows a request into the server, except into the store's servers, which work for many callers at once. */
+  /** A trace follows a request into the server, except into the store's servers, which serve many callers at once. */
   #handleFollowed(message: unknown, by: Follower): Promise<void> | null {
     const { context, isInternal } = innerOf(this.self);
     if (context === undefined || isInternal) return this.#handle(message);

@@ -119,10 +119,10 @@ export class Supervisor<Args = SupervisorInit> {
     return runServer(self, new SupervisorProcess(self, new this<unknown>()), args, starter, name);
   }
 
-  /** @internal The default `init` takes its child specifications from the argument. */
+  /** @internal The default `init` takes its child specifications from the argument, and a subclass may forward it. */
   static loadsModulesFrom(args: unknown): boolean {
-    if (this.prototype.init !== Supervisor.prototype.init) return false;
     const children = (args as Partial<SupervisorInit> | null | undefined)?.children;
+    if (children === undefined) return this.prototype.init === Supervisor.prototype.init;
     return !Array.isArray(children) || children.length > 0;
   }
 

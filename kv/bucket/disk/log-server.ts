@@ -3,10 +3,10 @@
  * starts it, and it ends with the cluster's process. Nothing depends on it alone: whoever gets no answer syncs his own
  * file, and starts another one.
  */
-import { isDown, isTagged, type Atom, type Env, type Self } from '../../../runtime/index.ts';
+import { isDown, type Atom, type Env, type Self } from '../../../runtime/index.ts';
 import { innerOf, nameAtom, runProcess, type Scheduler } from '../../../runtime/internal.ts';
-import { replyTo, type From } from '../../../supervisors/index.ts';
-import { CALL_TIMEOUT_MS, requestReply } from '../../../supervisors/server/call.ts';
+import { replyTo } from '../../../supervisors/index.ts';
+import { CALL_TIMEOUT_MS, isRequest, requestReply } from '../../../supervisors/server/call.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { tellStep } from '../../server/start-steps.ts';
 import { NodeLog, type Folders } from './node-log.ts';
@@ -33,11 +33,11 @@ async function serve(self: Self, log: NodeLog): Promise<void> {
   const onStep = (place: string): void => tellStep(scheduler, `the values in ${place}`);
   const isEnd = isDown(self.monitor(CLUSTER));
   for (let message = await self.receive(); !isEnd(message); message = await self.receive()) {
-    const asked = message;
-    const answer = (reply: unknown): void =>
-      void (self.signal.aborted || replyTo(self, (asked as readonly From[])[1] as From, reply));
-    if (isTagged(asked, APPEND, 3) && isPiece(asked[2])) log.append(asked[2] as Piece, answer);
-    else if (isTagged(asked, SETTLE, 3)) log.settle(onStep).then(answer, answer);
+    if (!isRequest(message, APPEND) && !isRequest(message, SETTLE)) continue;
+    const [label, from, piece] = message;
+    const answer = (reply: unknown): void => void (self.signal.aborted || replyTo(self, from, reply));
+    if (label === SETTLE) log.settle(onStep).then(answer, answer);
+    else if (isPiece(piece)) log.append(piece as Piece, answer);
   }
   log.close();
   await log.settle().catch(() => undefined); // or the next start does it

@@ -10,8 +10,9 @@ import { list } from '../list-names.ts';
 import { chainOf, newestOf } from '../record/record.ts';
 import { remembered } from '../remembered.ts';
 import type { ClusterState } from '../state.ts';
-import { STARTUP_MS } from '../status-line.ts';
 
+/** A healthy start reaches its quorum within this time, so the steps on the way there are not logged. */
+export const STARTUP_MS = 5000;
 /** Below this nobody could read it. */
 const WORTH_TELLING_MS = 1000;
 const AGAIN_MS = 10_000;
