@@ -28,7 +28,10 @@ const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/cli.js')
 
 const NOT_CODE = ['mermaid', 'text'];
 const blocks = pages.flatMap(({ path, text }) =>
-  withSetup(findBlocks(text).filter(({ language }) => !NOT_CODE.includes(language))).map((block) => ({ path, ...block })),
+  withSetup(findBlocks(text).filter(({ language }) => !NOT_CODE.includes(language))).map((block) => ({
+    path,
+    ...block,
+  })),
 );
 
 /**

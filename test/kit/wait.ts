@@ -13,7 +13,7 @@ export function deadlineExceeded(deadlineMs: number, whatFor: string): Error {
 export async function until(
   condition: () => boolean | Promise<boolean>,
   whatFor: string | (() => string | Promise<string>) = String(condition),
-  deadlineMs = 180_000,
+  deadlineMs = 120_000,
 ): Promise<void> {
   const giveUpAt = performance.now() + deadlineMs;
   while (!(await condition())) {

@@ -64,7 +64,7 @@ test('two in one bundle are warned of, but not a bundle that is evaluated again'
     await build({ stdin: { contents, resolveDir: root }, outfile, bundle: true, platform: 'node', format: 'esm' });
     const program = startProgram(t, process.execPath, ['--import', `${outfile}?before`, outfile]);
     assert.equal(await program.ended(), 0, program.output());
-    assert.equal(/QUORATE_COPIES.*loaded twice/.test(program.output()), count === 2, program.output());
+    assert.equal(program.output().includes('[QUORATE_COPIES]'), count === 2, program.output());
   }
 });
 
@@ -108,7 +108,7 @@ test('the store of a copy that has no node says so too', async (t) => {
   const body = `const { PaxosKV } = await import('${new URL('../../kv/index.js', import.meta.url).href}');
     await PaxosKV.get('key').then(console.log, console.log);`;
   const [program] = run(t, body);
-  await program.printed(/no node runs.*It may be of another copy/);
+  await program.printed(/error: 'no_node'[^}]*quorate-copies-/);
 });
 
 test('so do a storage and the answer of a server that are not understood', async (t) => {

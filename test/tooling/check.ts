@@ -1,4 +1,4 @@
-/** `npm run check`: everything that a change must pass. All steps run even if one fails, so one run shows every fault. */
+/** `npm run check`: everything that a change must pass. All steps run, even after one has failed. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { repositoryRoot } from './repository.ts';

@@ -46,13 +46,13 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ),
   // These know less than they might.
   'runtime/transport': ['runtime/term'],
-  'runtime/process': ['runtime/term'],
+  'runtime/process': ['runtime/term', 'runtime/codec'],
   'runtime/thread': ['runtime/term', 'runtime/codec', 'runtime/process', 'runtime/transport'],
   'kv/server': [],
   'kv/roles': ['kv/paxos'],
 };
 const FOR_ALL =
-  /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors)\.ts$|^kv\/(?:errors|key|key-map|sets)\.ts$/;
+  /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors|log-messages)\.ts$|^kv\/(?:errors|key|key-map|sets)\.ts$/;
 
 /** `kv/bucket` of whatever lies in it. */
 const folderOf = (path: string): string => path.split('/', 2).join('/');
@@ -105,7 +105,8 @@ const RULES: readonly Rule[] = [
   { name: 'runtime-import', applies: (path) => /^(?:supervisors|kv)\/.*\.tsx?$/.test(path), check: checkRuntimeImport },
   {
     name: 'line-length',
-    applies: isCode,
+    // A message stays on one line, so that a search for its text finds it.
+    applies: (path) => isCode(path) && !/\/(?:error|log)-messages\.ts$/.test(path),
     check: (line) => (line.length > LINE_CHARACTERS_MAX ? `${line.length} characters` : undefined),
   },
   {

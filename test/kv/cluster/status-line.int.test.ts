@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { STARTUP_MS, StatusLog, type Sight } from '../../../kv/cluster/status-line.ts';
+import { StatusLog, type Sight } from '../../../kv/cluster/status-line.ts';
+import { STARTUP_MS } from '../../../kv/cluster/words/wait-log.ts';
 import { isAnswered } from '../../../kv/cluster/status.ts';
 import { Cluster, createMemoryStorage } from '../../../kv/index.ts';
 import type { BucketStatus, ClusterStatus, MemberStatus, Quorate } from '../../../kv/index.ts';

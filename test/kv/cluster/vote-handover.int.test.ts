@@ -269,15 +269,13 @@ test('a bucket that a deploy has left behind is no quorum in the log, and is bla
     await Promise.all([old.ready(), heir.ready()]);
     await heir.registers.set('key', 1);
     await old.stop();
-    const lines: string[] = [];
     const back = await cluster.start(3, { ...plain, join: [heir.node.name], buckets: ['PaxosKV', ...buckets] });
-    back.on('log', (_, text) => lines.push(text));
     await eventually(() => /n1@\S+ left the cluster .*force-reset/.test(back.status?.waits.join() ?? ''));
     await back.registers.get('key', { noQuorum: 'retry' });
     await assert.rejects(back.ready({ timeoutMs: 1000 }), /jobs/);
     await heir.stop();
-    await eventually(() => lines.some((line) => /n2@\S+ left$/.test(line)));
-    assert.match(lines.findLast((line) => line.includes('[quorum:')) ?? '', /quorum:no/);
+    const line = { node: back.node.name, left: [heir.node.name], hasQuorum: false };
+    await eventually(() => cluster.logged.has('cluster_changed', line), cluster.logged.describe);
     await back.node.run(() => Cluster.forceReset({ cluster: back.status?.cluster ?? '', members: [back.node.name] }));
     await back.ready();
     assert.equal(await back.registers.get('key'), 1);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { startQuorate } from '../../../kv/index.ts';
+import { badarg } from '../../kit/errors.ts';
 import { freePort } from '../../kit/ports.ts';
 
 const KV = new URL('../../../kv/index.js', import.meta.url).href;
@@ -53,10 +54,10 @@ test('listeners and loggers that throw end nothing', () => testWith("fail('logge
 
 test('nor do functions that reject', () => testWith("async () => fail('logger')()"));
 
-test('an event that there is not is refused, with those that there are', async (t) => {
+test('an unknown event is refused with the list of known events', async (t) => {
   const options = { name: 'n1@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, clusterSize: 1 };
   const quorate = await startQuorate({ ...options, stateDir: null, bootstrap: 'new', logger: false });
   t.after(() => quorate.stop());
-  assert.throws(() => quorate.on('datalost' as never, String), { code: 'badarg', message: /datalost.*dataLost/ });
-  assert.throws(() => quorate.node.on('nodeUp' as never, String), { code: 'badarg', message: /nodeUp.*nodeup/ });
+  assert.throws(() => quorate.on('datalost' as never, String), badarg({ argument: 'event', expected: /dataLost/ }));
+  assert.throws(() => quorate.node.on('nodeUp' as never, String), badarg({ argument: 'event', expected: /nodeup/ }));
 });

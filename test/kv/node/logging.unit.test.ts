@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { pino } from 'pino';
-import { STARTUP_MS } from '../../../kv/cluster/status-line.ts';
+import { STARTUP_MS } from '../../../kv/cluster/words/wait-log.ts';
 import type { QuorateOptions } from '../../../kv/index.ts';
+import { settle } from '../../../kv/testing/clockwork.ts';
 import { LogRecorder } from '../../kit/log.ts';
 import { eventually, withInside } from '../kit/cluster-inside.ts';
 import { SlowWorld } from '../kit/slow-world.ts';
@@ -54,6 +55,7 @@ test('a cluster in memory logs at most three lines per node when it bootstraps a
 test('a node that finds no quorum reports that after the startup period', async (t) => {
   const [world, log] = createWorld(t, 1, 3, {});
   world.start(world.sites[0] ?? assert.fail());
+  await settle();
   await world.run(world.nowMs + STARTUP_MS - 1000);
   assert.deepEqual(
     log.entries.map(({ code }) => code),

@@ -1,17 +1,23 @@
 /** A peer that has the cookie is trusted, but its mistakes must not crash the store or make it load code. */
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { PROTOCOL_VERSION } from '../../../kv/cluster/messages/system-messages.ts';
-import { PaxosKV, Paxtor, type Quorate } from '../../../kv/index.ts';
+import { PaxosKV, Paxtor, startQuorate, type Quorate } from '../../../kv/index.ts';
 import { CLUSTER } from '../../../kv/server/cast.ts';
 import { REFUSED } from '../../../kv/server/store-server.ts';
 import { NAMES_SERVER } from '../../../kv/singletons/messages.ts';
-import { type LocalNode, type Self, isPid } from '../../../runtime/index.ts';
+import { isPid, LocalNode, type Atom, type Self } from '../../../runtime/index.ts';
 import type { ProcessState } from '../../../runtime/process/process-state.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
-import { GenServer, Supervisor } from '../../../supervisors/index.ts';
+import { GenServer, Supervisor, type SupervisorInit } from '../../../supervisors/index.ts';
+import { Tally } from '../../fixtures/tally.ts';
+import { freePort } from '../../kit/ports.ts';
+import { readRepositoryTexts } from '../../tooling/repository.ts';
 import { eventually, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 
 const a = nameAtom;
@@ -105,6 +111,45 @@ test('malformed messages from another node end no registered process of the stor
   });
 });
 
+/** Every atom that the store's sources name, so that a new kind of message is covered without a change here. */
+function messageTags(): Atom[] {
+  const sources = readRepositoryTexts('kv').map(({ text }) => text);
+  const names = Array.from(sources.join().matchAll(/nameAtom\('([^']+)'\)/g), ([, name = '']) => name);
+  return [...new Set(names)].map((name) => a(name));
+}
+
+test('known tags with malformed fields end no process of a store on disk and on its own thread', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-malformed-'));
+  const options = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
+  const quorate = await startQuorate({ ...options, name: 'n1@127.0.0.1', clusterSize: 1, storage: 'disk', stateDir });
+  const peer = await LocalNode.start({ ...options, name: 'peer@127.0.0.1', threads: 0 });
+  t.after(async () => {
+    await Promise.all([peer.stop(), quorate.stop()]);
+    rmSync(stateDir, { recursive: true });
+  });
+  await quorate.ready();
+  await quorate.node.run(() => Paxtor.whereis(Paxtor.name('tally', Tally.childSpec('slow'))));
+  const targets = await quorate.node.processes();
+  const messages = messageTags().flatMap((tag) => [
+    tuple(tag, 1),
+    tuple(tag, 1, 2),
+    tuple(tag, 1, 2, true),
+    tuple(a('$gen_call'), 1, tag),
+  ]);
+  await peer.run(async (self) => {
+    for (const { pid } of targets) for (const message of messages) self.send(pid, message);
+    // This call uses the same connection, so it arrives after the messages.
+    await GenServer.call(tuple(CLUSTER, quorate.node.nodeAtom), { kind: 'status' }, { self, timeoutMs: 30_000 });
+  });
+  assert.equal((await quorate.kv.put('key', 1)).ok, true);
+  const alive = new Set((await quorate.node.processes()).map(({ pid }) => pid.key));
+  const ended = targets.filter(({ pid }) => !alive.has(pid.key));
+  assert.deepEqual(
+    ended.map((info) => info.registeredName?.name ?? info.initialCall),
+    [],
+  );
+});
+
 test('calls and casts of an unknown shape are refused from this node too, and calls are answered', async () => {
   await withInside(async (cluster) => {
     const quorate = await startAlone(cluster);
@@ -144,18 +189,25 @@ test('a size that no cluster can have is refused where it arrives', (t) =>
     }
   }));
 
-test('a peer cannot choose the children of a singleton that is a plain supervisor', (t) =>
-  withInside(async (cluster) => {
-    const { node } = await startAlone(cluster);
-    const peer = await cluster.stranger('peer@127.0.0.1');
-    t.after(() => peer.stop());
-    // Naming a singleton lets other nodes start its class here.
-    await node.run(() => Paxtor.name('pool', Supervisor.childSpec({ children: [] })));
-    const start = (children: readonly unknown[]): Promise<unknown> => {
-      const job = { key: 'pool', module: '$startable', exported: 'Supervisor', args: [{ children }] };
-      const request = { kind: 'start', ...job, shutdown: 'brutalKill', idleMs: null, isNext: false };
-      return peer.run((self) => GenServer.call(tuple(NAMES_SERVER, node.nodeAtom), request, { self }));
-    };
-    assert.equal(await start([{ id: 1, start: { module: 'data:text/javascript,', exported: 'f' } }]), null);
-    assert.ok(isPid(await start([])));
-  }));
+class Forwarding extends Supervisor<SupervisorInit> {
+  override init(args: SupervisorInit): ReturnType<Supervisor['init']> {
+    return super.init({ intensity: 5, ...args });
+  }
+}
+
+for (const supervisor of [Supervisor, Forwarding as typeof Supervisor])
+  test(`a peer cannot choose the children of a singleton of class ${supervisor.name}`, (t) =>
+    withInside(async (cluster) => {
+      const { node } = await startAlone(cluster);
+      const peer = await cluster.stranger('peer@127.0.0.1');
+      t.after(() => peer.stop());
+      // Naming a singleton lets other nodes start its class here.
+      await node.run(() => Paxtor.name('pool', supervisor.childSpec({ children: [] })));
+      const start = (children: readonly unknown[]): Promise<unknown> => {
+        const job = { key: 'pool', module: '$startable', exported: supervisor.name, args: [{ children }] };
+        const request = { kind: 'start', ...job, shutdown: 'brutalKill', idleMs: null, isNext: false };
+        return peer.run((self) => GenServer.call(tuple(NAMES_SERVER, node.nodeAtom), request, { self }));
+      };
+      assert.equal(await start([{ id: 1, start: { module: 'data:text/javascript,', exported: 'f' } }]), null);
+      assert.ok(isPid(await start([])));
+    }));

@@ -71,7 +71,7 @@ for (const [what, term] of Object.entries(TERMS)) {
       await until(async () => (await self.processInfo(pid))?.messages.length === 1);
       self.send(pid, 'now');
       const { reason } = await self.receive(isDown(ref), PATIENCE);
-      assert.ok(isTuple(reason) && reason[0] !== atom('thread_exit'), log.describe());
+      assert.ok(!isTuple(reason) || reason[0] !== atom('thread_exit'), log.describe());
       await until(() => log.has('process_crashed', { mailboxSize: 1 }), log.describe);
     }));
 }

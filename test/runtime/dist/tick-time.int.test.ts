@@ -15,7 +15,7 @@ import { SYSTEM_THREADS } from '../../kit/soak.ts';
 
 const TICKTIME_MS = 4_000;
 const EARLIEST_MS = 0.75 * TICKTIME_MS;
-/** 1.25 tick times, and what a machine with much else to do needs; runtime/dist/distribution.int.test.ts has the exact time. */
+/** 1.25 tick times, plus a margin for a busy machine. The tests of distribution.ts check the exact time. */
 const LATEST_MS = 1.25 * TICKTIME_MS + 10_000;
 const ERL = 'erl@127.0.0.1';
 

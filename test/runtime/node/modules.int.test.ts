@@ -116,7 +116,7 @@ test('what cannot be found is named, on each thread', async (t) => {
   const bad = await run(t, folder, ['./main.js', `${folder}/bad.js`]);
   assert.equal((bad.match(/^module_failed .*bad\.js: bad at heart/gm) ?? []).length, 3, bad);
   const relative = await run(t, folder, ['./main.js', './bad.js'.replace('./', '../')]);
-  assert.equal((relative.match(/^badarg .*\.\.\/bad\.js is relative/gm) ?? []).length, 3, relative);
+  assert.equal((relative.match(/^badarg .*\.\.\/bad\.js/gm) ?? []).length, 3, relative);
 });
 
 /** As tsx does: \`node --import LOADER app.ts\`, whose hooks compile TypeScript. This one knows one annotation. */

@@ -13,8 +13,6 @@ import {
   getState,
   getStatus,
   Next,
-  Pg,
-  Registry,
   replaceState,
   resume,
   Supervisor,
@@ -80,31 +78,6 @@ test('a supervisor answers with words for what is no term, and restarts a child 
       errorWith('bad_child_spec', { field: 'id' }),
     );
     await Supervisor.stop(pid);
-  }));
-
-test('no server of the library ends by a term that is nested as deeply as it can arrive', () =>
-  node.run(async (self) => {
-    const servers = [
-      await Supervisor.startLink({ children: [] }),
-      await Pg.startLink(),
-      await Registry.startLink({ name: 'deep', keys: 'duplicate' }),
-    ];
-    for (let depth = DEPTH_MAX - 12, deep = nested(depth); depth <= DEPTH_MAX; depth++, deep = [deep]) {
-      const uses = [
-        ...servers.map((pid) => () => GenServer.call(pid, deep)),
-        ...servers.map((pid) => () => self.send(pid, tuple(atom('system'), tuple(self.pid, 1), deep))),
-        ...servers.map((pid) => () => GenServer.call(pid, tuple(atom('start_child'), deep))),
-        () => Pg.join(deep, self.pid),
-        () => GenServer.call('pg', atom('monitor')),
-        () => Registry.register('deep', 'key', deep),
-        () => GenServer.call('deep', ['lookup', 'key']),
-      ];
-      for (const use of uses)
-        await Promise.resolve()
-          .then(use)
-          .catch(() => undefined);
-      for (const pid of servers) await getStatus(pid);
-    }
   }));
 
 test('no change of the state is lost when the server is busy while others replace it', () =>

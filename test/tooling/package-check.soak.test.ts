@@ -6,7 +6,6 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import type { Smoke } from './package-check.ts';
 import { checkPackage } from './package-check.ts';
-import { unlessSoak } from '../kit/soak.ts';
 
 const manifest = {
   name: 'small-sample',
@@ -44,18 +43,18 @@ test('a package with an install script is refused', () => {
   assert.throws(() => check({ scripts: { postinstall: 'node a.js' } }), /install script: postinstall/);
 });
 
-test('a package whose export has no types is refused', { skip: unlessSoak }, () => {
+test('a package whose export has no types is refused', () => {
   assert.throws(() => check({ files: ['a.js', 'cli.js'] }), /publint ended|attw ended|no types/);
 });
 
-test('a package whose export throws when it is imported is refused', { skip: unlessSoak }, () => {
+test('a package whose export throws when it is imported is refused', () => {
   assert.throws(
     () => check({}, { 'a.js': "import './gone.js';\nexport const a = 1;\n" }),
     /importing every export ended/,
   );
 });
 
-test('a package whose export throws when it is required is refused', { skip: unlessSoak }, () => {
+test('a package whose export throws when it is required is refused', () => {
   const required = { types: './a.d.cts', default: './a.cjs' };
   const exports = { '.': { require: required, default: manifest.exports['.'] } };
   const given = { files: [...manifest.files, 'a.cjs', 'a.d.cts'], exports };
@@ -64,18 +63,18 @@ test('a package whose export throws when it is required is refused', { skip: unl
   assert.throws(() => check(given, broken), /requiring every export ended/);
 });
 
-test('a package whose types do not compile is refused', { skip: unlessSoak }, () => {
+test('a package whose types do not compile is refused', () => {
   assert.throws(
     () => check({}, { 'a.d.ts': 'export declare const a: Nothing;\n' }),
     /compiling against the types ended/,
   );
 });
 
-test('a package whose command fails is refused', { skip: unlessSoak }, () => {
+test('a package whose command fails is refused', () => {
   assert.throws(() => check({}, { 'cli.js': '#!/usr/bin/env node\nprocess.exit(3);\n' }), /--help ended with 3/);
 });
 
-test('a package whose command prints something else than it should is refused', { skip: unlessSoak }, () => {
+test('a package whose command prints something else than it should is refused', () => {
   check({}, {}, [['any'], 'usage: small-sample\n']);
   assert.throws(() => check({}, {}, [['any'], 'something else\n']), /small-sample any printed usage/);
 });

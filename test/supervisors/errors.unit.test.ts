@@ -42,7 +42,7 @@ after(async () => {
 });
 beforeEach(() => void lines.splice(0));
 
-/** Rejects with an error with that code and those fields, whose cause is what was thrown; nothing of it that is printed is a term. */
+/** Asserts the code, the fields and the cause of a rejection, and that the printed error contains no raw term. */
 async function assertCause(failing: Promise<unknown>, code: string, fields: Record<string, unknown>): Promise<void> {
   await assert.rejects(failing, (error: Error) => {
     errorWith(code, { why: 'no db', ...fields })(error);

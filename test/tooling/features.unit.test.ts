@@ -33,9 +33,9 @@ test('every test that the table of features names is there', () => {
 });
 
 test('a test that is not there is found out', () => {
-  const gone = ['kv/gone.test.ts: x', `tooling/features.int.test.ts: ${'no'} such words`];
+  const gone = ['kv/gone.test.ts: x', `tooling/features.unit.test.ts: ${'no'} such words`];
   assert.deepEqual(findReferences(gone.map((reference) => `\`${reference}\``).join(' and ')).map(findProblem), [
     'no such file: kv/gone.test.ts',
-    'no such test: tooling/features.int.test.ts: no such words',
+    'no such test: tooling/features.unit.test.ts: no such words',
   ]);
 });

@@ -209,7 +209,7 @@ test('a bucket without a quorum is told by those that ran it, also when they hav
     await cluster.node('n2').run(() => Supervisor.stop('tree'));
     await cluster.advance(5000);
     const lastOf = (name: string): string =>
-      cluster.story.findLast((line) => line.includes(`${name} info`) && line.includes('[quorum:')) ?? '';
+      cluster.story.findLast((line) => line.includes(` s  ${name} `) && line.includes('[quorum:')) ?? '';
     for (const name of ['n1', 'n2']) assert.match(lastOf(name), /quorum:no/);
     assert.match(lastOf('n2'), /has no quorum: ask n1\S*, which runs it, why/);
     assert.match(lastOf('n3'), /quorum:yes/);

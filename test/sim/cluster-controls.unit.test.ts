@@ -1,7 +1,7 @@
 /** Whole clusters under virtual time, each with one rule switched off. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { unlessSoak } from '../kit/soak.ts';
+import { isSoak } from '../kit/soak.ts';
 import { CLUSTER_CONTROLS } from './cluster/controls.ts';
 import type { Scenario } from './scenario.ts';
 import { firstViolation, SCENARIOS } from './whole-nodes.ts';
@@ -13,15 +13,11 @@ const SEEDS_OF_CONTROLS = 60;
 
 describe('the simulation of whole nodes', () => {
   const controls = CLUSTER_CONTROLS.filter(({ seedsMax }) => seedsMax <= SEEDS_OF_CONTROLS);
-  for (const control of controls) {
-    const isQuick = control === controls.find(({ seedsMax }) => seedsMax <= 20);
-    it(
-      `catches it within ${control.seedsMax} seeds of ${control.scenario} when this is off: ${control.rule}`,
-      { skip: !isQuick && unlessSoak },
-      async () => {
-        const scenario = SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
-        assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name, control.seedFrom), null);
-      },
-    );
+  const quick = controls.filter(({ seedsMax }) => seedsMax <= 20).slice(0, 1);
+  for (const control of isSoak ? controls : quick) {
+    it(`catches it within ${control.seedsMax} seeds of ${control.scenario} when this is off: ${control.rule}`, async () => {
+      const scenario = SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
+      assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name, control.seedFrom), null);
+    });
   }
 });

@@ -16,7 +16,7 @@ import { firstViolation } from './whole-nodes.ts';
 import type { Scenario } from './scenario.ts';
 import type { Replacement } from './cores.ts';
 import type { HistoryOperation, Value } from './linearizable.ts';
-import { isSoak, times, unlessSoak } from '../kit/soak.ts';
+import { isSoak, times } from '../kit/soak.ts';
 
 /** Of the scenarios that draw all their parameters more seeds are run. */
 const SEEDS = times(60);
@@ -66,14 +66,10 @@ describe('the simulation of the cores', () => {
 
 describe('a rule that is switched off', () => {
   for (const { name, rule, seeds } of CONTROLS) {
-    if (seeds === undefined) continue;
-    it(
-      `catches it within ${seeds.most} seeds when this is off: ${rule}`,
-      { skip: seeds.most > 100 && unlessSoak },
-      async () => {
-        assert.notEqual(await firstViolation(scenarioNamed(seeds.scenario), seeds.most, name), null);
-      },
-    );
+    if (seeds === undefined || (seeds.most > 100 && !isSoak)) continue;
+    it(`catches it within ${seeds.most} seeds when this is off: ${rule}`, async () => {
+      assert.notEqual(await firstViolation(scenarioNamed(seeds.scenario), seeds.most, name), null);
+    });
   }
 
   it('is caught by seeds, by a script, or by a test that is there, each of them', () => {

@@ -82,7 +82,7 @@ test('from another thread a function is refused and an exported one works', () =
   node.run(async () => {
     await Agent.start(() => 20, { name: 'far_agent' });
     const doubled = await node.run(async (self) => {
-      await self.spawn(import.meta.resolve('./placed-tasks.js'), 'askAgent', [self.pid], { thread: 1 });
+      await self.spawn(import.meta.resolve('../placed-tasks.js'), 'askAgent', [self.pid], { thread: 1 });
       return self.receive({ timeoutMs: 5000 });
     });
     assert.deepEqual(doubled, ['badarg', 40]);

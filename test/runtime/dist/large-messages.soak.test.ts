@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { atom, LocalNode, tuple } from '../../../runtime/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { ask, startGood, startPinging, startVictim, VICTIM } from '../../kit/wire.ts';
-import { SYSTEM_THREADS, unlessSoak } from '../../kit/soak.ts';
+import { SYSTEM_THREADS } from '../../kit/soak.ts';
 
 const COUNT = 4;
 const BYTES = 64 * 1_048_576;
@@ -19,7 +19,7 @@ const MEDIAN_MS = 400;
 const TIMES_ALONE = 20;
 
 for (const threads of SYSTEM_THREADS) {
-  test(`64 MB messages do not block small ones, threads ${threads}`, { skip: unlessSoak }, async (t) => {
+  test(`64 MB messages do not block small ones, threads ${threads}`, async (t) => {
     const sender = await startVictim(t, { threads });
     await startVictim(t, { threads, name: RECEIVER }, sender.epmdPort);
     const node = await startGood(t, sender);

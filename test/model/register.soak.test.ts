@@ -8,7 +8,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
-import { unlessSoak } from '../kit/soak.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 
 const MODEL = join(repositoryRoot, 'test', 'model', 'register.pml');
@@ -92,23 +91,23 @@ const REACHED: readonly (readonly [what: string, definitions: string])[] = [
 
 describe('the model of the register protocol', { skip: skipWithoutSpin() }, () => {
   for (const [about, definitions] of SCOPES) {
-    it(`has no error in any state when ${about}`, { skip: unlessSoak }, async () => {
+    it(`has no error in any state when ${about}`, async () => {
       const { errors, states, trail } = await search(definitions.split(' '), '-O2');
       assert.equal(errors, 0, trail);
       assert.ok(states > 100_000, `only ${states} states`);
     });
   }
 
-  for (const [i, [rule, definitions]] of CONTROLS.entries()) {
-    it(`fails when this is off: ${rule}`, { skip: i > 1 && unlessSoak }, async () => {
+  for (const [rule, definitions] of CONTROLS) {
+    it(`fails when this is off: ${rule}`, async () => {
       const { errors, trail } = await search(definitions.split(' '));
       assert.equal(errors, 1);
       assert.match(trail, /proposer \d attempts [^]*assertion violated/);
     });
   }
 
-  for (const [i, [what, definitions]] of REACHED.entries()) {
-    it(`gets to where ${what}`, { skip: i > 1 && unlessSoak }, async () => {
+  for (const [what, definitions] of REACHED) {
+    it(`gets to where ${what}`, async () => {
       const { errors, trail } = await search(definitions.split(' '));
       assert.equal(errors, 1);
       assert.match(trail, /assert\(\(?\d+!=\d+\)?\)/);

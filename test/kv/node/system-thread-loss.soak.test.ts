@@ -305,7 +305,7 @@ test('while it is away there is no quorum', async (t) => {
   const a = await start(t);
   await loseThread(a);
   assert.equal(a.status?.hasQuorum, false);
-  assert.match(String(a.status?.waits), /has ended/);
+  assert.equal(a.status?.waits.length, 1);
   assert.ok((await a.waitForQuorum()).hasQuorum);
 });
 

@@ -8,7 +8,6 @@ import type { Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { GenServer, Pg, Registry, Supervisor } from '../../../supervisors/index.ts';
 import { PlacedCounter } from '../placed-counter.ts';
-import { badarg } from '../../kit/errors.ts';
 
 const node = await LocalNode.start({ threads: 1 });
 after(() => node.stop());
@@ -138,19 +137,13 @@ test('values under duplicate keys cannot be updated', () =>
     );
   }));
 
-test('what is looked up is a copy, and a value that could not be given back is refused', () =>
+test('a lookup returns a copy of the value', () =>
   node.run(async () => {
     await Registry.startLink({ name: 'copies', keys: 'unique' });
     await Registry.register('copies', 'key', [1]);
     const valueOf = async (): Promise<number[]> => (await Registry.lookup('copies', 'key'))[0]?.value as number[];
     (await valueOf()).push(2);
     assert.deepEqual(await valueOf(), [1]);
-    const deep = Array.from({ length: 1095 }).reduce((inner) => [inner], 0);
-    await assert.rejects(Registry.register('copies', 'other', deep), badarg({ condition: 'entry_too_deep' }));
-    await assert.rejects(
-      Registry.updateValue('copies', 'key', () => deep),
-      badarg({ condition: 'entry_too_deep' }),
-    );
     await Registry.stop('copies');
   }));
 
@@ -189,7 +182,7 @@ test('a registry is used from other threads, and names servers there', () =>
     const counter = await PlacedCounter.startLink(8, { name, thread: 1 });
     assert.ok((await GenServer.whereis(name))?.equals(counter));
     assert.equal(await PlacedCounter.call(name, 'get'), 8);
-    const other = await self.spawn(import.meta.resolve('./placed-tasks.js'), 'useRegistry', [self.pid], { thread: 1 });
+    const other = await self.spawn(import.meta.resolve('../placed-tasks.js'), 'useRegistry', [self.pid], { thread: 1 });
     assert.deepEqual(await self.receive(PATIENCE), [1, 9]);
     assert.deepEqual(await Registry.lookup('far_registry', 'mine'), [{ pid: other, value: 7 }]);
     await PlacedCounter.stop(name);

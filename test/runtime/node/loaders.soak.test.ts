@@ -12,7 +12,6 @@ import { installPackage, type Installed } from '../../kit/installed.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram, type Program } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
-import { unlessSoak } from '../../kit/soak.ts';
 
 const START = `
 const ALONE = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false };
@@ -85,7 +84,7 @@ if (isMainThread) {
 }
 `;
 
-describe('loaders', { skip: unlessSoak }, () => {
+describe('loaders', () => {
   let application: Installed;
   before(async () => {
     application = await installPackage(['esbuild', 'jest', 'vitest']);

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { unlessSoak } from '../../kit/soak.ts';
 import { loadCores } from '../cores.ts';
 import { founded, op } from './builders.ts';
 import { EXHAUSTIVE_CONTROLS } from './controls.ts';
@@ -15,8 +14,6 @@ import { decode } from './state.ts';
 import type { Limits } from './search.ts';
 import type { Scenario, Variant } from './scenario.ts';
 
-/** Of the scopes that the simulation calls quick, those with the most states. */
-const LARGE: readonly string[] = ['put-read-read', 'low-rounds', 'extend-read'];
 const UNLIMITED: Limits = { statesMax: Infinity, mustStop: () => false };
 
 function scenarioNamed(name: string): Scenario {
@@ -45,19 +42,15 @@ async function answersOf(variant: Variant): Promise<Set<string>> {
 
 describe('the exhaustive checker', () => {
   for (const scenario of findScenarios('quick')) {
-    it(
-      `finds no violation in any state of ${scenario.name}: ${scenario.about}`,
-      { skip: LARGE.includes(scenario.name) && unlessSoak },
-      async () => {
-        const { violation, trace, isComplete } = await runScenario(scenario, null, UNLIMITED);
-        assert.equal(violation, null, [violation, ...trace].join('\n'));
-        assert.equal(isComplete, true);
-      },
-    );
+    it(`finds no violation in any state of ${scenario.name}: ${scenario.about}`, async () => {
+      const { violation, trace, isComplete } = await runScenario(scenario, null, UNLIMITED);
+      assert.equal(violation, null, [violation, ...trace].join('\n'));
+      assert.equal(isComplete, true);
+    });
   }
 
-  for (const [i, control] of EXHAUSTIVE_CONTROLS.entries()) {
-    it(`catches it when this is off: ${control.rule}`, { skip: i % 4 > 0 && unlessSoak }, async () => {
+  for (const control of EXHAUSTIVE_CONTROLS) {
+    it(`catches it when this is off: ${control.rule}`, async () => {
       const { violation, trace } = await runScenario(scenarioNamed(control.scenario), control, UNLIMITED);
       assert.notEqual(violation, null);
       assert.notEqual(trace.length, 0);

@@ -27,7 +27,8 @@ test('a report that the log cannot put into words is a warning', async (t) => {
   const node = await LocalNode.start({ threads: 0, logger: () => undefined });
   t.after(() => node.stop());
   crashChannel.publish({} as CrashReport);
-  assert.match(String(await once(process, 'warning')), /a report on quorate:crash was lost/);
+  const [warning] = await once(process, 'warning');
+  assert.equal(warning.code, 'QUORATE_REPORT_LOST');
 });
 
 test('why a message could not be read is said also when it was for another thread', async (t) => {

@@ -12,7 +12,7 @@ test('as a child specification, and as the flags of a dynamic supervisor', async
   t.after(() => node.stop());
   const supervisor = await Supervisor.startLink({ children: [] });
   const answer = await node.run((self) => callServer(self, supervisor, tuple(atom('start_child'), BYTES)));
-  assert.match(String(answer), /invalid_child_spec/);
+  assert.match(String(answer), /notsup/);
   await assert.rejects(DynamicSupervisor.startLink(BYTES as never), ({ reason }: { reason: unknown }) =>
     /bad_return/.test(String(reason)),
   );

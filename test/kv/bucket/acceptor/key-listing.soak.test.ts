@@ -18,8 +18,6 @@ import { simulate } from '../../../../kv/testing/index.ts';
 import { LOOKS_AT_ONCE } from '../../../../kv/bucket/looks.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { atom, tuple } from '../../../../runtime/index.ts';
-import { GEN_CALL } from '../../../../runtime/process/message.ts';
-import { GenServer } from '../../../../supervisors/index.ts';
 import { assertLinearFar } from '../../../supervisors/linear.ts';
 import { configOf } from '../../paxos/small-cluster.ts';
 import { PATIENT, withInside } from '../../kit/cluster-inside.ts';
@@ -95,22 +93,6 @@ test('a write for each of many watched prefixes, and a look by each, cost as muc
     for (const key of prefixes) learned.forgotten(key);
     const lister = new Lister({ ...realEnv, now: () => 0 }, () => Promise.resolve({ next: 1, entries }));
     await Promise.all(prefixes.map((prefix) => lister.ask(0, prefix, () => undefined)));
-  }));
-
-test('a call of another node whose tag is large is not taken', (t) =>
-  withInside(async (cluster) => {
-    await (await cluster.start(1, { clusterSize: 1, join: () => [] })).ready();
-    const peer = await cluster.stranger('peer@127.0.0.1');
-    t.after(() => peer.stop());
-    const [acceptor, request] = [
-      tuple(atom('PaxosKV.Acceptor'), atom(cluster.name(1))),
-      { kind: 'keys', selector: null, from: 0 },
-    ];
-    await peer.run(async (self) => {
-      self.send(acceptor, tuple(GEN_CALL, tuple(self.pid, 'x'.repeat(10_000)), request));
-      assert.ok((await GenServer.call(acceptor, request)) instanceof Uint8Array);
-      assert.deepEqual(self.processInfo().messages, []);
-    });
   }));
 
 test('a thousand watches of a prefix each get what is there', () =>
