@@ -39,7 +39,7 @@ async function runNode(number: number, cookie: string, work: Work): Promise<void
     // three nodes on a busy machine stand still now and then: that shall not cost them their locks
     locks: { beatMs: 100, fenceMs: 8000, stopMs: 50, takeoverMs: 10_000 },
     // nothing is to be remembered of this cluster
-    stateDir: null,
+    dataDir: null,
     bootstrap: 'new',
   });
   await quorate.ready();

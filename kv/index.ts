@@ -28,7 +28,7 @@ export type { ClusterOptions } from './cluster/options.ts';
 export { removeRecord } from './cluster/record/record-file.ts';
 export { createMemoryStorage } from './cluster/record/record-storage.ts';
 export type { RecordStorage } from './cluster/record/record-storage.ts';
-export { defaultStateDir } from './cluster/record/state-folder.ts';
+export { defaultDataDir } from './cluster/record/data-directory.ts';
 export type { ReplicaStatus, StatusResult } from './keys/instance-status.ts';
 export { StateError, StoreError } from './errors.ts';
 export type { OutcomeOfFailure, StoreErrorCode } from './errors.ts';

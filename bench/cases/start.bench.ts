@@ -15,7 +15,7 @@ const ALONE = {
   name: 'one@127.0.0.1',
   cookie: 'bench',
   clusterSize: 1,
-  stateDir: null,
+  dataDir: null,
   bootstrap: 'new',
   logger: false,
 };

@@ -77,8 +77,8 @@ export async function startMember(number: number, epmdPort: number, shape: Clust
     implicitSelf: false,
     epmd: { port: epmdPort, embedded: false },
     ...(shape.folder === undefined
-      ? { stateDir: null, bootstrap: 'new' }
-      : { stateDir: join(shape.folder, String(number)) }),
+      ? { dataDir: null, bootstrap: 'new' }
+      : { dataDir: join(shape.folder, String(number)) }),
     ...(shape.roundTripMs === undefined ? {} : { transport: slowTransport(shape.roundTripMs / 2) }),
     storage: shape.storage ?? 'memory',
     buckets: shape.buckets ?? [],

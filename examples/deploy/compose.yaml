@@ -12,7 +12,7 @@ x-app: &app
 x-environment: &environment
   QUORATE_COOKIE_FILE: /run/secrets/cookie
   QUORATE_FOUNDERS: n1@app1,n2@app2,n3@app3
-  QUORATE_STATE_DIR: /state
+  QUORATE_DATA_DIR: /state
 
 services:
   app1:

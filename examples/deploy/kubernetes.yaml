@@ -41,7 +41,7 @@ spec:
             - { name: QUORATE_NAME, value: n@$(POD).app }
             - { name: QUORATE_FOUNDERS, value: 'n@app-0.app,n@app-1.app,n@app-2.app' }
             - { name: QUORATE_COOKIE, valueFrom: { secretKeyRef: { name: quorate, key: cookie } } }
-            - { name: QUORATE_STATE_DIR, value: /state }
+            - { name: QUORATE_DATA_DIR, value: /state }
           startupProbe: { httpGet: { path: /started, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }
           readinessProbe: { httpGet: { path: /ready, port: 8080 }, periodSeconds: 2 }
           # never about the quorum: who restarts all pods for a missing quorum empties the store

@@ -14,7 +14,7 @@ import { createApi } from './server.ts';
 const DRAIN_MS = 10_000;
 
 async function serve(options: ServeOptions): Promise<void> {
-  const { name, cookie, host, port, join, founders, clusterSize, stateDir, timeoutMs } = options;
+  const { name, cookie, host, port, join, founders, clusterSize, dataDir, timeoutMs } = options;
   const stopping = new Promise<void>((resolve) => {
     // not `once`: through npm a signal may come twice, and the second would end the program
     process.on('SIGTERM', resolve).on('SIGINT', resolve);
@@ -32,7 +32,7 @@ async function serve(options: ServeOptions): Promise<void> {
       cookie,
       clusterSize,
       join,
-      stateDir,
+      dataDir,
       listen: { host },
       ...(founders === undefined ? {} : { founders }),
     });

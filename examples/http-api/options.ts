@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { defaultStateDir } from 'quorate';
+import { defaultDataDir } from 'quorate';
 
 export interface ServeOptions {
   /** Of this node, `name@host`. */
@@ -18,7 +18,7 @@ export interface ServeOptions {
   /** undefined: the library takes them from the name, n1 to n<cluster size>. */
   readonly founders: readonly string[] | undefined;
   readonly clusterSize: number;
-  readonly stateDir: string;
+  readonly dataDir: string;
   /** How long an operation may take. */
   readonly timeoutMs: number;
 }
@@ -46,7 +46,7 @@ const OPTIONS = {
     value: 'NAMES',
     about: 'nodes that may found the cluster, the same on all (default: --name and --join if they are N nodes)',
   },
-  'state-dir': {
+  'data-dir': {
     type: 'string',
     value: 'FOLDER',
     about: 'where the node remembers its cluster (default: in ~/.local/state, by name and cookie)',
@@ -75,7 +75,7 @@ export function parseCommand(args: readonly string[]): Command {
       join: others,
       founders: founders ?? chooseFounders(name, others, clusterSize),
       clusterSize,
-      stateDir: values['state-dir'] ?? stateFolder(name, cookie),
+      dataDir: values['data-dir'] ?? dataDirectory(name, cookie),
       timeoutMs: wholeNumber('timeout-ms', values['timeout-ms'] ?? '5000', 1, 600_000),
     },
   };
@@ -94,9 +94,9 @@ function chooseFounders(name: string, others: readonly string[], clusterSize: nu
 }
 
 /** By the cookie too: another cookie is another cluster, and what a node remembers of one is wrong in the other. */
-function stateFolder(name: string, cookie: string): string {
+function dataDirectory(name: string, cookie: string): string {
   const cluster = createHash('sha256').update(cookie).digest('hex').slice(0, 12);
-  return join(dirname(defaultStateDir(name)), 'http-api', cluster, encodeURIComponent(name));
+  return join(dirname(defaultDataDir(name)), 'http-api', cluster, encodeURIComponent(name));
 }
 
 function parseValues(args: readonly string[]): ReturnType<typeof parseTable> {

@@ -51,7 +51,7 @@ export interface BucketOptions {
   readonly partitions?: number;
   /**
    * Where the values are: in the memory of the members (`memory`), so that they are there as long as
-   * some of them run; or on their disks too (`disk`), below `stateDir`, so that they are there when all were stopped,
+   * some of them run; or on their disks too (`disk`), below `dataDir`, so that they are there when all were stopped,
    * or lost power; or in Redis or Valkey servers (`redis([...])`), and then this node is a client without a vote. The
    * same on all nodes. Default: the `storage` of `startQuorate`, else memory.
    */

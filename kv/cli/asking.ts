@@ -1,6 +1,6 @@
 /**
  * How commands reach a running cluster: a node of their own, hidden and without a seat, connects with the cookie of the
- * state folder to the first node that answers.
+ * data directory to the first node that answers.
  */
 import { createEpmd, hostOf, isHeldUp, nameAtom, runProcess, tcpTransport, tuple2 } from '../../runtime/internal.ts';
 import {
@@ -23,7 +23,7 @@ import { readVariable, tlsOf } from '../node/settings.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { givenCookie, keptCookie } from './cookie.ts';
 import { CommandError } from './exit-codes.ts';
-import { nodesIn, stateFolder } from './local-state.ts';
+import { nodesIn, dataDirectory } from './local-state.ts';
 import { tell } from './print.ts';
 import type { AskedNode } from './commands.ts';
 
@@ -44,12 +44,12 @@ export interface Asking {
 /** Rejects with `state` without a cookie, `wrongCookie`, `unreachable`. */
 export async function startAsking(asked: AskedNode): Promise<Asking> {
   // who names the node and the cookie needs no folder
-  const folder = (): string => stateFolder(asked.stateDir);
+  const folder = (): string => dataDirectory(asked.dataDir);
   const cookie = givenCookie(asked) ?? keptCookie(folder());
   const names = await namesToAsk(asked);
   if (cookie === null) {
     if (names.length === 0) throw nobody(names);
-    const remedy = 'give theirs by QUORATE_COOKIE or --cookie-file, or their --state-dir';
+    const remedy = 'give theirs by QUORATE_COOKIE or --cookie-file, or their --data-dir';
     throw new CommandError('state', `${folder()} holds no cookie to ask ${names.join(', ')} with: ${remedy}`);
   }
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
@@ -88,13 +88,13 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
 }
 
 /** Who names a folder that tells of no node does not mean those of the user's, which may be another cluster. */
-async function namesToAsk({ name, stateDir }: AskedNode): Promise<string[]> {
-  const named = name ?? (stateDir === undefined ? readVariable('QUORATE_NAME', process.env) : null);
+async function namesToAsk({ name, dataDir }: AskedNode): Promise<string[]> {
+  const named = name ?? (dataDir === undefined ? readVariable('QUORATE_NAME', process.env) : null);
   if (named !== null) return [named];
-  const ofProgram = stateDir === undefined ? readVariable('QUORATE_STATE_DIR', process.env) : null;
-  const names = await nodesIn(stateFolder(ofProgram ?? stateDir));
+  const ofProgram = dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
+  const names = await nodesIn(dataDirectory(ofProgram ?? dataDir));
   if (ofProgram === null || names.length > 0) return names;
-  throw nobody(names, `QUORATE_STATE_DIR says ${ofProgram}; correct or unset that, or give --name`);
+  throw nobody(names, `QUORATE_DATA_DIR says ${ofProgram}; correct or unset that, or give --name`);
 }
 
 /** Says where it runs, as it may be seen among those who hold locks; and two machines may have the same numbers. */
@@ -127,15 +127,15 @@ async function findAnswering(
   if (strangers.length === 0) throw nobody(names, trouble ?? hint());
   throw new CommandError(
     'wrongCookie',
-    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie: give its QUORATE_COOKIE, --cookie-file or --state-dir`,
+    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie: give its QUORATE_COOKIE, --cookie-file or --data-dir`,
   );
 }
 
 function nobody(
   names: readonly string[],
-  remedy = 'start one, or name one with --name or by its --state-dir; one without EPMD needs --port as well',
+  remedy = 'start one, or name one with --name or by its --data-dir; one without EPMD needs --port as well',
 ): CommandError {
-  const tried = names.length === 0 ? 'the state folder tells of none' : `tried ${names.join(', ')}`;
+  const tried = names.length === 0 ? 'the data directory tells of none' : `tried ${names.join(', ')}`;
   return new CommandError('unreachable', `no running node answers (${tried}): ${remedy}`);
 }
 

@@ -26,7 +26,7 @@ export interface NodeCommand {
   readonly port: number;
   /** False: all nodes listen on `port`. */
   readonly hasEpmd: boolean;
-  readonly stateDir: string | undefined;
+  readonly dataDir: string | undefined;
   readonly storage: BucketStorage;
   readonly waitMs: number;
   readonly json: boolean;
@@ -34,18 +34,18 @@ export interface NodeCommand {
 
 export interface ResetCommand {
   readonly command: 'reset';
-  readonly stateDir: string | undefined;
+  readonly dataDir: string | undefined;
 }
 
 /** Where a running node is found that is asked, or told, something. */
 export interface AskedNode {
   /** Where it listens; undefined: EPMD knows. */
   readonly port: number | undefined;
-  /** Undefined: any node of the state folder that answers. */
+  /** Undefined: any node of the data directory that answers. */
   readonly name: string | undefined;
   readonly cookie: string | undefined;
   readonly cookieFile: string | undefined;
-  readonly stateDir: string | undefined;
+  readonly dataDir: string | undefined;
 }
 
 interface Asking extends AskedNode {

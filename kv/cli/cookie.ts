@@ -1,7 +1,7 @@
 /**
- * The cookie that local nodes share. It is given by a file or the environment, as everybody on a machine can read the
- * arguments of a command, or else lies in the state folder, where the first start makes it: readable by its owner only,
- * and no link itself, nor behind one that another user has made.
+ * The cookie that local nodes share. It comes from a file or the environment, because every user of a machine can read
+ * the arguments of a command. By default, the first start creates it in the data directory. That file must be readable
+ * only by its owner, and must not be a link or lie behind a link that another user created.
  */
 import {
   closeSync,
@@ -54,19 +54,19 @@ function readGivenFile(file: string): string {
   );
 }
 
-/** The cookie that lies in the state folder; null when there is none. */
+/** The cookie that lies in the data directory; null when there is none. */
 export function keptCookie(folder: string): string | null {
   const file = join(folder, COOKIE_FILE);
   const planted = plantedLinkIn(folder);
   if (planted !== null)
     throw new CommandError(
       'state',
-      `no cookie is kept behind ${showPath(planted)}, a link of another user's: give the folder itself by --state-dir`,
+      `no cookie is kept behind ${showPath(planted)}, a link of another user's: give the folder itself by --data-dir`,
     );
   try {
     // a pipe in its place would hold up the opening for ever
     return readCookie(file, constants.O_NOFOLLOW | constants.O_NONBLOCK, (mode, uid) => {
-      const remedy = 'give the cookie with --cookie-file, or another --state-dir';
+      const remedy = 'give the cookie with --cookie-file, or another --data-dir';
       if (uid !== process.getuid?.()) return `${file} is another user's: ${remedy}`;
       return (mode & 0o077) === 0
         ? null

@@ -12,7 +12,7 @@ export const EXIT_CODES = {
   portInUse: { code: 3, meaning: 'a port is in use by another program' },
   nameTaken: { code: 4, meaning: 'a node of that name runs already' },
   wrongCookie: { code: 5, meaning: 'the other nodes have another cookie' },
-  state: { code: 6, meaning: 'the state folder, or the cookie file, cannot be used' },
+  state: { code: 6, meaning: 'the data directory, or the cookie file, cannot be used' },
   unreachable: { code: 7, meaning: 'no running node answers, or no quorum' },
   refused: { code: 8, meaning: 'the cluster refused what was asked for, or it was not done in time' },
   bug: { code: 70, meaning: 'a bug: please report the stack' },

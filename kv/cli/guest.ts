@@ -48,7 +48,7 @@ export async function startGuest(
   try {
     const quorumMs = Math.max(QUORUM_MS, asked.quorumMs ?? 0);
     const { clusterSize, members } = await waitForFounding(asking, quorumMs);
-    const options = { clusterSize, founders: [], join: members, stateDir: null, mayFound: false };
+    const options = { clusterSize, founders: [], join: members, dataDir: null, mayFound: false };
     const root = await startClusterRoot(node, { options, buckets: await bucketsOf(asking), locks: times });
     await waitForLocks(node, quorumMs);
     return {

@@ -14,7 +14,7 @@ import { startQuorate } from '../node/quorate.ts';
 import type { Quorate } from '../node/quorate.ts';
 import { CommandError, exitOf } from './exit-codes.ts';
 import { givenCookie, keepCookie } from './cookie.ts';
-import { nodeFolder, openStateFolder, stateFolder } from './local-state.ts';
+import { nodeFolder, openDataDirectory, dataDirectory } from './local-state.ts';
 import { createHelp } from './help.ts';
 import { createInspection } from './inspect.ts';
 import type { NodeCommand } from './commands.ts';
@@ -28,11 +28,11 @@ const NUMBER_MAX = 999;
 const PROBE_MS = 2_000;
 
 /** Of programs: here their options are always given. */
-const UNREAD = ['NAME', 'CLUSTER_SIZE', 'JOIN', 'LISTEN', 'STATE_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
+const UNREAD = ['NAME', 'CLUSTER_SIZE', 'JOIN', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
 
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
-  const folder = stateFolder(command.stateDir);
-  await openStateFolder(folder);
+  const folder = dataDirectory(command.dataDir);
+  await openDataDirectory(folder);
   const cookie = givenCookie(command) ?? keepCookie(folder, realEnv);
   const quorate = await startFirstFree(command, folder, cookie, events);
   try {
@@ -117,7 +117,7 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   if (strangers.size === 0 || node.nodes().some((name) => names.includes(name))) return;
   // its record says that it is no newcomer: the log names the others, and it waits for the right ones
   if ((await node.run(() => kv.Cluster.status())).cluster !== null) return;
-  const same = 'start all nodes with the same --cookie-file, or with the same --state-dir';
+  const same = 'start all nodes with the same --cookie-file, or with the same --data-dir';
   throw new CommandError(
     'wrongCookie',
     `${[...strangers].join(', ')} ${strangers.size === 1 ? 'has' : 'have'} another cookie than ${node.name}: ${same}`,
@@ -161,7 +161,7 @@ function startNode(
     name,
     cookie,
     clusterSize: command.clusterSize,
-    stateDir: nodeFolder(folder, name),
+    dataDir: nodeFolder(folder, name),
     storage: command.storage,
     join: command.join,
     ...(command.founders === undefined ? {} : { founders: command.founders }),

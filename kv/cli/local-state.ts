@@ -8,15 +8,15 @@ import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/index.ts';
 import { assertFolder } from '../cluster/options.ts';
 import { ownerOf, remedyOf } from '../cluster/record/record-file.ts';
-import { userStateFolder } from '../cluster/record/state-folder.ts';
+import { userDataDirectory } from '../cluster/record/data-directory.ts';
 import { makeFolder } from '../../runtime/internal.ts';
 import { CommandError } from './exit-codes.ts';
 
 /** The folder of all local nodes: the given one, or the user's. Throws `state` when there is none. */
-export function stateFolder(given: string | undefined): string {
+export function dataDirectory(given: string | undefined): string {
   try {
-    assertFolder('the state folder', given);
-    return given === undefined ? userStateFolder() : resolve(given);
+    assertFolder('the data directory', given);
+    return given === undefined ? userDataDirectory() : resolve(given);
   } catch (error) {
     throw new CommandError('state', (error as Error).message, error);
   }
@@ -29,11 +29,11 @@ export function nodeFolder(folder: string, nodeName: string): string {
 /** Why, and what helps. With another folder a node that has run would be a new one, and might found a cluster. */
 export function explainFolder(error: unknown): string {
   const remedy = remedyOf(error, 'read and write');
-  return `(${(error as Error).message}): ${remedy}a node that has nothing there yet can be given another --state-dir`;
+  return `(${(error as Error).message}): ${remedy}a node that has nothing there yet can be given another --data-dir`;
 }
 
 /** Makes the folder when it is missing. Rejects with `state` when it cannot be used. */
-export async function openStateFolder(folder: string): Promise<void> {
+export async function openDataDirectory(folder: string): Promise<void> {
   try {
     await makeFolder(folder);
     accessSync(folder, constants.W_OK | constants.R_OK);

@@ -122,7 +122,7 @@ export const OPTIONS: readonly OptionRow[] = [
   },
   { name: 'no-epmd', help: 'all nodes listen on --port, and no other has to be open', commands: ['node'] },
   {
-    name: 'state-dir',
+    name: 'data-dir',
     value: 'FOLDER',
     help: 'where nodes remember their cluster',
     commands: ['node', 'reset', ...ASK],
@@ -264,7 +264,7 @@ export function parseCommand(args: readonly string[]): Command {
       return { command, json: values['json'] === true, repl: replChoice(values) };
     case 'reset':
       refuseMore(command, rest);
-      return { command, stateDir: text(values, 'state-dir') };
+      return { command, dataDir: text(values, 'data-dir') };
     case 'status':
     case 'resize':
     case 'replace':
@@ -301,7 +301,7 @@ const askedNode = (values: Values): AskedNode => ({
   name: text(values, 'name'),
   cookie: text(values, 'cookie'),
   cookieFile: text(values, 'cookie-file'),
-  stateDir: text(values, 'state-dir'),
+  dataDir: text(values, 'data-dir'),
 });
 
 const asking = (values: Values): AskedNode & { readonly json: boolean } => ({
@@ -387,7 +387,7 @@ function parseNode(rest: readonly string[], values: Values): NodeCommand {
     listen: text(values, 'listen'),
     port: Number(values['port'] ?? 0),
     hasEpmd: values['no-epmd'] !== true,
-    stateDir: text(values, 'state-dir'),
+    dataDir: text(values, 'data-dir'),
     storage: values['disk'] === true ? 'disk' : 'memory',
     waitMs: Number(values['wait'] ?? 5000),
     json: values['json'] === true,

@@ -5,14 +5,14 @@ import { hasCode } from '../../runtime/index.ts';
 import { hasValues, ownerOf, removeRecord, resetCommandFor } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { foldersIn, nodeFolder, stateFolder } from './local-state.ts';
+import { foldersIn, nodeFolder, dataDirectory } from './local-state.ts';
 import { printLines } from './print.ts';
 import type { ResetCommand } from './commands.ts';
 
 export async function runResetCommand(command: ResetCommand): Promise<number> {
   // who has set the variable means that node, and not those in the user's folder
-  const named = command.stateDir ?? readVariable('QUORATE_STATE_DIR', process.env) ?? undefined;
-  const folder = stateFolder(named);
+  const named = command.dataDir ?? readVariable('QUORATE_DATA_DIR', process.env) ?? undefined;
+  const folder = dataDirectory(named);
   // the name of a node, where its folder has that encoded
   const meant = nodeFolder(dirname(folder), basename(folder));
   if (!existsSync(folder) && existsSync(meant))

@@ -19,7 +19,7 @@ const STOP_TIMEOUT_MS = 5_000;
 export interface NodePlace {
   readonly number: number;
   /** Also where their cookie is made: on a command line everybody on the machine could read it. */
-  readonly stateDir: string;
+  readonly dataDir: string;
   readonly epmdPort: number;
 }
 
@@ -127,8 +127,8 @@ export class TourNode {
 }
 
 function spawnNode(place: NodePlace, extra: readonly string[], stdio: 'pipe' | 'inherit'): ChildProcess {
-  const { number, stateDir, epmdPort } = place;
-  const args = ['node', String(number), '--state-dir', stateDir, ...extra];
+  const { number, dataDir, epmdPort } = place;
+  const args = ['node', String(number), '--data-dir', dataDir, ...extra];
   const environment = { ...process.env, ERL_EPMD_PORT: String(epmdPort) };
   return spawn(process.execPath, [PROGRAM, ...args], { stdio, env: environment });
 }

@@ -115,7 +115,7 @@ export class Tour {
   }
 
   #place(number: number): NodePlace {
-    return { number, stateDir: join(this.#folder, 'state'), epmdPort: this.#epmdPort };
+    return { number, dataDir: join(this.#folder, 'state'), epmdPort: this.#epmdPort };
   }
 
   async #kill(number: number): Promise<void> {

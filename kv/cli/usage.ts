@@ -15,7 +15,7 @@ const COMMANDS: readonly (readonly [form: string, help: string])[] = [
   ['quorate resize N', 'changes the number of seats, one agreed step at a time'],
   ['quorate replace A B', 'gives the seat of node A to node B, which runs without one'],
   ['quorate force-reset', 'the last resort: goes on with what the named nodes hold; values may be lost'],
-  ['quorate reset', 'stopped nodes forget their cluster; values too in --state-dir or QUORATE_STATE_DIR'],
+  ['quorate reset', 'stopped nodes forget their cluster; values too in --data-dir or QUORATE_DATA_DIR'],
 ];
 
 const LOCK: readonly string[] = [

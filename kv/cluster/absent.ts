@@ -16,7 +16,7 @@ export function explainNoQuorum(state: ClusterState, own: Config, connected: rea
   const lost =
     blank.length === 0
       ? ''
-      : `; ${list(blank)} came back with a new state folder, an outdated one or none, and can vote again only when a quorum agrees`;
+      : `; ${list(blank)} came back with a new data directory, an outdated one or none, and can vote again only when a quorum agrees`;
   const needsFolders = blank.length > 0 && own.members.length - blank.length < quorumSize(own.seats);
   const advice =
     counts + lost + (needsFolders ? ': give them the folders that they had last' : startText(state, missing));
@@ -24,7 +24,7 @@ export function explainNoQuorum(state: ClusterState, own: Config, connected: rea
     return `${advice}, unless others have their seats now: this node learns that when it can save again`;
   const force = 'reset the cluster by force (quorate force-reset)';
   if (needsFolders)
-    return `${advice}, or, if those are lost for good, ${force}; nodes with stateDir: null have none, and get here whenever most restart at once`;
+    return `${advice}, or, if those are lost for good, ${force}; nodes with dataDir: null have none, and get here whenever most restart at once`;
   // they run, and `explainUnreachable` says what helps
   if (missing.length > 0 && missing.every((name) => unreachableText(state, name) !== null)) return advice;
   return `${advice}; if they run, see what keeps them apart. Only if they are lost for good: ${force}`;

@@ -27,10 +27,10 @@ export interface ClusterOptions {
    * Folder of the boot record; default `~/.local/state/quorate/<node>`. null: keep it in memory, which is only right
    * with the true word for `bootstrap`.
    */
-  readonly stateDir?: string | null;
+  readonly dataDir?: string | null;
   /**
    * `new` at the very first start of this name, `join` at every other: then it founds nothing, whatever has become of
-   * its folder. Needed with `stateDir: null`.
+   * its folder. Needed with `dataDir: null`.
    */
   readonly bootstrap?: 'new' | 'join';
 }
@@ -39,7 +39,7 @@ export interface CheckedClusterOptions {
   readonly clusterSize: number;
   readonly founders: readonly NodeName[];
   readonly join: readonly NodeName[];
-  readonly stateDir: string | null | undefined;
+  readonly dataDir: string | null | undefined;
   readonly mayFound: boolean;
   /** A cluster may run on nodes that this one has not been told of, or not yet: they dial their founders. */
   readonly listensFirst?: boolean;
@@ -61,7 +61,7 @@ export function assertFolder(what: string, given: string | null | undefined): vo
 
 /** `looksUp`: the nodes to join are looked up, and told later. @throws `badarg` */
 export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp = false): CheckedClusterOptions {
-  const { clusterSize = 3, join = [], stateDir, bootstrap } = options;
+  const { clusterSize = 3, join = [], dataDir, bootstrap } = options;
   if (!Number.isInteger(clusterSize) || clusterSize < 1 || clusterSize > SEATS_MAX) {
     throw new BadArgumentError(
       `clusterSize must be a whole number from 1 to ${SEATS_MAX}, not ${typeof clusterSize} ${String(clusterSize)}`,
@@ -69,7 +69,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   }
   if (bootstrap !== undefined && bootstrap !== 'new' && bootstrap !== 'join')
     throw new BadArgumentError(`bootstrap must be 'new' or 'join', not ${String(bootstrap)}`);
-  assertFolder('stateDir', stateDir);
+  assertFolder('dataDir', dataDir);
   for (const [option, names] of Object.entries({ founders: options.founders, join })) {
     if (names === undefined || (Array.isArray(names) && names.every(isDialable))) continue;
     const also = option === 'join' ? '; or, instead of the array, one dns:HOST or srv:NAME' : '';
@@ -86,13 +86,13 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   if (founders.length === 0) throw new BadArgumentError('founders is empty: name at least one, or leave it out');
   if (new Set(founders).size !== founders.length)
     throw new BadArgumentError(`founders [${founders.join(', ')}] names a node twice`);
-  if (stateDir === null && bootstrap === undefined) {
+  if (dataDir === null && bootstrap === undefined) {
     const when =
       isAlone && founders.join() === nodeName
         ? 'every start, as it is alone'
         : "its very first start and 'join' at all others";
     throw new BadArgumentError(
-      `with stateDir: null the node cannot know whether it has run before: say bootstrap: 'new' at ${when}`,
+      `with dataDir: null the node cannot know whether it has run before: say bootstrap: 'new' at ${when}`,
     );
   }
   return {
@@ -100,7 +100,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
     founders,
     join: join.filter((name) => name !== nodeName),
     // the program may go to another folder later
-    stateDir: typeof stateDir === 'string' ? resolve(stateDir) : stateDir,
+    dataDir: typeof dataDir === 'string' ? resolve(dataDir) : dataDir,
     mayFound: bootstrap !== 'join',
     // not on loopback: tests and first steps found many clusters, and there folders outlive their programs
     listensFirst: looksUp || (bootstrap !== 'new' && !isLoopback(hostOf(nodeName))),

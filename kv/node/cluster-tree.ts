@@ -31,7 +31,7 @@ import type { CheckedClusterOptions } from '../cluster/options.ts';
 import { openRecordFile } from '../cluster/record/record-file.ts';
 import { createMemoryStorage, type RecordStorage } from '../cluster/record/record-storage.ts';
 import { endsInTime } from '../cluster/record/hang.ts';
-import { defaultStateDir } from '../cluster/record/state-folder.ts';
+import { defaultDataDir } from '../cluster/record/data-directory.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { lockServerSpec } from '../locks/lock-server.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
@@ -63,7 +63,7 @@ export interface TreeOptions {
   /** Null: this node keeps no locks. */
   readonly locks: LockTimes | null;
   readonly silenceMs?: number;
-  /** Of the state folder, where who starts the tree has taken that. */
+  /** Of the data directory, where who starts the tree has taken that. */
   readonly lockName?: string | undefined;
 }
 
@@ -173,11 +173,11 @@ export async function stopClusterRoot(self: Self, root: Pid, log?: Log): Promise
 
 export async function openStorage(
   self: Self,
-  { stateDir }: CheckedClusterOptions,
+  { dataDir }: CheckedClusterOptions,
   lockName?: string,
 ): Promise<RecordStorage> {
-  if (stateDir === null) return createMemoryStorage();
-  return openRecordFile(stateDir ?? defaultStateDir(self.node), lockName);
+  if (dataDir === null) return createMemoryStorage();
+  return openRecordFile(dataDir ?? defaultDataDir(self.node), lockName);
 }
 
 function startTree(self: Self, starter: Pid, tree: TreeOptions, storage: RecordStorage, env: Env): Promise<Pid> {

@@ -28,7 +28,7 @@ export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'partitions' | 's
 
 /**
  * `name` (`name@host`) and `cookie` are needed. What is not given comes from the environment: `QUORATE_NAME`,
- * `_COOKIE`, `_CLUSTER_SIZE`, `_FOUNDERS`, `_JOIN`, `_LISTEN` (`HOST:PORT`), `_STATE_DIR`, `_STORAGE`, `_TLS_CERT`,
+ * `_COOKIE`, `_CLUSTER_SIZE`, `_FOUNDERS`, `_JOIN`, `_LISTEN` (`HOST:PORT`), `_DATA_DIR`, `_STORAGE`, `_TLS_CERT`,
  * `_TLS_KEY`, `_TLS_CA`, or from the file that the same name with `_FILE` says.
  */
 export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOptions {
@@ -62,7 +62,7 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOption
   readonly logger?: Logger | false;
   /**
    * Where values are, unless a bucket says otherwise: in the `memory` of the members, the default, or on their disks
-   * too (`disk`, below `stateDir`), which survives that all are stopped or lose power. The same on all nodes.
+   * too (`disk`, below `dataDir`), which survives that all are stopped or lose power. The same on all nodes.
    */
   readonly storage?: BucketStorage;
   /** Where the boot record is kept instead of a file; only with `threads: 0`. */
@@ -76,7 +76,7 @@ const NAMES: Readonly<Record<keyof QuorateOptions, true>> = {
   clusterSize: true,
   founders: true,
   join: true,
-  stateDir: true,
+  dataDir: true,
   bootstrap: true,
   buckets: true,
   globalNames: true,

@@ -148,7 +148,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     clusterSize,
     founders,
     join,
-    stateDir,
+    dataDir,
     bootstrap,
     buckets = [],
     globalNames = true,
@@ -165,8 +165,8 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
       requires: 'threads: 0',
     });
   const looksUp = isDiscovery(join);
-  const folder = recordStorage === undefined ? stateDir : undefined;
-  const given = { clusterSize, founders, bootstrap, join: looksUp ? undefined : join, stateDir: folder };
+  const folder = recordStorage === undefined ? dataDir : undefined;
+  const given = { clusterSize, founders, bootstrap, join: looksUp ? undefined : join, dataDir: folder };
   const checked = checkClusterOptions(options.name, given, looksUp);
   const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets, storage);
   const tree = { options: checked, buckets: own, storage, locks: lockTimes(locks), silenceMs: silenceMsOf(more) };

@@ -21,7 +21,7 @@ const VARIABLES: Readonly<Record<string, (text: string, variable: string) => Set
   JOIN: (text) => ({ join: /^(?:dns|srv):/.test(text) ? (text as Discovery) : listOf(text) }),
   BOOTSTRAP: (bootstrap) => ({ bootstrap: bootstrap as 'new' | 'join' }),
   LISTEN: (text, variable) => ({ listen: addressOf(text, variable) }),
-  STATE_DIR: (stateDir) => ({ stateDir }),
+  DATA_DIR: (dataDir) => ({ dataDir }),
   STORAGE: (storage) => ({ storage: storage as QuorateOptions['storage'] & string }),
 };
 const TLS = ['CERT', 'KEY', 'CA'] as const;
@@ -44,7 +44,7 @@ export function withEnvironment(options: Settings, variables: NodeJS.ProcessEnv)
   return { ...Object.assign({}, ...found), ...('tls' in given ? {} : tlsOf(environment)), ...given };
 }
 
-/** `stateDir` of `STATE_DIR`. */
+/** `dataDir` of `DATA_DIR`. */
 function optionOf(name: string): string {
   return name.toLowerCase().replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
 }

@@ -27,7 +27,7 @@ export async function watchStart(self: Self, log?: Log): Promise<Answer | Quorat
   const { env } = innerOf(self).scheduler;
   const beganMs = env.now();
   let sayAtMs = beganMs + SAY_MS;
-  let what = 'its state folder';
+  let what = 'its data directory';
   // looks are counted: the time in which the program stood still is not that of the step
   for (let looks = 0; looks < STEP_MS / LOOK_MS;) {
     const news = await self.receive(isNews, { timeoutMs: LOOK_MS, otherwise: null });

@@ -24,7 +24,7 @@ import {
   type EventOf,
 } from '../../runtime/internal.ts';
 import { standInName } from '../cluster/messages/view.ts';
-import { defaultStateDir } from '../cluster/record/state-folder.ts';
+import { defaultDataDir } from '../cluster/record/data-directory.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { standInForLocks } from '../locks/deaf.ts';
 import { drainLocks } from '../locks/lock-server.ts';
@@ -72,9 +72,9 @@ export class StoreKeeper {
     this.#parts = parts;
     this.#log = log;
     node.afterStop(() => void (this.#isStopped = true));
-    const { stateDir } = tree.options;
-    const hasNone = stateDir === null || parts.storage !== undefined;
-    this.#folder = hasNone ? null : new HeldFolder(node, stateDir ?? defaultStateDir(node.name));
+    const { dataDir } = tree.options;
+    const hasNone = dataDir === null || parts.storage !== undefined;
+    this.#folder = hasNone ? null : new HeldFolder(node, dataDir ?? defaultDataDir(node.name));
   }
 
   async start(): Promise<void> {
@@ -181,7 +181,7 @@ export class StoreKeeper {
   async #startAgain(): Promise<void> {
     const { options } = this.#tree;
     // a record in memory went with the thread, and `bootstrap: 'new'` is not true any more
-    const mayFound = options.mayFound && (options.stateDir !== null || this.#wasAlone);
+    const mayFound = options.mayFound && (options.dataDir !== null || this.#wasAlone);
     const node = this.#node;
     this.#isGettingOn = true;
     let isSpoilt = false;

@@ -51,7 +51,7 @@ test('three instances as the Compose file has them become ready, and stop in ord
       const program = startProgram(t, process.execPath, [join(folder, 'app.mjs')], {
         ...(Object.fromEntries(here) as Environment),
         QUORATE_COOKIE_FILE: join(folder, 'cookie'),
-        QUORATE_STATE_DIR: join(folder, `state ${i}`),
+        QUORATE_DATA_DIR: join(folder, `state ${i}`),
         HEALTH_PORT: String(port),
         ERL_EPMD_PORT: epmd,
       });

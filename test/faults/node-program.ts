@@ -90,7 +90,7 @@ async function start(): Promise<number> {
     netTicktimeMs,
     listen,
     resolve: (other) => routes[other] ?? null,
-    stateDir: join(folder, name),
+    dataDir: join(folder, name),
   });
   quorate.on('dataLost', (bucket) => process.stderr.write(`DATA LOST in ${bucket}\n`));
   const load = new Load(quorate.node, history, options.load);

@@ -115,7 +115,7 @@ test('so do a storage and the answer of a server that are not understood', async
   const from = (part: string): string => `await import('${new URL(`../../${part}/index.js`, import.meta.url).href}')`;
   const body = `const { Bucket, startQuorate } = ${from('kv')}, { GenServer } = ${from('supervisors')};
     const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 's',
-      clusterSize: 1, stateDir: null, bootstrap: 'new', threads: 0, resolve: () => null });
+      clusterSize: 1, dataDir: null, bootstrap: 'new', threads: 0, resolve: () => null });
     class Odd extends GenServer { init() { return { of: 'another copy' }; } }
     const say = (error) => console.log(error.message);
     await quorate.node.run(async () => Bucket.startLink({ bucket: 'b', storage: {} })).catch(say);

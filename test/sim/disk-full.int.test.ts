@@ -85,7 +85,7 @@ test('the first client of a single node gets no lock before that has saved that 
   void client.quorate?.node.run(() => Paxtor.withLock('a', () => (hasHeld = true)));
   await world.run(30_000);
   assert.equal(hasHeld, false);
-  assert.match(String(client.quorate?.status?.waits), /n1@\S+ cannot write to the state folder/);
+  assert.match(String(client.quorate?.status?.waits), /n1@\S+ cannot write to the data directory/);
   member.fullDisk = 0;
   await world.run(45_000);
   assert.ok(hasHeld);

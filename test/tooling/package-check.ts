@@ -164,7 +164,7 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-staged-'));
   try {
     // A node with its worker thread, its wire and its store; of a number that nobody is likely to use.
-    const node = ['node', '987', '--state-dir', 'state', '--wait', '0', '--eval', "(await put('apple', 1)).error"];
+    const node = ['node', '987', '--data-dir', 'state', '--wait', '0', '--eval', "(await put('apple', 1)).error"];
     checkPackage(await stageRepository(folder), [node, "'no_quorum'\n"]);
     console.log('the package installs into an empty folder, and every export works there with its types');
   } catch (error) {

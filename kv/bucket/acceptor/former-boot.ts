@@ -12,7 +12,7 @@ import { castTo, CLUSTER, STOPPING } from '../../server/cast.ts';
 import { tellStep } from '../../server/start-steps.ts';
 import type { Caller } from '../attach.ts';
 import type { Recovered } from '../disk/recover.ts';
-import { bucketFolder, findTable, type Say, type StateDir } from './kept-table.ts';
+import { bucketFolder, findTable, type Say, type DataDir } from './kept-table.ts';
 
 /** For members that are started together with this one. */
 const OTHERS_MS = 20_000;
@@ -55,10 +55,10 @@ export function sayer(self: Self, bucket: string): Say {
  * against that is looked at before. Rejects with `partitions_differ`, and with `state_damaged` when too few others have
  * the values, also in a backup that comes too late, or they are of another record, whose boots have the same numbers.
  */
-export async function bootOf(findings: readonly Finding[], home: StateDir, asking: Asking): Promise<number | null> {
-  const { stateDir } = home;
+export async function bootOf(findings: readonly Finding[], home: DataDir, asking: Asking): Promise<number | null> {
+  const { dataDir } = home;
   const { server, bucket, partitions, caller } = asking;
-  const place = bucketFolder(stateDir, bucket);
+  const place = bucketFolder(dataDir, bucket);
   const refusal = (why: string): StateError => new StateError('state_damaged', `bucket ${bucket} cannot start: ${why}`);
   const { config, boot, isAlone } = await ClusterServer.call(server, { kind: 'keeps', bucket }, caller);
   const differ = partitionsRefusal(config, partitions);
@@ -66,7 +66,7 @@ export async function bootOf(findings: readonly Finding[], home: StateDir, askin
   for (const { member } of findings) {
     if (member === null || (await ClusterServer.call(server, { kind: 'isOwn', member }, caller))) continue;
     throw refusal(
-      `${place} is of another boot record than the one in ${stateDir}: put back what belongs together, ` +
+      `${place} is of another boot record than the one in ${dataDir}: put back what belongs together, ` +
         `or remove the bucket's folder, which gives up the values that no other member has`,
     );
   }
@@ -77,7 +77,7 @@ export async function bootOf(findings: readonly Finding[], home: StateDir, askin
   if (isLateBackup(findings, { config, boot, isAlone }))
     throw refusal(
       `${place} is from before this node ran without it, and would be deleted. If other members have the values, move it away; ` +
-        `else put back all of ${stateDir} as it was then, on every member while all are stopped`,
+        `else put back all of ${dataDir} as it was then, on every member while all are stopped`,
     );
   const counts = ({ member, hasKeys, isOfOtherBucket }: Finding): boolean =>
     isOfOtherBucket || (hasKeys && (isAlone || (member?.boot ?? 0) >= (boot ?? 0)));

@@ -30,8 +30,8 @@ function folderName(bucket: string): string {
 }
 
 /** Where a node keeps what it has of a bucket, below the folder of its boot record. */
-export function bucketFolder(stateDir: string, bucket: string): string {
-  return join(stateDir, BUCKETS_FOLDER, folderName(bucket));
+export function bucketFolder(dataDir: string, bucket: string): string {
+  return join(dataDir, BUCKETS_FOLDER, folderName(bucket));
 }
 
 export type Say = (level: 'info' | 'error', text: string) => void;
@@ -45,14 +45,14 @@ export interface Place {
   readonly usedUpTo: number;
 }
 
-export interface StateDir {
-  readonly stateDir: string;
+export interface DataDir {
+  readonly dataDir: string;
   /** Rejects with `state_unusable` while it is gone: moved, or not mounted. */
   readonly assertThere: () => Promise<void>;
 }
 
 /**
- * A file that is made while the state folder is away takes writes for ever, and no start finds it. Nor has one that is
+ * A file that is made while the data directory is away accepts writes, and no start finds it. Nor has one that is
  * missing then been removed.
  */
 function onlyWhile(assertThere: () => Promise<void>, folder: Folder): Folder {
@@ -91,9 +91,9 @@ function inSteps(folder: Folder, tell: () => void): Folder {
   };
 }
 
-function foldersOf(env: Env, { stateDir, assertThere }: StateDir): (path: string) => Folder {
+function foldersOf(env: Env, { dataDir, assertThere }: DataDir): (path: string) => Folder {
   return (path) => {
-    const place = join(stateDir, BUCKETS_FOLDER, path);
+    const place = join(dataDir, BUCKETS_FOLDER, path);
     return (
       env.folder?.(place) ??
       onlyWhile(
@@ -105,10 +105,10 @@ function foldersOf(env: Env, { stateDir, assertThere }: StateDir): (path: string
 }
 
 /** The last values of a bucket whose files are deleted. Rejects with what the system says. */
-export async function removeFromLog(self: Self, env: Env, home: StateDir, bucket: string): Promise<void> {
+export async function removeFromLog(self: Self, env: Env, home: DataDir, bucket: string): Promise<void> {
   const left = await new LogClient(innerOf(self).scheduler, foldersOf(env, home), env).settle();
   if (left.some(({ folder }) => folder.startsWith(`${folderName(bucket)}/`)))
-    throw new Error(`its last values cannot be taken out of ${join(home.stateDir, BUCKETS_FOLDER, '$log')}`);
+    throw new Error(`its last values cannot be taken out of ${join(home.dataDir, BUCKETS_FOLDER, '$log')}`);
 }
 
 /**
@@ -118,13 +118,13 @@ export async function removeFromLog(self: Self, env: Env, home: StateDir, bucket
 export async function openPlaces(
   self: Self,
   env: Env,
-  home: StateDir,
+  home: DataDir,
   bucket: string,
 ): Promise<(partition: number, tenure: Tenure) => Place> {
   const { scheduler } = innerOf(self);
   const folders = foldersOf(env, home);
   const log = new LogClient(scheduler, folders, env);
-  tellStep(scheduler, `the values in ${join(home.stateDir, BUCKETS_FOLDER)}`);
+  tellStep(scheduler, `the values in ${join(home.dataDir, BUCKETS_FOLDER)}`);
   const left = await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
   return (partition, tenure) => {
     const folder = `${folderName(bucket)}/${partition}`;

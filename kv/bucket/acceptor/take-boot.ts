@@ -25,7 +25,7 @@ import { Tenure } from '../disk/tenure.ts';
 import { KeyTable } from '../memory/key-table.ts';
 import { askAtStart, clusterProcess, type Caller } from '../attach.ts';
 import { bootOf, inspect, sayer, type Asking, type Finding } from './former-boot.ts';
-import { bucketFolder, keepBlank, keepTable, openPlaces, removeFromLog, type StateDir } from './kept-table.ts';
+import { bucketFolder, keepBlank, keepTable, openPlaces, removeFromLog, type DataDir } from './kept-table.ts';
 import type { Partition, BucketStorage } from '../partition.ts';
 
 /**
@@ -51,8 +51,8 @@ export function takeBoot(
       return (await ClusterServer.call(server, request, caller)) ?? refuseKept(server, bucket, caller);
     };
     if (storage !== 'disk') return (await announce(null)).boot;
-    const home = await stateDirOf(server, bucket, caller);
-    while (tenures.length < partitions) tenures.push(await Tenure.take(self, bucket, tenures.length, home.stateDir));
+    const home = await dataDirOf(server, bucket, caller);
+    while (tenures.length < partitions) tenures.push(await Tenure.take(self, bucket, tenures.length, home.dataDir));
     const placeOf = await openPlaces(self, env, home, bucket);
     const places = tenures.map((tenure, partition) => placeOf(partition, tenure));
     // each is read to its end: under its former boot a damaged one would vote with an empty table
@@ -73,7 +73,7 @@ export function takeBoot(
 async function readTable(
   { boot }: Partition,
   folder: Folder,
-  home: StateDir,
+  home: DataDir,
   asking: Asking,
 ): Promise<{ readonly found: Recovered | null; readonly boot: number | null }> {
   const [finding, found] = await inspect(folder, asking.bucket);
@@ -87,8 +87,8 @@ async function readTable(
 export async function announceTable(shared: Partition, self: Self, server: Pid, caller: Caller): Promise<void> {
   const { bucket, partitions, partition, table, storage, env } = shared;
   const isKept = storage === 'disk';
-  const home = isKept && table.disk === null ? await stateDirOf(server, bucket, caller) : null;
-  const tenure = home && (await Tenure.take(self, bucket, partition, home.stateDir));
+  const home = isKept && table.disk === null ? await dataDirOf(server, bucket, caller) : null;
+  const tenure = home && (await Tenure.take(self, bucket, partition, home.dataDir));
   const place = home && tenure && (await openPlaces(self, env, home, bucket))(partition, tenure);
   const isRead = home !== null && place !== null && table.core === null;
   const read = isRead ? await readTable(shared, place.folder, home, { server, bucket, partitions, caller }) : null;
@@ -113,11 +113,11 @@ export async function destroyKept(self: Self, bucket: string): Promise<void> {
   const running = new QuorateError('bucket_runs', `bucket ${bucket} runs on this node: stop it before you destroy it`);
   if (self.whereis(acceptorName(bucket)) !== undefined) throw running;
   // what has stopped may still be closing its files; and a start waits for these, until this process has ended
-  const tenure = await Tenure.take(self, bucket, 0, 'the state folder');
+  const tenure = await Tenure.take(self, bucket, 0, 'the data directory');
   // the cluster's process gives up a save that hangs, and only its answer tells the outcome
   const caller = { self, timeoutMs: Infinity };
-  const home = await findStateDir(server, `destroy bucket ${bucket}`, caller);
-  const folders = home === null ? [] : [bucketFolder(home.stateDir, bucket)];
+  const home = await findDataDir(server, `destroy bucket ${bucket}`, caller);
+  const folders = home === null ? [] : [bucketFolder(home.dataDir, bucket)];
   for (const folder of folders)
     for (const partition of await partitionsIn(folder))
       if (partition > 0) await Tenure.take(self, bucket, partition, folder);
@@ -141,31 +141,31 @@ export async function destroyKept(self: Self, bucket: string): Promise<void> {
 }
 
 /** Null: the node has none. Rejects with `state_unusable` while it is gone, which says what it is needed `to` do. */
-async function findStateDir(server: Pid, to: string, caller: CallOptions): Promise<StateDir | null> {
-  const { folder: stateDir, lockName } = await ClusterServer.call(server, { kind: 'place' }, caller);
-  if (stateDir === null) return null;
+async function findDataDir(server: Pid, to: string, caller: CallOptions): Promise<DataDir | null> {
+  const { folder: dataDir, lockName } = await ClusterServer.call(server, { kind: 'place' }, caller);
+  if (dataDir === null) return null;
   const assertThere = async (what = 'use its files'): Promise<void> => {
-    if (lockName !== undefined) await assertOurs(stateDir, lockName, what);
+    if (lockName !== undefined) await assertOurs(dataDir, lockName, what);
   };
   await assertThere(to);
-  return { stateDir, assertThere };
+  return { dataDir, assertThere };
 }
 
-async function stateDirOf(server: Pid, bucket: string, caller: Caller): Promise<StateDir> {
-  const home = await findStateDir(server, `start bucket ${bucket}`, caller);
+async function dataDirOf(server: Pid, bucket: string, caller: Caller): Promise<DataDir> {
+  const home = await findDataDir(server, `start bucket ${bucket}`, caller);
   if (home !== null) return home;
   throw new QuorateError(
-    'no_state_dir',
-    `bucket ${bucket} cannot be kept on disk: this node has no folder for its state; give it a stateDir`,
+    'no_data_dir',
+    `bucket ${bucket} cannot be kept on disk: this node has no folder for its state; give it a dataDir`,
   );
 }
 
 async function refuseKept(server: Pid, bucket: string, caller: Caller): Promise<never> {
-  const { stateDir } = await stateDirOf(server, bucket, caller);
+  const { dataDir } = await dataDirOf(server, bucket, caller);
   throw new QuorateError(
     'kept_on_disk',
     `bucket ${bucket} keeps its values on this node's disk: start it with storage: 'disk' (--disk), or give them up: ` +
-      `${resetCommandFor(stateDir)} makes this node forget all its values and its cluster; ` +
+      `${resetCommandFor(dataDir)} makes this node forget all its values and its cluster; ` +
       'those of a bucket that is not built in are deleted by Bucket.destroy, on a node that runs without it',
   );
 }

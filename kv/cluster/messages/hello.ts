@@ -207,7 +207,7 @@ export function helloRefusal(record: BootRecord, settings: Settings, peer: Hello
     const theirs = newest === undefined ? `epoch ${peer.epoch}` : describeConfig(newest);
     const isInBoth = own.members.some(({ name }) => newest?.members.some((m) => m.name === name));
     const advice = isInBoth
-      ? 'if nodes were started with a wrong or empty state folder, give them the former one; else reset those of one cluster'
+      ? 'if nodes were started with a wrong or empty data directory, give them the former one; else reset those of one cluster'
       : 'give one of them another cookie, or reset it';
     const alone = [{ ...settings, name: record.name }, peer].find(
       ({ clusterSize, founders, name }) => clusterSize === 1 && founders.includes(name),
@@ -244,13 +244,13 @@ export function sizeDifference(record: BootRecord, settings: Settings): string |
     `if that is meant, start it with ${own.seats} from now on${asClient}; ` +
     `to change it and keep the values, resize the cluster (quorate resize ${clusterSize}, or Cluster.resizeCluster); ` +
     `to found another, stop all its nodes, and have each forget this one ` +
-    `(${settings.resetCommand === undefined ? 'quorate reset --state-dir, where there is a folder; ' : ''}here: ${howToForget(settings)})`
+    `(${settings.resetCommand === undefined ? 'quorate reset --data-dir, where there is a folder; ' : ''}here: ${howToForget(settings)})`
   );
 }
 
 /** Not a plain `quorate reset`, which would forget the other nodes of this user. */
 export function howToForget({ resetCommand }: Settings): string {
-  if (resetCommand === undefined) return 'with stateDir: null its stop does that, a recordStorage has to be emptied';
+  if (resetCommand === undefined) return 'with dataDir: null its stop does that, a recordStorage has to be emptied';
   return `${resetCommand} does that, and deletes any values on its disk`;
 }
 

@@ -25,13 +25,13 @@ const OTHER_FILE = /^(?:(?:log|shared)-\d+(?:\.new)?|checkpoint-\d+\.new|synced-
  * Takes a folder, made when it is missing. Rejects with `state_in_use` when another process still has it after some
  * seconds, and with `state_unusable` when it cannot be made or locked, or its disk hangs.
  */
-export function takeStateFolder(stateDir: string): Promise<FolderLock> {
-  return takeFolder(stateDir, () => prepareFolder(stateDir).then(() => lockInTime(stateDir)));
+export function takeDataDirectory(dataDir: string): Promise<FolderLock> {
+  return takeFolder(dataDir, () => prepareFolder(dataDir).then(() => lockInTime(dataDir)));
 }
 
 /** With time to wait for the former process. */
-async function lockInTime(stateDir: string): Promise<FolderLock> {
-  const locked = lockFolder(stateDir);
+async function lockInTime(dataDir: string): Promise<FolderLock> {
+  const locked = lockFolder(dataDir);
   if (await endsInTime(locked, realEnv, 3 * LOOKS_MAX)) return locked;
   locked.then((late) => late.release()).catch(() => undefined);
   throw new Error(HANGS);
@@ -40,52 +40,52 @@ async function lockInTime(stateDir: string): Promise<FolderLock> {
 /** By folder: one who was killed has not given it up, where its lock is another thread's. */
 const turns: Map<string, ReturnType<typeof createTurns>> = new Map();
 
-/** Takes the folder as `takeStateFolder` does, unless this program has it under the lock of that name. */
-export async function openRecordFile(stateDir: string, lockName?: string): Promise<RecordStorage> {
+/** Takes the folder as `takeDataDirectory` does, unless this program has it under the lock of that name. */
+export async function openRecordFile(dataDir: string, lockName?: string): Promise<RecordStorage> {
   const lock =
-    lockName === undefined ? await takeStateFolder(stateDir) : { name: lockName, release: () => Promise.resolve() };
-  const inTurn = turns.get(stateDir) ?? createTurns();
-  turns.set(stateDir, inTurn);
+    lockName === undefined ? await takeDataDirectory(dataDir) : { name: lockName, release: () => Promise.resolve() };
+  const inTurn = turns.get(dataDir) ?? createTurns();
+  turns.set(dataDir, inTurn);
   let last: BootRecord | null = null;
   let hasFailed = false;
   const save = async (record: BootRecord, signal?: AbortSignal): Promise<void> => {
-    await assertOurs(stateDir, lock.name, 'save the boot record');
+    await assertOurs(dataDir, lock.name, 'save the boot record');
     hasFailed = true;
-    await saveRecord(stateDir, record, signal);
+    await saveRecord(dataDir, record, signal);
     [last, hasFailed] = [record, false];
   };
   /** A refused one may be in its place; or it was removed, and the values beside it do not count without it. */
   const restore = async (): Promise<void> => {
-    if (last !== null && (hasFailed || (await readIfThere(join(stateDir, RECORD_FILE))) === null)) await save(last);
+    if (last !== null && (hasFailed || (await readIfThere(join(dataDir, RECORD_FILE))) === null)) await save(last);
   };
   const load = async (): Promise<BootRecord | null> =>
-    (last = (await loadDurable(stateDir)) ?? (await assertBlank(stateDir)));
+    (last = (await loadDurable(dataDir)) ?? (await assertBlank(dataDir)));
   const release = (): Promise<void> =>
     restore()
       .catch(() => undefined)
       .then(() => lock.release());
-  return inTurns({ place: stateDir, folder: stateDir, lockName: lock.name, load, save, release }, inTurn);
+  return inTurns({ place: dataDir, folder: dataDir, lockName: lock.name, load, save, release }, inTurn);
 }
 
 /** It is written to once beside this thread: the socket of the lock is made on it, and would hang it with the disk. */
-async function prepareFolder(stateDir: string): Promise<void> {
+async function prepareFolder(dataDir: string): Promise<void> {
   const now = new Date(realEnv.systemTime());
-  const prepared = makeFolder(stateDir).then(() => utimes(stateDir, now, now).catch(() => undefined));
+  const prepared = makeFolder(dataDir).then(() => utimes(dataDir, now, now).catch(() => undefined));
   if (!(await endsInTime(prepared, realEnv))) throw new Error(HANGS);
   return prepared;
 }
 
-async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Promise<FolderLock> {
+async function takeFolder(dataDir: string, take: () => Promise<FolderLock>): Promise<FolderLock> {
   try {
     return await take();
   } catch (error) {
     if (error instanceof FolderInUse) {
-      const remedy = 'stop that one if it is this node, else give every node a state folder of its own';
-      throw new StateError('state_in_use', `the state in ${stateDir} is ${error.message}: ${remedy}`);
+      const remedy = 'stop that one if it is this node, else give every node a data directory of its own';
+      throw new StateError('state_in_use', `the state in ${dataDir} is ${error.message}: ${remedy}`);
     }
     const message =
-      `cannot use ${stateDir} for the boot record (${(error as Error).message}): ${remedyOf(error)}` +
-      `a node that has nothing there yet can be given another stateDir`;
+      `cannot use ${dataDir} for the boot record (${(error as Error).message}): ${remedyOf(error)}` +
+      `a node that has nothing there yet can be given another dataDir`;
     throw new StateError('state_unusable', message, { cause: error });
   }
 }
@@ -95,25 +95,25 @@ async function takeFolder(stateDir: string, take: () => Promise<FolderLock>): Pr
  * and with `state_foreign` when that is the folder of something else.
  *
  * ```ts
- * await removeRecord(defaultStateDir('n1@127.0.0.1'));
+ * await removeRecord(defaultDataDir('n1@127.0.0.1'));
  * ```
  */
-export async function removeRecord(stateDir: string): Promise<boolean> {
-  const path = join(stateDir, RECORD_FILE);
+export async function removeRecord(dataDir: string): Promise<boolean> {
+  const path = join(dataDir, RECORD_FILE);
   const text = await readIfThere(path);
-  if (!(await hasValues(stateDir)) && text === null) return false;
+  if (!(await hasValues(dataDir)) && text === null) return false;
   assertNotJson(path, text ?? '', 'nothing is removed there');
-  const lock = await takeFolder(stateDir, () => lockFolder(stateDir));
+  const lock = await takeFolder(dataDir, () => lockFolder(dataDir));
   try {
-    const buckets = join(stateDir, BUCKETS_FOLDER);
+    const buckets = join(dataDir, BUCKETS_FOLDER);
     const removeValues = await prepareRemoval(await pathsIn(buckets, BUCKET));
     for (const file of [`${path}.former`, path]) await rm(file, { force: true });
-    await syncFolder(stateDir);
+    await syncFolder(dataDir);
     await removeValues();
     await removeIfEmpty(buckets);
   } catch (error) {
     if (error instanceof StateError) throw error;
-    const why = `cannot remove all of the state in ${stateDir} (${(error as Error).message})`;
+    const why = `cannot remove all of the state in ${dataDir} (${(error as Error).message})`;
     throw new StateError('state_unusable', `${why}: ${remedyOf(error)}reset it again then`, { cause: error });
   } finally {
     await lock.release();
@@ -127,13 +127,13 @@ function assertNotJson(path: string, text: string, remedy: string): void {
 }
 
 /** The node whose folder that is, also while it runs; null when that cannot be told. */
-export async function ownerOf(stateDir: string): Promise<string | null> {
-  return (await loadRecord(stateDir).catch(() => null))?.name ?? null;
+export async function ownerOf(dataDir: string): Promise<string | null> {
+  return (await loadRecord(dataDir).catch(() => null))?.name ?? null;
 }
 
 /** By the names that kv/bucket/disk gives its files: the folder may have the application's too. */
-export async function hasValues(stateDir: string): Promise<boolean> {
-  for (const bucket of await pathsIn(join(stateDir, BUCKETS_FOLDER), BUCKET))
+export async function hasValues(dataDir: string): Promise<boolean> {
+  for (const bucket of await pathsIn(join(dataDir, BUCKETS_FOLDER), BUCKET))
     for (const partition of await pathsIn(bucket, /^\d+$/))
       if ((await pathsIn(partition, CHECKPOINT)).length > 0) return true;
   return false;
@@ -183,42 +183,42 @@ async function pathsIn(folder: string, named: RegExp): Promise<string[]> {
 }
 
 /** As a shell takes it: the beginning of a path could be the folder of other nodes. */
-export function resetCommandFor(stateDir: string): string {
-  const path = /^[\w@%/.-]+$/.test(stateDir) ? stateDir : `'${stateDir.replaceAll("'", "'\\''")}'`;
-  return `quorate reset --state-dir ${path}`;
+export function resetCommandFor(dataDir: string): string {
+  const path = /^[\w@%/.-]+$/.test(dataDir) ? dataDir : `'${dataDir.replaceAll("'", "'\\''")}'`;
+  return `quorate reset --data-dir ${path}`;
 }
 
 /** With a new record the node would be another member, and write over values that may be nowhere else. */
-async function assertBlank(stateDir: string): Promise<null> {
-  if (!(await hasValues(stateDir))) return null;
+async function assertBlank(dataDir: string): Promise<null> {
+  if (!(await hasValues(dataDir))) return null;
   throw new StateError(
     'state_damaged',
-    `${stateDir} has values, but no boot record: put the former ${RECORD_FILE} back, or remove the folder (${resetCommandFor(stateDir)}), ` +
+    `${dataDir} has values, but no boot record: put the former ${RECORD_FILE} back, or remove the folder (${resetCommandFor(dataDir)}), ` +
       'which gives up the values that no other member has',
   );
 }
 
 /** Who wrote it may have been killed before its name was synced. */
-async function loadDurable(stateDir: string): Promise<BootRecord | null> {
-  const loaded = syncFolder(stateDir)
+async function loadDurable(dataDir: string): Promise<BootRecord | null> {
+  const loaded = syncFolder(dataDir)
     .catch(() => undefined) // the next save says what is wrong there
-    .then(() => loadRecord(stateDir));
+    .then(() => loadRecord(dataDir));
   if (await endsInTime(loaded, realEnv)) return loaded;
-  throw new StateError('state_unusable', `cannot read the boot record in ${stateDir} (${HANGS}): see to that disk`);
+  throw new StateError('state_unusable', `cannot read the boot record in ${dataDir} (${HANGS}): see to that disk`);
 }
 
-async function loadRecord(stateDir: string): Promise<BootRecord | null> {
-  const path = join(stateDir, RECORD_FILE);
+async function loadRecord(dataDir: string): Promise<BootRecord | null> {
+  const path = join(dataDir, RECORD_FILE);
   const text = await readIfThere(path);
   if (text === null) return null;
-  assertNotJson(path, text, 'give the node a stateDir of its own');
+  assertNotJson(path, text, 'give the node a dataDir of its own');
   const newline = text.indexOf('\n');
   const body = text.slice(newline + 1);
   if (newline < 0 || text.slice(0, newline) !== checksum(body)) {
     throw new StateError(
       'state_damaged',
       `the boot record ${path} is damaged: its checksum does not fit; restore nothing by hand, remove the folder ` +
-        `(${resetCommandFor(stateDir)}) and the node ` +
+        `(${resetCommandFor(dataDir)}) and the node ` +
         'comes back as a new member when the others allow it. Not so where this node alone has values on its disk: ' +
         'that would delete them, so put a backup of the record back',
     );
@@ -237,10 +237,10 @@ async function loadRecord(stateDir: string): Promise<BootRecord | null> {
  * What is written where a disk was mounted before is hidden when it is there again: the node would read an older record
  * then, and vote twice. Nor does it say anything that nothing is found there. Rejects with `state_unusable`.
  */
-export async function assertOurs(stateDir: string, lockName: string, to: string): Promise<void> {
-  if (await isLockThere(stateDir, lockName)) return;
+export async function assertOurs(dataDir: string, lockName: string, to: string): Promise<void> {
+  if (await isLockThere(dataDir, lockName)) return;
   const message =
-    `cannot ${to}: ${stateDir} is gone, or not the folder that this node began with: bring it back. ` +
+    `cannot ${to}: ${dataDir} is gone, or not the folder that this node began with: bring it back. ` +
     'A restart without it loses all that this node holds, and is safe only while the other members are a quorum and have their folders';
   throw new StateError('state_unusable', message);
 }
@@ -249,8 +249,8 @@ export async function assertOurs(stateDir: string, lockName: string, to: string)
  * Rejects with `state_unusable`, saying which file, why and what would help: what is there then is whole. It is the
  * record before, unless the disk has no hard links, refuses to put that back, or loses power.
  */
-async function saveRecord(stateDir: string, record: BootRecord, signal?: AbortSignal): Promise<void> {
-  const path = join(stateDir, RECORD_FILE);
+async function saveRecord(dataDir: string, record: BootRecord, signal?: AbortSignal): Promise<void> {
+  const path = join(dataDir, RECORD_FILE);
   const [beside, former] = [`${path}.new`, `${path}.former`];
   const body = JSON.stringify(record);
   let isInPlace = false;
@@ -262,7 +262,7 @@ async function saveRecord(stateDir: string, record: BootRecord, signal?: AbortSi
     signal?.throwIfAborted();
     await rename(beside, path);
     isInPlace = true;
-    await syncFolder(stateDir);
+    await syncFolder(dataDir);
     signal?.throwIfAborted();
   } catch (error) {
     if (isInPlace)

@@ -1,6 +1,6 @@
 /**
  * Where a boot record lives. The cluster's process depends on this interface only; files are in `record-file.ts`, and
- * tests, simulations and nodes that were told `stateDir: null` use memory.
+ * tests, simulations and nodes that were told `dataDir: null` use memory.
  */
 import { StateError } from '../../errors.ts';
 import type { BootRecord } from './record.ts';
@@ -49,7 +49,7 @@ export function assertOwner({ place }: RecordStorage, record: BootRecord, name: 
   if (record.name === name) return;
   const remedy =
     `if that is this node, start it as ${record.name} again: its seat and its values on disk go by that name; ` +
-    'else give every node a state folder of its own';
+    'else give every node a data directory of its own';
   throw new StateError('state_foreign', `the state in ${place} is of node ${record.name}, this is ${name}: ${remedy}`);
 }
 

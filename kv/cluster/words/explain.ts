@@ -82,7 +82,7 @@ export function explainUnsaved(state: ClusterState): string | null {
   const voters = newestOf(state.record.system)?.members.map(({ name }) => name) ?? state.settings.founders;
   const names = voters.filter((name) => helloOf(state, name)?.unsaved === true);
   if (names.length === 0) return null;
-  return `${list(names)} cannot write to the state folder, and so cannot vote on who is a member: see the log there`;
+  return `${list(names)} cannot write to the data directory, and so cannot vote on who is a member: see the log there`;
 }
 
 function explainSeat(state: ClusterState, own: Config): string | null {

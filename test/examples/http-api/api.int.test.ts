@@ -383,7 +383,7 @@ test('--help shows every option', async (t) => {
     'join',
     'cluster-size',
     'founders',
-    'state-dir',
+    'data-dir',
     'timeout-ms',
   ]) {
     assert.ok(stdout.includes(`--${option} `));

@@ -44,14 +44,14 @@ test('a node is not among those that it joins, and nobody is twice', () => {
 });
 
 test('what a node remembers is kept by its name and its cookie, without showing the cookie', () => {
-  const { stateDir } = parse('--name', 'a@h');
-  assert.equal(parse('--name', 'a@h').stateDir, stateDir);
-  assert.notEqual(parse('--name', 'b@h').stateDir, stateDir);
+  const { dataDir } = parse('--name', 'a@h');
+  assert.equal(parse('--name', 'a@h').dataDir, dataDir);
+  assert.notEqual(parse('--name', 'b@h').dataDir, dataDir);
   const other = parseCommand(['--name', 'a@h', '--cookie', 'topsecret']);
   assert.ok(
-    other.kind === 'serve' && other.options.stateDir !== stateDir && !other.options.stateDir.includes('topsecret'),
+    other.kind === 'serve' && other.options.dataDir !== dataDir && !other.options.dataDir.includes('topsecret'),
   );
-  assert.equal(parse('--name', 'a@h', '--state-dir', '/somewhere').stateDir, '/somewhere');
+  assert.equal(parse('--name', 'a@h', '--data-dir', '/somewhere').dataDir, '/somewhere');
 });
 
 for (const [what, args] of [

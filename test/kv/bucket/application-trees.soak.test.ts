@@ -196,7 +196,7 @@ test('nor for a member that cannot save its record, and so gets no seat', () =>
     await settled(...nodes);
     savesLeft = 1; // the number of its boot
     await start(nodes[2]);
-    await eventually(() => /n3\S* cannot write to the state folder/.test(reasonMessages(nodes[0])));
+    await eventually(() => /n3\S* cannot write to the data directory/.test(reasonMessages(nodes[0])));
     await nodes[0].node.run(() => Supervisor.stop('jobs', undefined, { timeoutMs: 10_000 }));
     savesLeft = Infinity;
   }));

@@ -31,7 +31,7 @@ async function start(t: TestContext | null, more: QuorateOptions = {}): Promise<
   const alone = {
     cookie: 'secret',
     clusterSize: 1,
-    stateDir: null,
+    dataDir: null,
     bootstrap: 'new',
     logger: false,
     threads: 0,
@@ -94,9 +94,9 @@ test('for a new schedule that is being paused nothing of all the others', async 
 });
 
 test('only so much for its disk; a write that finds no room is made again', async (t) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-swamped-'));
-  const { node, kv } = await start(t, { stateDir, buckets: [{ bucket: 'PaxosKV', storage: 'disk' }] });
-  t.after(() => rmSync(stateDir, { recursive: true }));
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-swamped-'));
+  const { node, kv } = await start(t, { dataDir, buckets: [{ bucket: 'PaxosKV', storage: 'disk' }] });
+  t.after(() => rmSync(dataDir, { recursive: true }));
   await kv.put('large', 'x'.repeat(1e6));
   const { acceptor, table } = localBucket(node.scheduler, 'PaxosKV') ?? assert.fail();
   const { epoch, clock } = table.core ?? assert.fail();

@@ -188,7 +188,7 @@ test('with a disk they are found again there, and only there', async () => {
 
 test('a bucket that loses the thread of a partition keeps its seat, so that the others need not merge', async (t) => {
   const epmd = { port: await freePort() };
-  const common = { cookie: 'secret', epmd, stateDir: null, bootstrap: 'new', logger: false } as const;
+  const common = { cookie: 'secret', epmd, dataDir: null, bootstrap: 'new', logger: false } as const;
   const buckets = [{ ...MANY, partitions: 2 }];
   const nodes = await Promise.all(
     [2, 0, 0].map((threads, i) => startQuorate({ ...common, name: `n${i + 1}@127.0.0.1`, buckets, threads })),

@@ -122,7 +122,7 @@ test('where no node runs, or it has another cookie, asking ends with a line that
   const machine = await Machine.create(context);
   const nobody = await machine.run(['status']);
   assert.equal(nobody.status, EXIT_CODES.unreachable.code);
-  assert.match(nobody.stderr, /no running node answers \(the state folder tells of none\)/);
+  assert.match(nobody.stderr, /no running node answers \(the data directory tells of none\)/);
   const unarmed = await machine.run(['status', '--name', 'n1@127.0.0.1']);
   assert.equal(unarmed.status, EXIT_CODES.state.code);
   assert.match(
@@ -137,16 +137,16 @@ test('where no node runs, or it has another cookie, asking ends with a line that
   assert.equal(gone.status, EXIT_CODES.unreachable.code);
 });
 
-test('a program is found by its own state folder, and by its variables', async (context) => {
+test('a program is found by its own data directory, and by its variables', async (context) => {
   const machine = await Machine.create(context);
-  const stateDir = join(machine.folder, 'apps', 'one');
+  const dataDir = join(machine.folder, 'apps', 'one');
   const options = { name: 'app@127.0.0.1', cookie: 'secret', clusterSize: 1, epmd: { port: machine.epmdPort } };
-  const quorate = await startQuorate({ ...options, stateDir, threads: 0, logger: false });
+  const quorate = await startQuorate({ ...options, dataDir, threads: 0, logger: false });
   const command = `'${process.execPath}' '${COMMAND}' status`;
   const lines = [
-    `${command} --state-dir '${stateDir}'`,
-    `${command} --state-dir '${dirname(stateDir)}'`,
-    `QUORATE_STATE_DIR='${stateDir}' ${command}`,
+    `${command} --data-dir '${dataDir}'`,
+    `${command} --data-dir '${dirname(dataDir)}'`,
+    `QUORATE_DATA_DIR='${dataDir}' ${command}`,
     `QUORATE_NAME=app@127.0.0.1 ${command}`,
   ];
   const asked = lines.map((line) => machine.startShell(`QUORATE_COOKIE=secret ${line}`).ended);
@@ -167,7 +167,7 @@ test('status tells of a cut between two members that the asked one reaches, once
   const machine = await Machine.create(context);
   const common = { cookie: 'secret', epmd: { port: machine.epmdPort }, threads: 0, logger: false } as const;
   const start = (n: number): Promise<Quorate> =>
-    startQuorate({ ...common, name: `n${n}@127.0.0.1`, stateDir: null, bootstrap: 'new' });
+    startQuorate({ ...common, name: `n${n}@127.0.0.1`, dataDir: null, bootstrap: 'new' });
   const nodes = [await start(1), await start(2), await start(3)] as const;
   context.after(() => Promise.all(nodes.map((node) => node.stop())));
   const ask = ['status', '--name', 'n3@127.0.0.1', '--cookie', 'secret'];

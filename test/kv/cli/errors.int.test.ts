@@ -88,8 +88,8 @@ test('a name that a running node has ends with 4', async (context) => {
   const first = machine.start(['node', '1', '--no-repl']);
   await first.until(/node_started: n1@/);
   assertFailure(await machine.run(['node', '1', '--eval', '1']), 'nameTaken', /n1@127\.0\.0\.1/);
-  // With a state folder of its own only the port mapper knows that the name is taken.
-  const elsewhere = ['--state-dir', join(machine.folder, 'elsewhere'), '--eval', '1'];
+  // With a data directory of its own only the port mapper knows that the name is taken.
+  const elsewhere = ['--data-dir', join(machine.folder, 'elsewhere'), '--eval', '1'];
   assertFailure(await machine.run(['node', '1', ...elsewhere]), 'nameTaken', /n1/);
 });
 
@@ -168,40 +168,40 @@ test('who holds the name of a node that is down gets no proof of the cookie from
   assert.deepEqual([...new Set(heard)], ['N'], 'its name, and no reply');
 });
 
-test('a state folder that cannot be one ends with 6', async (context) => {
+test('a data directory that cannot be one ends with 6', async (context) => {
   const machine = await Machine.create(context);
   const file = join(machine.folder, 'file');
   writeFileSync(file, '');
-  assertFailure(await machine.run(['node', '1', '--state-dir', file, '--eval', '1']), 'state', /--state-dir/);
+  assertFailure(await machine.run(['node', '1', '--data-dir', file, '--eval', '1']), 'state', /--data-dir/);
 });
 
 test('a damaged cookie file ends with 6, and the cookie is readable by its owner only', async (context) => {
   const machine = await Machine.create(context);
   const folder = join(machine.folder, 'own');
-  assert.equal((await machine.run(['node', '1', '--state-dir', folder, '--eval', '1', '--wait', '0'])).status, 0);
+  assert.equal((await machine.run(['node', '1', '--data-dir', folder, '--eval', '1', '--wait', '0'])).status, 0);
   assert.equal(statSync(join(folder, 'cookie')).mode & 0o777, 0o600);
   chmodSync(join(folder, 'cookie'), 0o600);
   writeFileSync(join(folder, 'cookie'), '\n');
-  assertFailure(await machine.run(['node', '1', '--state-dir', folder, '--eval', '1']), 'state', /holds no cookie/);
+  assertFailure(await machine.run(['node', '1', '--data-dir', folder, '--eval', '1']), 'state', /holds no cookie/);
 });
 
 test('reset forgets stopped nodes, refuses running ones, and has nothing to do in an empty folder', async (context) => {
   const machine = await Machine.create(context);
   const folder = join(machine.folder, 'own');
   mkdirSync(folder);
-  const empty = await machine.run(['reset', '--state-dir', folder]);
+  const empty = await machine.run(['reset', '--data-dir', folder]);
   assert.deepEqual([empty.status, empty.stdout], [0, `nothing to forget in ${folder}\n`]);
-  const node = machine.start(['node', '1', '--state-dir', folder, '--no-repl']);
+  const node = machine.start(['node', '1', '--data-dir', folder, '--no-repl']);
   await node.until(/node_started/);
-  assertFailure(await machine.run(['reset', '--state-dir', folder]), 'state', /still running: n1@127\.0\.0\.1/);
+  assertFailure(await machine.run(['reset', '--data-dir', folder]), 'state', /still running: n1@127\.0\.0\.1/);
   node.child.kill('SIGTERM');
   assert.equal((await node.ended).status, 0, 'SIGTERM is a clean stop');
-  const byName = await machine.run(['reset', '--state-dir', join(folder, 'n1@127.0.0.1')]);
-  assertFailure(byName, 'state', /there is no .*: quorate reset --state-dir \S*n1%40127/);
+  const byName = await machine.run(['reset', '--data-dir', join(folder, 'n1@127.0.0.1')]);
+  assertFailure(byName, 'state', /there is no .*: quorate reset --data-dir \S*n1%40127/);
   writeFileSync(join(folder, 'record.json'), '{}');
-  assertFailure(await machine.run(['reset', '--state-dir', folder]), 'state', /nothing is removed there/);
+  assertFailure(await machine.run(['reset', '--data-dir', folder]), 'state', /nothing is removed there/);
   rmSync(join(folder, 'record.json'));
-  const done = await machine.run(['reset', '--state-dir', folder]);
+  const done = await machine.run(['reset', '--data-dir', folder]);
   assert.equal(done.status, 0);
   assert.match(done.stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
 });
@@ -219,16 +219,16 @@ test("reset forgets a program's own folder, by the option or the variable, and n
     machine.run(['node', '1', '--eval', '1', '--wait', '0', ...more]);
   await start();
   mkdirSync(join(machine.folder, 'state', 'quorate', '100%@'));
-  for (const line of [`QUORATE reset --state-dir '${own}'`, `QUORATE_STATE_DIR='${own}' QUORATE reset`]) {
-    await start('--state-dir', folder);
+  for (const line of [`QUORATE reset --data-dir '${own}'`, `QUORATE_DATA_DIR='${own}' QUORATE reset`]) {
+    await start('--data-dir', folder);
     const { stdout } = await inShell(machine, line);
     assert.equal(stdout.split('\n')[0], `the node in ${own} is forgotten`);
   }
-  await start('--state-dir', folder);
+  await start('--data-dir', folder);
   renameSync(own, join(folder, 'first'));
-  assert.match((await machine.run(['reset', '--state-dir', folder])).stdout, /--state-dir \S+first forgets it/);
-  await start('--state-dir', join(folder, 'first'));
-  const { stdout } = await machine.run(['reset', '--state-dir', join(folder, 'first')]);
+  assert.match((await machine.run(['reset', '--data-dir', folder])).stdout, /--data-dir \S+first forgets it/);
+  await start('--data-dir', join(folder, 'first'));
+  const { stdout } = await machine.run(['reset', '--data-dir', join(folder, 'first')]);
   assert.match(stdout, /first is forgotten[^]*first.n1%40\S+ forgets it/);
   assert.match((await machine.run(['reset'])).stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
 });
@@ -242,10 +242,10 @@ test('reset deletes values only where a folder is named, and the advice for a da
   assertFailure(await machine.run(['reset']), 'state', /not forgotten, for the values on disk: n1@/);
   assert.match((await run('PaxosKV.get(1)')).stdout, /kept/);
   writeFileSync(join(own, 'record.json'), 'damaged');
-  assert.ok((await run('1')).stderr.includes(`(quorate reset --state-dir ${own})`));
+  assert.ok((await run('1')).stderr.includes(`(quorate reset --data-dir ${own})`));
   mkdirSync(join(own, 'buckets/photos/2026'), { recursive: true });
   writeFileSync(join(own, 'buckets/photos/2026/cat.jpg'), '');
-  assert.match((await machine.run(['reset', '--state-dir', own])).stdout, /is forgotten, and its values are deleted/);
+  assert.match((await machine.run(['reset', '--data-dir', own])).stdout, /is forgotten, and its values are deleted/);
   assert.deepEqual(readdirSync(join(own, 'buckets'), { recursive: true }), [
     'photos',
     'photos/2026',
@@ -280,7 +280,7 @@ test(
   async (context) => {
     const machine = await Machine.create(context);
     const homeless = 'env -u HOME -u XDG_STATE_HOME unshare --map-user=54321 QUORATE';
-    assertFailure(await inShell(machine, `${homeless} node 1 --eval 1`), 'state', /no home .* --state-dir/);
+    assertFailure(await inShell(machine, `${homeless} node 1 --eval 1`), 'state', /no home .* --data-dir/);
     assertFailure(
       await inShell(machine, `${homeless} status --name n1@127.0.0.1 --cookie c`),
       'unreachable',
@@ -299,7 +299,7 @@ test(
     context.after(() => lock.release().then(() => rmSync(folder, { recursive: true })));
     writeFileSync(join(folder, 'record.json'), '');
     const blind = `unshare --mount sh -c 'mount -t tmpfs none /proc && exec "$@"' sh QUORATE`;
-    assertFailure(await inShell(machine, `${blind} reset --state-dir ${folder}`), 'state', /without \/proc/);
+    assertFailure(await inShell(machine, `${blind} reset --data-dir ${folder}`), 'state', /without \/proc/);
     assert.ok(await isLockThere(folder, lock.name));
   },
 );
@@ -334,9 +334,9 @@ test('an EPMD that has its port and gives no answer is not taken for none', asyn
 test('a node that was on disk and is started without, or cannot read its record, ends with 6', async (context) => {
   const machine = await Machine.create(context);
   const folder = join(machine.folder, 'own');
-  const node = ['node', '1', '--cluster-size', '1', '--state-dir', folder, '--eval', '1'];
+  const node = ['node', '1', '--cluster-size', '1', '--data-dir', folder, '--eval', '1'];
   assert.equal((await machine.run([...node, '--disk'])).status, 0);
-  assertFailure(await machine.run(node), 'state', /keeps its values on this node's disk.*--disk.*--state-dir \S*n1%40/);
+  assertFailure(await machine.run(node), 'state', /keeps its values on this node's disk.*--disk.*--data-dir \S*n1%40/);
   const record = join(nodeFolder(folder, 'n1@127.0.0.1'), 'record.json');
   rmSync(record);
   mkdirSync(record);
@@ -361,7 +361,7 @@ test('a ~ that no shell has replaced is refused before anything is made, and the
   const machine = await Machine.create(context);
   const run = (line: string): Promise<Ended> => inShell(machine, `cd '${machine.folder}' && QUORATE ${line}`);
   for (const command of ['node 1 --eval 1', 'status', 'reset'])
-    assertFailure(await run(`${command} '--state-dir=~/x'`), 'state', /or \.\/~\/x if that is meant/);
+    assertFailure(await run(`${command} '--data-dir=~/x'`), 'state', /or \.\/~\/x if that is meant/);
   assert.ok(!readdirSync(machine.folder).includes('~'));
-  assert.equal((await run('node 1 --eval 1 --wait 0 --state-dir=./~/x')).status, 0);
+  assert.equal((await run('node 1 --eval 1 --wait 0 --data-dir=./~/x')).status, 0);
 });

@@ -65,7 +65,7 @@ test('a name is not dropped for the next free number', async (context) => {
 test('reset tells of a folder that a program has named after its node', async (context) => {
   const machine = await Machine.create(context);
   const { folder } = machine;
-  await machine.run([...ALONE, '--state-dir', folder, '--eval', '1']);
+  await machine.run([...ALONE, '--data-dir', folder, '--eval', '1']);
   renameSync(join(folder, 'n1%40127.0.0.1'), join(folder, 'n1@127.0.0.1'));
-  assert.match((await machine.run(['reset', '--state-dir', folder])).stdout, /n1@\S+ has a folder of its own/);
+  assert.match((await machine.run(['reset', '--data-dir', folder])).stdout, /n1@\S+ has a folder of its own/);
 });

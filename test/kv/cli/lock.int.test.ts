@@ -279,7 +279,7 @@ test('and when it is robbed itself it says so', async (context) => {
 });
 
 test("a variable that names an empty folder does not lead to the user's cluster", async () => {
-  const line = `QUORATE_STATE_DIR='${shared.folder}/typo' '${process.execPath}' '${COMMAND}' lock job -- true`;
+  const line = `QUORATE_DATA_DIR='${shared.folder}/typo' '${process.execPath}' '${COMMAND}' lock job -- true`;
   assert.equal((await shared.startShell(line).ended).status, EXIT_CODES.unreachable.code);
 });
 

@@ -12,7 +12,7 @@ test('without arguments it is the tour', () => {
 test('a node takes its number and its options', () => {
   const args =
     'node 2 --eval 1+1 --name a@b --cookie c --cluster-size 5 --founders a@b,c@d --join e@f --listen ::1 --port 4000';
-  assert.deepEqual(parseCommand([...args.split(' '), '--state-dir', 'x y', '--wait', '0', '--json']), {
+  assert.deepEqual(parseCommand([...args.split(' '), '--data-dir', 'x y', '--wait', '0', '--json']), {
     command: 'node',
     number: 2,
     repl: undefined,
@@ -26,7 +26,7 @@ test('a node takes its number and its options', () => {
     listen: '::1',
     port: 4000,
     hasEpmd: true,
-    stateDir: 'x y',
+    dataDir: 'x y',
     storage: 'memory',
     waitMs: 0,
     json: true,
@@ -42,7 +42,7 @@ test('help and version win over whatever else is there', () => {
 });
 
 test('lock takes a name, its options, and a command with options of its own', () => {
-  const asked = { port: undefined, name: undefined, cookie: undefined, cookieFile: undefined, stateDir: undefined };
+  const asked = { port: undefined, name: undefined, cookie: undefined, cookieFile: undefined, dataDir: undefined };
   const command = { command: 'lock', ...asked, key: 'job', isShared: false, ifAvailable: false };
   assert.deepEqual(parseCommand(['lock', 'job', '--', 'ls', '--help', '--', '-l']), {
     ...command,
@@ -83,7 +83,7 @@ const wrong: readonly (readonly [args: string, words: RegExp])[] = [
   ['node 1 --repl --eval 1', /exclude each other/],
   ['node 1 --cookie=', /--cookie needs a text/],
   ['node 1 --cookie c --cookie-file f', /--cookie and --cookie-file exclude each other/],
-  ['node 1 --state-dir=', /--state-dir needs a path/],
+  ['node 1 --data-dir=', /--data-dir needs a path/],
   ['reset --cookie x', /--cookie does not go with reset/],
   ['--cluster-size 3', /--cluster-size does not go with tour/],
   ['lock job', /lock takes a name and a command/],

@@ -40,7 +40,7 @@ test('nor where nodes were started with another size than the cluster has', () =
     assert.equal(served, 'all is served');
     assert.match(
       size,
-      /clusterSize 3.*agreed on 2.*quorate resize 3.*here: quorate reset --state-dir .* deletes any values/,
+      /clusterSize 3.*agreed on 2.*quorate resize 3.*here: quorate reset --data-dir .* deletes any values/,
     );
   }));
 

@@ -56,7 +56,7 @@ test('that a newcomer runs with another cookie, although no list has its name', 
 test('an Erlang node that is named as the newcomer by mistake stays connected', async (t) => {
   if (!hasErlang(t)) return;
   const [name, cookie, epmdPort] = ['e@127.0.0.1', 'secret', await freePort()];
-  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', threads: 0, logger: false } as const;
+  const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', threads: 0, logger: false } as const;
   const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie, epmd: { port: epmdPort }, ...alone });
   t.after(() => quorate.stop());
   await startErlang(t, { name, cookie, epmdPort, run: 'io:format("ready~n").' }).printed(/ready/);
@@ -143,7 +143,7 @@ test('a founding needs a majority of the founders, also of more than there are s
 
 test('a node that is alone is not advised to join, and says what helps when it tries', () =>
   withInside(async (cluster) => {
-    const alone = { name: 'alone@127.0.0.1', cookie: 'secret', clusterSize: 1, stateDir: null } as const;
+    const alone = { name: 'alone@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: null } as const;
     await assert.rejects(startQuorate(alone), /bootstrap: 'new' at every start/);
     const node = await cluster.start(1, { clusterSize: 1, founders: ['n1@127.0.0.1'], bootstrap: 'join' });
     await until(() => node.status !== null);

@@ -241,7 +241,7 @@ test('a founder that cannot save is named by the one that waits for it', () => {
   world.run(5000);
   const { waits } = statusOf(world.nodes.get('n1')?.state ?? assert.fail());
   assert.equal(waits.length, 1);
-  assert.match(waits.join(), /no cluster yet.* n2 cannot write to the state folder/);
+  assert.match(waits.join(), /no cluster yet.* n2 cannot write to the data directory/);
 });
 
 test('no step of a bucket is said to be about to happen while the cluster has no quorum to decide it', () => {

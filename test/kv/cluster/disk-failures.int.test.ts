@@ -112,7 +112,7 @@ for (const storage of ['memory', 'disk'] as const) {
     t.after(() => drive.remove());
     const cluster = await ClusterProgram.create({ storage });
     t.after(() => cluster.end());
-    const hanging = { stateDir: join(drive.folder, '1') };
+    const hanging = { dataDir: join(drive.folder, '1') };
     const [first, second, third] = await Promise.all([cluster.start(1, hanging), cluster.start(2), cluster.start(3)]);
     await Promise.all([first, second, third].map((node) => node.ask('wholeReady', PATIENCE_MS)));
     drive.freeze();
@@ -148,14 +148,14 @@ test(
     t.after(() => drive.remove());
     const cluster = await ClusterProgram.create({ storage: 'disk' });
     t.after(() => cluster.end());
-    const hanging = { stateDir: join(drive.folder, '1') };
+    const hanging = { dataDir: join(drive.folder, '1') };
     const [first, ...others] = await Promise.all([cluster.start(1, hanging), cluster.start(2), cluster.start(3)]);
     await Promise.all([first, ...others].map((node) => node.ask('wholeReady', PATIENCE_MS)));
     const client = await cluster.start(4, { join: ['n2@127.0.0.1'] });
     await client.ask('ready', PATIENCE_MS);
     drive.freeze();
     await client.ask('put', 'key', 1);
-    const refused = assert.rejects(cluster.start(5, { stateDir: join(drive.folder, '5') }), {
+    const refused = assert.rejects(cluster.start(5, { dataDir: join(drive.folder, '5') }), {
       code: 'state_unusable',
       message: /the disk has not answered/,
     });

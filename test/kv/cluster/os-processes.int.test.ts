@@ -192,7 +192,7 @@ test(
   },
 );
 
-test('a state folder in use refuses a second node, and a reset removes what a stopped node remembers', async () => {
+test('a data directory in use refuses a second node, and a reset removes what a stopped node remembers', async () => {
   await withCluster(async (cluster) => {
     const a = await cluster.start(1);
     const folder = join(cluster.folder, '1');

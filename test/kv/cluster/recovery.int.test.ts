@@ -153,17 +153,17 @@ test('a whole cluster that was stopped cleanly begins anew when the last members
   });
 });
 
-test('a member that runs with a new state folder is not asked to be started', () =>
+test('a member that runs with a new data directory is not asked to be started', () =>
   withInside(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     await Promise.all([b, c].map((node) => cluster.crash(node)));
     const waits = (): string => a.status?.waits.join('\n') ?? '';
     await cluster.start(2, { recordStorage: createMemoryStorage() });
     await eventually(() =>
-      /1 of 3 nodes can vote.*n2@\S+ came back with a new state folder.*; start n3@\S+;/.test(waits()),
+      /1 of 3 nodes can vote.*n2@\S+ came back with a new data directory.*; start n3@\S+;/.test(waits()),
     );
     await cluster.start(3, { recordStorage: createMemoryStorage() });
-    await eventually(() => /n2@\S+ and n3@\S+ came back .* give them the folders .*stateDir: null/.test(waits()));
+    await eventually(() => /n2@\S+ and n3@\S+ came back .* give them the folders .*dataDir: null/.test(waits()));
     assert.doesNotMatch(waits(), /start n/);
     await assert.rejects(a.ready({ timeoutMs: 100 }), { code: 'timeout', message: /give them the folders/ });
   }));

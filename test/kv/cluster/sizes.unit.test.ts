@@ -101,7 +101,7 @@ test('options that could not work are refused before anything starts', async () 
     await refusedFor({ buckets: [null as never] }, { argument: 'buckets' });
     await refusedFor({ preload: 'setup.js' as never }, { argument: 'preload' });
     await refusedFor({ resolve: 5 as never }, { argument: 'resolve' });
-    await refused({ stateDir: false as never, recordStorage: undefined as never }, /or null for none, not false/);
+    await refused({ dataDir: false as never, recordStorage: undefined as never }, /or null for none, not false/);
     // as it comes from a variable
     await refusedFor({ silenceMs: '5' as never }, { argument: 'silenceMs', received: '"5"' });
     await assert.rejects(startQuorate(null as never), { code: 'badarg' });

@@ -98,7 +98,7 @@ test('a node without a folder that meets another size is told where a reset belo
     await eventually(() => cluster.log.some((line) => line.includes('agreed on 1')));
     assert.match(
       cluster.log.join(),
-      /stop all its nodes.*quorate reset --state-dir.*with stateDir: null its stop does that/,
+      /stop all its nodes.*quorate reset --data-dir.*with dataDir: null its stop does that/,
     );
   }));
 

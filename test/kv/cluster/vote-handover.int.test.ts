@@ -96,7 +96,7 @@ test('the others name a member that cannot save its record', () =>
       cluster.start(3, { recordStorage: { ...kept, save } }),
     ]);
     await Promise.all(nodes.map((node) => node.ready()));
-    const isNamed = (): boolean => /n3\S* cannot write to the state folder/.test(reasonMessages(nodes[0]));
+    const isNamed = (): boolean => /n3\S* cannot write to the data directory/.test(reasonMessages(nodes[0]));
     isFull = true;
     await cluster.crash(nodes[1]);
     const back = await cluster.start(2);
@@ -132,10 +132,10 @@ test('a node that has handed over what was on its disk alone starts again', () =
   }));
 
 test('what a node had on its disk is given up with its seat, and it says when a bucket was not taken over', async (t) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-heirs-'));
-  t.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-heirs-'));
+  t.after(() => rmSync(dataDir, { recursive: true, force: true }));
   await withInside(async (cluster) => {
-    const onDisk = { stateDir, storage: 'disk', recordStorage: undefined as never } as const;
+    const onDisk = { dataDir, storage: 'disk', recordStorage: undefined as never } as const;
     const old = await cluster.start(1, { ...ALONE, ...onDisk, buckets: ['not there'] });
     const heir = await cluster.start(2, ALONE);
     await Promise.all([old.ready(), heir.ready()]);

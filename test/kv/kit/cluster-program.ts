@@ -133,7 +133,7 @@ export class ClusterProgram {
       name: this.name(number),
       cookie: 'cluster-test',
       epmd: { port: this.#port },
-      stateDir: join(this.folder, String(number)),
+      dataDir: join(this.folder, String(number)),
       ...this.#options,
       ...options,
     };

@@ -11,7 +11,7 @@ const told = await startQuorate({
   name,
   cookie: 'secret',
   clusterSize: 1,
-  stateDir: null,
+  dataDir: null,
   bootstrap: 'new',
   logger: false,
   epmd,

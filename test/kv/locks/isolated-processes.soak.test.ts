@@ -21,7 +21,7 @@ const module = new URL('../kit/busy-holder.js', import.meta.url).href;
 async function withNode(fn: (quorate: Quorate, log: readonly string[]) => Promise<void>, more = {}): Promise<void> {
   const log: string[] = [];
   const logger = (_level: string, line: string): void => void log.push(line);
-  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger } as const;
+  const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger } as const;
   const epmd = { port: await freePort() };
   const quorate = await startQuorate({ name: 'busy@127.0.0.1', cookie: 'secret', epmd, ...alone, ...more });
   try {
@@ -80,7 +80,7 @@ test('a node that stops lets the next one in when its isolated holder is gone, n
     cookie: 'secret',
     clusterSize: 1,
     founders,
-    stateDir: null,
+    dataDir: null,
     bootstrap: 'new',
     logger: false,
   } as const;
@@ -148,7 +148,7 @@ test("a holder outlasts a standstill of its own thread, and ends by its own cloc
     cookie: 'secret',
     clusterSize: 1,
     founders: ['n1@127.0.0.1'],
-    stateDir: null,
+    dataDir: null,
     bootstrap: 'new',
   } as const;
   const options = { ...both, logger: false, locks, epmd: { port: await freePort() } } as const;

@@ -32,7 +32,7 @@ async function withHosts(
     const founders = [1, 2, 3].map((number) => `n${number}@${network.placeOf(number).listen.host}`);
     for (const [index, name] of founders.entries()) {
       const { execPath = '', execArgv = [] } = network.placeOf(index + 1);
-      const options = { name, cookie: 'hosts', founders, stateDir: null, bootstrap: 'new', logger: false, locks };
+      const options = { name, cookie: 'hosts', founders, dataDir: null, bootstrap: 'new', logger: false, locks };
       programs.push(new NodeProgram<LockOp>(options, { program, execPath, execArgv }));
     }
     await Promise.all(programs.map((one) => one.started()));

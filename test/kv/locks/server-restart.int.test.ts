@@ -58,7 +58,7 @@ for (const clusterSize of [1, 3]) {
 test('who waited when the system thread died waits on, and his former ticket is taken out', async (t) => {
   // the thread is back within the takeover time, also on a busy machine
   const locks = { ...LOCK_TIMES, fenceMs: 3500, takeoverMs: 4000 };
-  const all = { cookie: 'secret', epmd: { port: await freePort() }, logger: false, stateDir: null, locks } as const;
+  const all = { cookie: 'secret', epmd: { port: await freePort() }, logger: false, dataDir: null, locks } as const;
   const start = async (options: QuorateOptions): Promise<Quorate> => {
     const quorate = await startQuorate({ ...all, clusterSize: 1, founders: ['a@127.0.0.1'], ...options });
     t.after(() => quorate.stop());

@@ -9,7 +9,7 @@ import { until } from '../../kit/wait.ts';
 
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 const epmd = { port: await freePort() };
-const ALONE = { name: 'alone@127.0.0.1', cookie: 'secret', clusterSize: 1, stateDir: null, bootstrap: 'new' } as const;
+const ALONE = { name: 'alone@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: null, bootstrap: 'new' } as const;
 
 async function start(t: TestContext, options: QuorateOptions = {}): Promise<Quorate> {
   const quorate = await startQuorate({ ...ALONE, epmd, logger: false, threads: 1, ...options });

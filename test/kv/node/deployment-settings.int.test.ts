@@ -14,11 +14,11 @@ test('an empty host is not all addresses, and ~ is no folder', () =>
       { listen: { host: '' } },
       { epmd: { host: '' } },
       { health: { port: 0, host: '' } },
-      { stateDir: '~/state', recordStorage: undefined as never },
+      { dataDir: '~/state', recordStorage: undefined as never },
     ])
       await assert.rejects(
         nodes.start(1, slip),
-        'stateDir' in slip ? { code: 'badarg', message: /only a shell/ } : badarg({ argument: /\.host$/ }),
+        'dataDir' in slip ? { code: 'badarg', message: /only a shell/ } : badarg({ argument: /\.host$/ }),
       );
   }));
 

@@ -9,7 +9,7 @@ const prelude = async (): Promise<string> => `
   import { startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
   const start = () => startQuorate({
     name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: ${await freePort()} },
-    clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false,
+    clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false,
   });
   async function withoutHandles(work, free = 0) {
     const handles = [];

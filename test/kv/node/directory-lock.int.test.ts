@@ -17,11 +17,11 @@ const ALONE = { name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: await freeP
 const bucket = 'B';
 
 async function start(t: TestContext, options: QuorateOptions = {}): Promise<[Quorate, locks: () => string[], string]> {
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-held-'));
-  const quorate = await startQuorate({ ...ALONE, stateDir, logger: false, ...options });
-  t.after(() => quorate.stop().then(() => rmSync(stateDir, { recursive: true })));
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-held-'));
+  const quorate = await startQuorate({ ...ALONE, dataDir, logger: false, ...options });
+  t.after(() => quorate.stop().then(() => rmSync(dataDir, { recursive: true })));
   await quorate.ready();
-  return [quorate, () => readdirSync(stateDir).filter((name) => name.startsWith('lock-')), stateDir];
+  return [quorate, () => readdirSync(dataDir).filter((name) => name.startsWith('lock-')), dataDir];
 }
 
 for (const partitions of [1, 4]) {
@@ -57,14 +57,14 @@ for (const thread of [1, 2]) {
   test(`thread ${thread} dies while the folder is away: no value is given up, and none begun elsewhere`, async (t) => {
     const lines: string[] = [];
     const buckets = [{ bucket, partitions: 4, storage: 'disk' }] as const;
-    const [quorate, , stateDir] = await start(t, { threads: 2, buckets, logger: (_, text) => lines.push(text) });
+    const [quorate, , dataDir] = await start(t, { threads: 2, buckets, logger: (_, text) => lines.push(text) });
     const keys = [1, 2, 3, 4, 5, 6, 7, 8];
     const putAll = (value: string) => Promise.all(keys.map((key) => quorate.kv.put(key, value, { bucket })));
     const first = await putAll('first');
-    renameSync(stateDir, `${stateDir}-away`);
+    renameSync(dataDir, `${dataDir}-away`);
     quorate.node.killThread(thread);
     await until(() => lines.some((line) => /cannot (read the boot record|start bucket B): .* is gone/.test(line)));
-    renameSync(`${stateDir}-away`, stateDir);
+    renameSync(`${dataDir}-away`, dataDir);
     await quorate.ready({ timeoutMs: 20_000 });
     assert.deepEqual(await putAll('second'), first);
     await quorate.stop();
@@ -73,19 +73,19 @@ for (const thread of [1, 2]) {
 }
 
 test('a folder that goes away when its files have been read is not taken for one without files', async (t) => {
-  const [quorate, , stateDir] = await start(t, { threads: 0 });
+  const [quorate, , dataDir] = await start(t, { threads: 0 });
   const options = { bucket, storage: 'disk' } as const;
   const first = await Bucket.startLink(options);
   await quorate.kv.put('key', 'first', { bucket, noQuorum: 'retry' });
   await Supervisor.stop(first);
   const call = ClusterServer.call.bind(ClusterServer) as (...args: unknown[]) => unknown;
   const asked = t.mock.method(ClusterServer, 'call', (...args: unknown[]) => {
-    if ((args[1] as { kind: string }).kind === 'isOwn') renameSync(stateDir, `${stateDir}-away`);
+    if ((args[1] as { kind: string }).kind === 'isOwn') renameSync(dataDir, `${dataDir}-away`);
     return call(...args);
   });
   const outcome = await Bucket.startLink(options).then(String, String);
   asked.mock.restore();
-  renameSync(`${stateDir}-away`, stateDir);
+  renameSync(`${dataDir}-away`, dataDir);
   assert.match(outcome, /is gone/);
   await Bucket.startLink(options);
   assert.deepEqual(await quorate.kv.put('key', 'second', { bucket, noQuorum: 'retry' }), { ok: true, value: 'first' });
@@ -94,11 +94,11 @@ test('a folder that goes away when its files have been read is not taken for one
 const SHORT_OF_HANDLES = `
   import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
   import { startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
-  const stateDir = mkdtempSync('${join(tmpdir(), 'quorate-held-')}');
+  const dataDir = mkdtempSync('${join(tmpdir(), 'quorate-held-')}');
   let logger;
   const said = new Promise((resolve) => (logger = (_, text, { code }) => code === 'child_start_failed' && text.includes('EMFILE') && resolve()));
   const buckets = [{ bucket: 'B', partitions: 2, storage: 'disk' }];
-  const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, stateDir, threads: 2, buckets, logger });
+  const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, dataDir, threads: 2, buckets, logger });
   await quorate.ready();
   await quorate.kv.put('key', 'kept');
   const handles = [];
@@ -113,7 +113,7 @@ const SHORT_OF_HANDLES = `
   await quorate.ready({ timeoutMs: 20_000 });
   console.log(live, ready, waits.some(({ code, bucket }) => code === 'bucket_restarting' && bucket === 'B'), (await quorate.kv.get('key')).value);
   await quorate.stop();
-  rmSync(stateDir, { recursive: true });
+  rmSync(dataDir, { recursive: true });
 `;
 
 test('a bucket that cannot restart for want of file handles ends no other, and the node is not ready', async (t) => {
@@ -123,20 +123,20 @@ test('a bucket that cannot restart for want of file handles ends no other, and t
 test('while the folder is away nothing is written in its place, where no start would find it, nor destroyed', async (t) => {
   const lines: string[] = [];
   const options = { threads: 0, storage: 'disk', logger: (_: string, text: string) => lines.push(text) } as const;
-  const [first, , stateDir] = await start(t, options);
+  const [first, , dataDir] = await start(t, options);
   await first.stop();
   // the log of the node begins a file with the second write
-  const quorate = await startQuorate({ ...ALONE, ...options, stateDir });
+  const quorate = await startQuorate({ ...ALONE, ...options, dataDir });
   try {
     await quorate.ready();
-    renameSync(stateDir, `${stateDir}-away`);
+    renameSync(dataDir, `${dataDir}-away`);
     for (const key of [1, 2, 3]) await quorate.kv.put(key, 1, { timeoutMs: 500 });
     await until(() => lines.some((line) => /PaxosKV: .* is gone.*does not vote/.test(line)));
     await assert.rejects(Bucket.destroy(bucket), { code: 'state_unusable' });
-    assert.equal(existsSync(stateDir), false);
+    assert.equal(existsSync(dataDir), false);
   } finally {
-    rmSync(stateDir, { recursive: true, force: true });
-    renameSync(`${stateDir}-away`, stateDir);
+    rmSync(dataDir, { recursive: true, force: true });
+    renameSync(`${dataDir}-away`, dataDir);
     await quorate.stop();
   }
 });

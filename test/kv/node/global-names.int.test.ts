@@ -168,20 +168,20 @@ async function startTwo(t: TestContext): Promise<readonly [Quorate, Quorate]> {
     epmd,
     clusterSize: 1,
     founders: [THREADS],
-    stateDir: null,
+    dataDir: null,
     logger: false,
   } as const;
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-names-'));
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-names-'));
   const member = await startQuorate({
     ...both,
-    stateDir,
+    dataDir,
     name: THREADS,
     threads: 2,
     bootstrap: 'new',
     modules: startable(Counter),
   });
   const client = await startQuorate({ ...both, name: 'client@127.0.0.1', threads: 0, bootstrap: 'join' });
-  t.after(async () => [await client.stop(), await member.stop(), rmSync(stateDir, { recursive: true })]);
+  t.after(async () => [await client.stop(), await member.stop(), rmSync(dataDir, { recursive: true })]);
   await Promise.all([member.ready(), client.ready()]);
   return [member, client];
 }

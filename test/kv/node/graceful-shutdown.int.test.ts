@@ -35,7 +35,7 @@ test('what was handed over outlives a terminate that throws', () =>
   simulate({ nodes: 3 }, async (cluster) => assert.equal(await countAfterStop(cluster, 'throws'), 1)));
 
 test('one on another thread leaves its backlog too', async (t) => {
-  const common = { cookie: 'secret', epmd: { port: await freePort() }, stateDir: null, logger: false } as const;
+  const common = { cookie: 'secret', epmd: { port: await freePort() }, dataDir: null, logger: false } as const;
   const quorate = await startQuorate({ ...common, name: 'n1@127.0.0.1', clusterSize: 1, bootstrap: 'new', threads: 2 });
   t.after(() => quorate.stop());
   const start = { module: Tally.module, exported: 'Tally', args: ['slow'], thread: 2 };
@@ -117,7 +117,7 @@ test('under steady traffic all work that is let in gets its second lock', () =>
   }));
 
 test('uses of names and schedules that a stop cuts short have a code and an outcome of the store', async (t) => {
-  const common = { cookie: 'secret', epmd: { port: await freePort() }, stateDir: null, logger: false } as const;
+  const common = { cookie: 'secret', epmd: { port: await freePort() }, dataDir: null, logger: false } as const;
   const quorate = await startQuorate({ ...common, name: 'n1@127.0.0.1', clusterSize: 1, bootstrap: 'new' });
   t.after(() => quorate.stop());
   await quorate.ready();

@@ -156,7 +156,7 @@ async function withServed(
     name: 'n1@127.0.0.1',
     cookie: 'secret',
     clusterSize: 1,
-    stateDir: null,
+    dataDir: null,
     bootstrap: 'new',
     threads: 0,
     epmd: { port: await freePort() },

@@ -21,7 +21,7 @@ const program = (port: number, logger: string): string => `
   const options = { cookie: 'secret', epmd: { port: ${port} } };
   const fail = (what) => () => { throw new Error(what); };
   const quorate = await startQuorate({
-    name: 'n1@127.0.0.1', clusterSize: 1, stateDir: null, bootstrap: 'new', logger: ${logger}, ...options,
+    name: 'n1@127.0.0.1', clusterSize: 1, dataDir: null, bootstrap: 'new', logger: ${logger}, ...options,
   });
   quorate.on('status', fail('status'));
   const ended = [];
@@ -56,7 +56,7 @@ test('nor do functions that reject', () => testWith("async () => fail('logger')(
 
 test('an unknown event is refused with the list of known events', async (t) => {
   const options = { name: 'n1@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, clusterSize: 1 };
-  const quorate = await startQuorate({ ...options, stateDir: null, bootstrap: 'new', logger: false });
+  const quorate = await startQuorate({ ...options, dataDir: null, bootstrap: 'new', logger: false });
   t.after(() => quorate.stop());
   assert.throws(() => quorate.on('datalost' as never, String), badarg({ argument: 'event', expected: /dataLost/ }));
   assert.throws(() => quorate.node.on('nodeUp' as never, String), badarg({ argument: 'event', expected: /nodeup/ }));

@@ -24,7 +24,7 @@ interface Started {
 
 async function start(t: TestContext, name: string, cookie: string, port: number, threads: number): Promise<Started> {
   const lines: string[] = [];
-  const record = { stateDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2 } as const;
+  const record = { dataDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2 } as const;
   const logger = (_level: string, text: string, { code }: { code: string }): void =>
     void lines.push(`${code}: ${text}`);
   const quorate = await startQuorate({ name, cookie, epmd: { port }, threads, logger, globalNames: false, ...record });
@@ -60,7 +60,7 @@ for (const threads of [0, 1]) {
 
 test('nor is one to be started that can dial and cannot be dialled, as behind NAT, until it is gone', async (t) => {
   const port = await freePort();
-  const common = { stateDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2, threads: 0 } as const;
+  const common = { dataDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2, threads: 0 } as const;
   const startAs = async (name: string, options: Partial<QuorateOptions>): Promise<Quorate> => {
     const quorate = await startQuorate({
       name,
@@ -175,7 +175,7 @@ test('a node without TLS says that the other may have it', { skip: skipWithoutOp
 
 test('a node that dials itself for another does not ask for that to be started', async (t) => {
   const port = await freePort();
-  const record = { stateDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2 } as const;
+  const record = { dataDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2 } as const;
   const quorate = await startQuorate({
     name: N1,
     cookie: 'one',

@@ -9,7 +9,7 @@ async function starter(t: TestContext): Promise<(more?: QuorateOptions) => Promi
   const epmd = { port: await freePort() };
   const listen = { port: await freePort() };
   return async (more) => {
-    const where = { name: 'n1@127.0.0.1', cookie: 'again', threads: 0, epmd, listen, stateDir: null } as const;
+    const where = { name: 'n1@127.0.0.1', cookie: 'again', threads: 0, epmd, listen, dataDir: null } as const;
     const quorate = await startQuorate({
       ...where,
       clusterSize: 1,

@@ -15,7 +15,7 @@ test('what is not given in code comes from the environment', () => {
     QUORATE_JOIN: 'n2@10.0.0.2, n3@10.0.0.3',
     QUORATE_BOOTSTRAP: 'join',
     QUORATE_LISTEN: '0.0.0.0:7000',
-    QUORATE_STATE_DIR: '',
+    QUORATE_DATA_DIR: '',
     QUORATE_TLS_CERT: 'a.pem',
     QUORATE_TLS_KEY: 'b.pem',
     QUORATE_TLS_CA: 'c.pem',
@@ -60,8 +60,8 @@ test('a variable is read from the file that its name with _FILE says', () => {
       () => withEnvironment({}, { QUORATE_TLS_CA_FILE: devNull }),
       badarg({ variable: 'QUORATE_TLS_CA', why: /is empty/ }),
     );
-    const given = { cookie: 'given', stateDir: null, tls: { cert: 'a', key: 'b', ca: 'c' } };
-    const unread = { QUORATE_COOKIE_FILE: devNull, QUORATE_STATE_DIR_FILE: devNull, QUORATE_TLS_CA_FILE: devNull };
+    const given = { cookie: 'given', dataDir: null, tls: { cert: 'a', key: 'b', ca: 'c' } };
+    const unread = { QUORATE_COOKIE_FILE: devNull, QUORATE_DATA_DIR_FILE: devNull, QUORATE_TLS_CA_FILE: devNull };
     assert.deepEqual(withEnvironment(given, unread), given);
     writeFileSync(file, Uint8Array.of(0xff, 0x80));
     assert.ok(

@@ -9,7 +9,7 @@ const KV = new URL('../../../kv/index.js', import.meta.url).href;
 /** Work under a lock is told of the end only when the node stops in order. */
 const program = (port: number, more: string): string => `
   import { Paxtor, startQuorate } from '${KV}';
-  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false };
+  const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false };
   const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', epmd: { port: ${port} }, ...alone });
   ${more}
   await Paxtor.withLock('job', async ({ signal }) => {

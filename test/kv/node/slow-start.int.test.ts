@@ -14,10 +14,10 @@ import { until } from '../../kit/wait.ts';
 
 const PATIENCE_MS = 60_000;
 
-async function optionsOf(t: TestContext): Promise<QuorateOptions & { readonly stateDir: string }> {
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-start-'));
-  t.after(() => rmSync(stateDir, { recursive: true }));
-  return { name: 'n1@127.0.0.1', cookie: 'long', clusterSize: 1, epmd: { port: await freePort() }, stateDir };
+async function optionsOf(t: TestContext): Promise<QuorateOptions & { readonly dataDir: string }> {
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-start-'));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  return { name: 'n1@127.0.0.1', cookie: 'long', clusterSize: 1, epmd: { port: await freePort() }, dataDir };
 }
 
 /** Who opens it waits, until the result is called. */
@@ -45,7 +45,7 @@ test(
       logger: (_, _text, { code, step }) => log.push(`${code} ${step}`),
     });
     await quorate.ready();
-    const open = layPipe(join(options.stateDir, 'buckets', 'jobs', '0', 'checkpoint-99'));
+    const open = layPipe(join(options.dataDir, 'buckets', 'jobs', '0', 'checkpoint-99'));
     try {
       quorate.node.killThread(1);
       await until(() => !quorate.health().ready, 'the loss', PATIENCE_MS);

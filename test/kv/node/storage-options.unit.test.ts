@@ -19,14 +19,14 @@ test('node_started lists the buckets by their storage', () => {
 });
 
 test('it holds for a bucket that is started later, unless that names another storage', async (t) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-survival-'));
-  t.after(() => rmSync(stateDir, { recursive: true }));
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-survival-'));
+  t.after(() => rmSync(dataDir, { recursive: true }));
   const options = {
     name: 'n1@127.0.0.1',
     cookie: 'secret',
     epmd: { port: await freePort() },
     clusterSize: 1,
-    stateDir,
+    dataDir,
   };
   const found: unknown[] = [];
   for (const life of [1, 2]) {

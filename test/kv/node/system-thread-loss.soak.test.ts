@@ -25,7 +25,7 @@ import { LogRecorder, reasonCodes, reasonMessages } from '../../kit/log.ts';
 
 const PLACED = new URL('../../fixtures/placed.js', import.meta.url).href;
 const NODE = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
-const ALONE = { ...NODE, name: 'a@127.0.0.1', clusterSize: 1, stateDir: null, bootstrap: 'new' } as const;
+const ALONE = { ...NODE, name: 'a@127.0.0.1', clusterSize: 1, dataDir: null, bootstrap: 'new' } as const;
 
 async function start(t: TestContext, options: QuorateOptions = {}): Promise<Quorate> {
   const quorate = await startQuorate({ ...ALONE, ...options });
@@ -39,7 +39,7 @@ async function loseThread(quorate: Quorate): Promise<void> {
   await until(() => !quorate.health().live);
 }
 
-test('a node without a state folder founds no second cluster', async (t) => {
+test('a node without a data directory founds no second cluster', async (t) => {
   const a = await start(t);
   const joining = { founders: [ALONE.name], bootstrap: 'join', threads: 0 } as const;
   for (const name of ['b@127.0.0.1', 'c@127.0.0.1']) await start(t, { ...joining, name });
@@ -52,10 +52,10 @@ test('a node without a state folder founds no second cluster', async (t) => {
 });
 
 test('a node that cannot save its record meanwhile names the file, before that start has failed', async (t) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
-  const a = await start(t, { stateDir });
-  t.after(() => rmSync(stateDir, { recursive: true }));
-  const inTheWay = join(stateDir, 'record.json.new');
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const a = await start(t, { dataDir });
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const inTheWay = join(dataDir, 'record.json.new');
   mkdirSync(join(inTheWay, 'below'), { recursive: true });
   a.node.killThread(a.node.systemThread);
   await until(() => reasonCodes(a).includes('store_restarting') && reasonMessages(a).includes('record.json'));
@@ -88,8 +88,8 @@ test('one that was always alone begins anew, and still knows the cookies that it
 
 test('the store waits for a folder that cannot be used just then, says so, and its watches go on', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
-  const [stateDir, aside] = [join(folder, 'state'), join(folder, 'aside')];
-  const a = await start(t, { stateDir, storage: 'disk' });
+  const [dataDir, aside] = [join(folder, 'state'), join(folder, 'aside')];
+  const a = await start(t, { dataDir, storage: 'disk' });
   t.after(() => rmSync(folder, { recursive: true }));
   await a.registers.set('key', 1);
   const seen: unknown[] = [];
@@ -98,12 +98,12 @@ test('the store waits for a folder that cannot be used just then, says so, and i
     seen.push('ended');
   });
   await until(() => seen.length > 0);
-  renameSync(stateDir, aside);
-  writeFileSync(stateDir, '');
+  renameSync(dataDir, aside);
+  writeFileSync(dataDir, '');
   await loseThread(a);
-  await until(() => reasonMessages(a).includes(`${stateDir} is gone`));
-  rmSync(stateDir);
-  renameSync(aside, stateDir);
+  await until(() => reasonMessages(a).includes(`${dataDir} is gone`));
+  rmSync(dataDir);
+  renameSync(aside, dataDir);
   await a.ready();
   await a.registers.set('key', 2);
   await until(() => seen.includes(2) || seen.includes('ended'));
@@ -213,7 +213,7 @@ test('a thread that could not load the store for want of file handles is replace
 });
 
 test('a thread that dies again while it dials leaves one store, and its peers are dialled again', async (t) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
   const other = await LocalNode.start({ ...NODE, name: 'other@127.0.0.1', threads: 0 });
   t.after(() => other.stop());
   let dials = 0;
@@ -223,8 +223,8 @@ test('a thread that dies again while it dials leaves one store, and its peers ar
     return new Promise(() => undefined);
   };
   const { epmd: _, ...options } = ALONE;
-  const a = await startQuorate({ ...options, stateDir, resolve });
-  t.after(() => a.stop().then(() => rmSync(stateDir, { recursive: true })));
+  const a = await startQuorate({ ...options, dataDir, resolve });
+  t.after(() => a.stop().then(() => rmSync(dataDir, { recursive: true })));
   await a.ready();
   // those are dialled again of which the program was told
   await Promise.all([new Promise((told) => a.node.on('nodeup', told)), a.node.connect(other.name)]);
@@ -320,9 +320,9 @@ test('a resize that was under way says that it was stopped', async (t) => {
 });
 
 test('a schedule goes on whose job ran just then', async (t) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
-  const a = await start(t, { stateDir, storage: 'disk' });
-  t.after(() => rmSync(stateDir, { recursive: true }));
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const a = await start(t, { dataDir, storage: 'disk' });
+  t.after(() => rmSync(dataDir, { recursive: true }));
   let runs = 0;
   await a.node.run(() => void Schedule.start('s', 1000, ({ signal }) => ++runs === 1 && once(signal, 'abort')));
   await until(() => runs === 1);

@@ -11,7 +11,7 @@ import { until } from '../../kit/wait.ts';
 import { World } from '../kit/cluster-world.ts';
 import { LogRecorder } from '../../kit/log.ts';
 
-const COMMON = { name: 'n1@127.0.0.1', cookie: 'secret', stateDir: null, bootstrap: 'new', threads: 0 } as const;
+const COMMON = { name: 'n1@127.0.0.1', cookie: 'secret', dataDir: null, bootstrap: 'new', threads: 0 } as const;
 
 for (const [reason, hasEpmd, words] of [
   ['host_unknown', true, 'no address is found for the host'],

@@ -11,7 +11,7 @@ import { Machine } from '../cli/command.ts';
 const FULL = '/dev/full';
 
 async function exitCodeWith(log: number | 'pipe', more = ''): Promise<unknown> {
-  const alone = { name: 'n1@127.0.0.1', cookie: 'full', clusterSize: 1, stateDir: null, bootstrap: 'new', threads: 0 };
+  const alone = { name: 'n1@127.0.0.1', cookie: 'full', clusterSize: 1, dataDir: null, bootstrap: 'new', threads: 0 };
   const program = `
     const { startQuorate } = await import(${JSON.stringify(new URL('../../../kv/index.js', import.meta.url))});
     const quorate = await startQuorate({ ...${JSON.stringify({ ...alone, epmd: { port: await freePort() } })}, ${more} });

@@ -40,7 +40,7 @@ test('members that are connected and do not vote are no store that answers', () 
 
 test('a thread that stands still keeps nobody waiting, and that of the store is no quorum', async (t) => {
   const node = { name: 'a@127.0.0.1', cookie: 's', epmd: { port: await freePort() }, logger: false } as const;
-  const quorate = await startQuorate({ ...node, ...ALONE, stateDir: null, bootstrap: 'new' });
+  const quorate = await startQuorate({ ...node, ...ALONE, dataDir: null, bootstrap: 'new' });
   t.after(() => quorate.stop());
   await quorate.ready();
   const thread = quorate.node.systemThread;

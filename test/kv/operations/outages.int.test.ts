@@ -90,7 +90,7 @@ test('an answer that waits for the next turn is not overtaken', () =>
 
 test('timeouts and signals hold while the thread of the store stands still', async (t) => {
   const epmd = { port: await freePort() };
-  const own = { clusterSize: 1, stateDir: null, bootstrap: 'new', threads: 1, logger: false } as const;
+  const own = { clusterSize: 1, dataDir: null, bootstrap: 'new', threads: 1, logger: false } as const;
   const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'still', epmd, ...own });
   t.after(() => quorate.stop());
   await quorate.node.run(async (self) => {

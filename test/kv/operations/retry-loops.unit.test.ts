@@ -64,7 +64,7 @@ const callsOf = (quorate: kv.Quorate): Record<string, () => Promise<unknown>> =>
 });
 
 async function startAlone(threads = 0): Promise<kv.Quorate> {
-  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false } as const;
+  const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false } as const;
   return kv.startQuorate({
     name: 'n1@127.0.0.1',
     cookie: 'secret',

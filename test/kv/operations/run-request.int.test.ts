@@ -223,7 +223,7 @@ test('from another thread than the bucket: operations, aborts and deadlines', as
     name: `run${process.pid}n1@127.0.0.1`,
     cookie: 'threads',
     clusterSize: 1,
-    stateDir: null,
+    dataDir: null,
     bootstrap: 'new',
     logger: false,
   });

@@ -14,7 +14,7 @@ import { until } from '../../kit/wait.ts';
 
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 const CHANGING = new URL('../../fixtures/changing.js', import.meta.url).href;
-const stateDir = mkdtempSync(join(tmpdir(), 'quorate-'));
+const dataDir = mkdtempSync(join(tmpdir(), 'quorate-'));
 const quorate = await startQuorate({
   name: 'a@127.0.0.1',
   cookie: 's',
@@ -22,11 +22,11 @@ const quorate = await startQuorate({
   logger: false,
   clusterSize: 1,
   bootstrap: 'new',
-  stateDir,
+  dataDir,
   threads: 3,
   buckets: [{ bucket: 'PaxosKV', partitions: 4, storage: 'disk' }],
 });
-after(() => quorate.stop().then(() => rmSync(stateDir, { recursive: true })));
+after(() => quorate.stop().then(() => rmSync(dataDir, { recursive: true })));
 await quorate.ready();
 const { node, kv } = quorate;
 await kv.put('key', 1);
@@ -42,7 +42,7 @@ test('a list waits for the busy thread of a partition', async () => {
 });
 
 test('a node with a partition that stands still is not ready, says why, and has figures of the others', async (t) => {
-  const path = join(stateDir, 'thread');
+  const path = join(dataDir, 'thread');
   const goOn = (): void => writeFileSync(`${path}.go`, '');
   t.after(goOn);
   await node.spawn(RACING, 'holdThread', [path], { thread: 2 });

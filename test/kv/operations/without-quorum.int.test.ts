@@ -12,7 +12,7 @@ const ONE_OF_THREE = {
   cookie: 'secret',
   founders: ['n1@127.0.0.1', 'n2@127.0.0.1', 'n3@127.0.0.1'],
   bootstrap: 'new',
-  stateDir: null,
+  dataDir: null,
   logger: false,
 } as const;
 

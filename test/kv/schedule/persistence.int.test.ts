@@ -21,7 +21,7 @@ import { until } from '../../kit/wait.ts';
 
 const bucket = 'jobs';
 const skip = skipWithoutRedis();
-const ALONE = { name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, stateDir: null, bootstrap: 'new' } as const;
+const ALONE = { name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: null, bootstrap: 'new' } as const;
 
 test('a schedule that is kept in Redis outlives a cluster in memory, until it is removed', { skip }, async (t) => {
   const clients = await Promise.all((await startServers(t)).map((server) => server.connect()));

@@ -244,7 +244,7 @@ test('who waits for a run of a schedule that is removed is told', async () => {
 
 const STOPS_UNDER_JOB = `
 import { Schedule, startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
-const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'schedules', clusterSize: 1, threads: 0, stateDir: null, bootstrap: 'new' });
+const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'schedules', clusterSize: 1, threads: 0, dataDir: null, bootstrap: 'new' });
 await quorate.ready();
 const untilTold = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));
 await new Promise((begun) => Schedule.start('job', 100, (run) => (begun(), untilTold(run))));

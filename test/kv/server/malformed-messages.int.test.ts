@@ -119,13 +119,13 @@ function messageTags(): Atom[] {
 }
 
 test('known tags with malformed fields end no process of a store on disk and on its own thread', async (t) => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'quorate-malformed-'));
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-malformed-'));
   const options = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
-  const quorate = await startQuorate({ ...options, name: 'n1@127.0.0.1', clusterSize: 1, storage: 'disk', stateDir });
+  const quorate = await startQuorate({ ...options, name: 'n1@127.0.0.1', clusterSize: 1, storage: 'disk', dataDir });
   const peer = await LocalNode.start({ ...options, name: 'peer@127.0.0.1', threads: 0 });
   t.after(async () => {
     await Promise.all([peer.stop(), quorate.stop()]);
-    rmSync(stateDir, { recursive: true });
+    rmSync(dataDir, { recursive: true });
   });
   await quorate.ready();
   await quorate.node.run(() => Paxtor.whereis(Paxtor.name('tally', Tally.childSpec('slow'))));

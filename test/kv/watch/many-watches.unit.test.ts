@@ -20,7 +20,7 @@ async function follow(what: unknown, told: unknown[]): Promise<void> {
 test('what is fed to many watches at once is taken in many turns', async (t) => {
   const alone = {
     clusterSize: 1,
-    stateDir: null,
+    dataDir: null,
     bootstrap: 'new',
     logger: false,
     threads: 0,

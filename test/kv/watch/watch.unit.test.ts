@@ -348,7 +348,7 @@ test('with partitions, and from another thread than the bucket', async () => {
     name: `watch${process.pid}n1@127.0.0.1`,
     cookie: 'watch',
     clusterSize: 1,
-    stateDir: null,
+    dataDir: null,
     bootstrap: 'new',
     logger: false,
   });

@@ -127,7 +127,7 @@ test('a founder with an empty folder is found by its cluster before it founds an
   const [blue, green] = [`blue@${hosts.address(1)}`, `green@${hosts.address(2)}`];
   const start = (number: number, name: string, folder: string, code: string): Program => {
     const shared = ['--cookie', 'secret', '--cluster-size', '1', '--founders', blue, '--wait', '60000'];
-    const own = ['--name', name, '--state-dir', join(hosts.folder, folder), '--eval', code];
+    const own = ['--name', name, '--data-dir', join(hosts.folder, folder), '--eval', code];
     return hosts.start(number, COMMAND, 'node', String(number), ...shared, ...own);
   };
   const stay = "console.log(await put('colour', 'first')); await new Promise(() => {})";

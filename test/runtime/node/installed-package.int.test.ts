@@ -37,7 +37,7 @@ import { GenServer } from 'quorate/supervisors';
 import { Counter } from './counter.ts';
 
 async function main(): Promise<void> {
-  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, stateDir: process.argv[2], logger: false });
+  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: process.argv[2], logger: false });
   await PaxosKV.waitForBucket();
   await PaxosKV.put('apple', atom('red'));
   console.log('store', (await PaxosKV.get('apple')).value === atom('red'));
@@ -64,7 +64,7 @@ export class Tasks extends TaskSupervisor { static module = import.meta.url; }
 export const place = () => (isMainThread ? 'main' : 'worker');
 if (isMainThread) {
   const buckets = [{ bucket: 'Wide', partitions: 2 }];
-  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, stateDir: process.argv[2], threads: 2, buckets, logger: false });
+  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: process.argv[2], threads: 2, buckets, logger: false });
   await quorate.ready();
   console.log('partitions', (await PaxosKV.put('apple', 1, { bucket: 'Wide' })).ok);
   await quorate.node.run(async () => {

@@ -14,7 +14,7 @@ import { startProgram, type Program } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 
 const START = `
-const ALONE = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false };
+const ALONE = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false };
 const start = () => startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', ...ALONE });
 class Visits extends GenServer {
   init() { return Next.ok(0); }
@@ -74,7 +74,7 @@ export class Counter extends GenServer {
 export const isRed = (colour) => colour === atom('red');
 export default createThreadEntry();
 if (isMainThread) {
-  const alone = { clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false };
+  const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false };
   const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'x', threadEntry: import.meta.url, ...alone });
   await quorate.node.run(async () => {
     console.log('server', ...(await GenServer.call(await Counter.start(1, { thread: 1 }), atom('next'))));

@@ -69,8 +69,8 @@ async function startWithFull(t: TestContext): Promise<WithFull> {
   t.after(() => disk.remove());
   const cluster = await ClusterProgram.create({ storage: 'disk' });
   t.after(() => cluster.end());
-  const stateDir = join(disk.folder, '3');
-  const nodes = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3, { stateDir })]);
+  const dataDir = join(disk.folder, '3');
+  const nodes = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3, { dataDir })]);
   await Promise.all(nodes.map((node) => node.ask('wholeReady', PATIENCE_MS)));
   const [first, , full] = nodes;
   const filler = join(disk.folder, 'filler');
@@ -111,7 +111,7 @@ test(
     t.after(() => cluster.end());
     const members = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
     await Promise.all(members.map((node) => node.ask('wholeReady', PATIENCE_MS)));
-    const client = await cluster.start(4, { join: [cluster.name(1)], stateDir: join(disk.folder, '4') });
+    const client = await cluster.start(4, { join: [cluster.name(1)], dataDir: join(disk.folder, '4') });
     await client.ask('ready', PATIENCE_MS);
     await client.ask('put', 'key', 1);
     assert.throws(() => writeFileSync(join(disk.folder, 'filler'), Buffer.alloc(2 ** 20)), { code: 'ENOSPC' });

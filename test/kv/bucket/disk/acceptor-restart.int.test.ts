@@ -21,13 +21,13 @@ class Machine {
   isFull = false;
   slowFile: Promise<WritableFile> | null = null;
   readonly log: string[] = [];
-  readonly #stateDir = mkdtempSync(join(tmpdir(), 'quorate-successors-'));
+  readonly #dataDir = mkdtempSync(join(tmpdir(), 'quorate-successors-'));
   #quorate: Quorate | null = null;
 
   constructor(t: TestContext) {
     t.after(async () => {
       await this.#quorate?.stop();
-      rmSync(this.#stateDir, { recursive: true });
+      rmSync(this.#dataDir, { recursive: true });
     });
   }
 
@@ -39,7 +39,7 @@ class Machine {
       clusterSize: 1,
       threads: 0,
       storage: 'disk',
-      stateDir: this.#stateDir,
+      dataDir: this.#dataDir,
       transport: new MemoryNetwork({ env: realEnv }).transport(),
       env: { ...realEnv, folder: (place) => this.#folder(place) },
       logger: (_, text) => void this.log.push(text),

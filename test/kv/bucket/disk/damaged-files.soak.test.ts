@@ -60,18 +60,18 @@ for (const partitions of [1, 2]) {
     let nodes = await startReady(cluster, 1, 2, 3);
     await fill(nodes[0]);
     await Promise.all(nodes.map((node) => node.kill()));
-    const [stateDir, backup] = [join(cluster.folder, '1'), join(cluster.folder, 'backup')];
-    const record = join(stateDir, 'record.json');
-    renameSync(stateDir, backup);
-    cpSync(join(backup, 'buckets'), join(stateDir, 'buckets'), { recursive: true });
+    const [dataDir, backup] = [join(cluster.folder, '1'), join(cluster.folder, 'backup')];
+    const record = join(dataDir, 'record.json');
+    renameSync(dataDir, backup);
+    cpSync(join(backup, 'buckets'), join(dataDir, 'buckets'), { recursive: true });
     await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /has values, but no boot record/ });
-    assert.equal(await removeRecord(stateDir), true);
+    assert.equal(await removeRecord(dataDir), true);
     // another life, whose boots have the same numbers
     await (await cluster.start(1)).kill();
     cpSync(join(backup, 'record.json'), record);
     await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /is of another boot record/ });
-    rmSync(join(stateDir, 'buckets'), { recursive: true });
-    renameSync(join(backup, 'buckets'), join(stateDir, 'buckets'));
+    rmSync(join(dataDir, 'buckets'), { recursive: true });
+    renameSync(join(backup, 'buckets'), join(dataDir, 'buckets'));
     nodes = await startReady(cluster, 1, 2);
     assert.deepEqual(await nodes[0]?.ask('missing', 'k', KEYS), NONE_MISSING);
   });
@@ -120,20 +120,20 @@ test('a record and a checkpoint that are removed under a running node are writte
 test('a node whose folder is moved away says so, and goes on when it is back', async (t) => {
   const cluster = await clusterOf(t, ALONE);
   const [node] = (await startReady(cluster, 1)) as [NodeProgram];
-  const [stateDir, away] = [join(cluster.folder, '1'), join(cluster.folder, 'away')];
+  const [dataDir, away] = [join(cluster.folder, '1'), join(cluster.folder, 'away')];
   await fill(node);
-  renameSync(stateDir, away);
+  renameSync(dataDir, away);
   await node.ask('put', 'one more', 1);
   await until(() => /PaxosKV: .*is gone.*bring it back.*does not vote/.test(node.stderr));
-  renameSync(away, stateDir);
+  renameSync(away, dataDir);
   await until(() => /PaxosKV: its values in .* can be written again/.test(node.stderr));
   await node.kill();
   const [again] = await startReady(cluster, 1);
   assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
 });
 
-test('a relative stateDir stays where it was at the start', () => {
-  assert.equal(checkClusterOptions('n1@h', { stateDir: 'state' }).stateDir, join(process.cwd(), 'state'));
+test('a relative dataDir stays where it was at the start', () => {
+  assert.equal(checkClusterOptions('n1@h', { dataDir: 'state' }).dataDir, join(process.cwd(), 'state'));
 });
 
 for (const numbers of [[1], [1, 2, 3]])

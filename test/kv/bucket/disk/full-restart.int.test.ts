@@ -199,8 +199,8 @@ function flipBit(path: string, at: number): void {
 test('a node that is alone gives nothing up: it does not start with damaged values, or without its record', async (t) => {
   const cluster = await ClusterProgram.create({ clusterSize: 1, founders: ['n1@127.0.0.1'], storage: 'disk' });
   t.after(() => cluster.end());
-  const stateDir = join(cluster.folder, '1');
-  const folder = join(stateDir, 'buckets', 'PaxosKV');
+  const dataDir = join(cluster.folder, '1');
+  const folder = join(dataDir, 'buckets', 'PaxosKV');
   const backup = join(cluster.folder, 'backup');
   const copy = (from: string, to: string): void => {
     rmSync(join(to, 'buckets'), { recursive: true, force: true });
@@ -214,7 +214,7 @@ test('a node that is alone gives nothing up: it does not start with damaged valu
   let node = await ready();
   for (let i = 0; i < 50; i++) await node.ask('put', `k${i}`, i);
   await node.kill();
-  copy(stateDir, backup);
+  copy(dataDir, backup);
   const damages: readonly (readonly [() => void, RegExp])[] = [
     [
       () => flipBit(longest(join(folder, '0'), 'log-'), 10),
@@ -222,16 +222,16 @@ test('a node that is alone gives nothing up: it does not start with damaged valu
     ],
     [() => flipBit(longest(join(folder, '0'), 'checkpoint-'), 20), /0\/checkpoint-\d+ is damaged/],
     [() => rmSync(longest(join(folder, '0'), 'checkpoint-')), /has no checkpoint any more/],
-    [() => rmSync(join(stateDir, 'record.json')), /has values, but no boot record: put the former record.json back/],
+    [() => rmSync(join(dataDir, 'record.json')), /has values, but no boot record: put the former record.json back/],
   ];
   for (const [damage, message] of damages) {
     damage();
     await assert.rejects(cluster.start(1), { code: 'state_damaged', message });
-    copy(backup, stateDir);
+    copy(backup, dataDir);
     node = await ready();
     assert.deepEqual(await node.ask('missing', 'k', 50), { missing: 0, example: null });
     await node.kill();
-    copy(backup, stateDir);
+    copy(backup, dataDir);
   }
   flipBit(longest(join(folder, '0'), 'log-'), 10);
   rmSync(folder, { recursive: true });
@@ -269,7 +269,7 @@ test(
     const filler = join(disk.folder, 'filler');
     const cluster = await clusterOf(t);
     const nodes = await Promise.all([
-      cluster.start(1, { stateDir: join(disk.folder, '1') }),
+      cluster.start(1, { dataDir: join(disk.folder, '1') }),
       cluster.start(2),
       cluster.start(3),
     ]);

@@ -88,26 +88,26 @@ test('what is written to a log or another file is synced, by the system or by a 
   }
 });
 
-async function startOnDisk(t: TestContext, more: object = {}): Promise<{ quorate: Quorate; stateDir: string }> {
-  const stateDir = await mkdtemp(join(tmpdir(), 'quorate-removed-'));
+async function startOnDisk(t: TestContext, more: object = {}): Promise<{ quorate: Quorate; dataDir: string }> {
+  const dataDir = await mkdtemp(join(tmpdir(), 'quorate-removed-'));
   const cluster = new InsideCluster();
-  t.after(() => cluster.end().then(() => rm(stateDir, { recursive: true, force: true })));
+  t.after(() => cluster.end().then(() => rm(dataDir, { recursive: true, force: true })));
   const quorate = await cluster.start(1, {
     clusterSize: 1,
-    stateDir,
+    dataDir,
     storage: 'disk',
     recordStorage: undefined as never,
     ...more,
   });
   await quorate.ready();
   await quorate.kv.put('before', 1);
-  return { quorate, stateDir };
+  return { quorate, dataDir };
 }
 
 test('the buckets of a node write to its one log, of which a stop leaves nothing', async (t) => {
   const buckets = [{ bucket: 'PaxosKV' }, { bucket: 'spread', partitions: 4 }];
-  const { quorate, stateDir } = await startOnDisk(t, { buckets });
-  const log = join(stateDir, 'buckets', '$log');
+  const { quorate, dataDir } = await startOnDisk(t, { buckets });
+  const log = join(dataDir, 'buckets', '$log');
   const put = async (): Promise<string> => {
     for (const { bucket } of buckets) for (let i = 0; i < 40; i++) await quorate.kv.put(keys++, i, { bucket });
     const files = await Promise.all((await readdir(log)).map((name) => readFile(join(log, name), 'latin1')));
@@ -150,10 +150,10 @@ test('a bucket that was destroyed gets nothing back from a log that could not be
 });
 
 test('a bucket is destroyed also where its folder is a link', async (t) => {
-  const { quorate, stateDir } = await startOnDisk(t);
-  const [bucket, elsewhere] = ['jobs', join(stateDir, 'elsewhere')];
+  const { quorate, dataDir } = await startOnDisk(t);
+  const [bucket, elsewhere] = ['jobs', join(dataDir, 'elsewhere')];
   await mkdir(elsewhere);
-  await symlink(elsewhere, join(stateDir, 'buckets', bucket));
+  await symlink(elsewhere, join(dataDir, 'buckets', bucket));
   await quorate.node.run(async () => {
     await Supervisor.stop(await Bucket.startLink({ bucket, storage: 'disk' }));
     assert.deepEqual(await readdir(elsewhere), ['0']);
@@ -192,7 +192,7 @@ test('a start waits for a destroy that is under way, and keeps its values', asyn
 });
 
 test('a destroy deletes nothing more when its node has stopped', async (t) => {
-  const { quorate, stateDir } = await startOnDisk(t);
+  const { quorate, dataDir } = await startOnDisk(t);
   await quorate.node.run(async () => Supervisor.stop(await Bucket.startLink({ bucket: 'jobs', storage: 'disk' })));
   const { unlink } = files;
   let stopped: Promise<void> | undefined;
@@ -208,7 +208,7 @@ test('a destroy deletes nothing more when its node has stopped', async (t) => {
   });
   await assert.rejects(quorate.node.run(() => Bucket.destroy('jobs')));
   await stopped;
-  const list = (): Promise<string[]> => readdir(join(stateDir, 'buckets', 'jobs', '0'));
+  const list = (): Promise<string[]> => readdir(join(dataDir, 'buckets', 'jobs', '0'));
   const left = await list();
   for (const { result } of slow.mock.calls) await result?.catch(() => undefined);
   assert.deepEqual(await list(), left);
@@ -217,7 +217,7 @@ test('a destroy deletes nothing more when its node has stopped', async (t) => {
 
 test('nothing is destroyed while the boot record cannot say so', { skip: skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('16m');
-  const { quorate } = await startOnDisk(t, { stateDir: disk.folder });
+  const { quorate } = await startOnDisk(t, { dataDir: disk.folder });
   t.after(() => disk.remove());
   const [bucket, filler] = ['jobs', join(disk.folder, 'filler')];
   const live = async (keys: readonly string[]): Promise<unknown> => {
@@ -243,13 +243,13 @@ test('nothing is destroyed while the boot record cannot say so', { skip: skipWit
 });
 
 test('a bucket whose refused destroy may count at the next start takes no value until it cannot', async (t) => {
-  const { quorate, stateDir } = await startOnDisk(t);
+  const { quorate, dataDir } = await startOnDisk(t);
   const options = { bucket: 'jobs', storage: 'disk' } as const;
   const isKept = async (): Promise<boolean> =>
-    /"kept":{[^}]*"jobs"/.test(await readFile(join(stateDir, 'record.json'), 'utf8'));
+    /"kept":{[^}]*"jobs"/.test(await readFile(join(dataDir, 'record.json'), 'utf8'));
   await quorate.node.run(async () => {
     await Supervisor.stop(await Bucket.startLink(options));
-    const heal = failAfterRename(t, stateDir);
+    const heal = failAfterRename(t, dataDir);
     await assert.rejects(Bucket.destroy('jobs'), /may count at the next start/).finally(heal);
     assert.equal(await isKept(), false);
     await until(() => String(quorate.status?.waits).includes('bucket jobs may count as given up'));
@@ -259,17 +259,17 @@ test('a bucket whose refused destroy may count at the next start takes no value 
 });
 
 test('a member whose folder is removed stops to vote, and says why', async (t) => {
-  const { quorate, stateDir } = await startOnDisk(t);
-  await rm(stateDir, { recursive: true, maxRetries: 3 });
+  const { quorate, dataDir } = await startOnDisk(t);
+  await rm(dataDir, { recursive: true, maxRetries: 3 });
   let key = 0;
   await until(async () => !(await quorate.kv.put(key++, 1, { timeoutMs: 2000 })).ok);
-  await until(() => reasonMessages(quorate).includes(`cannot write to ${stateDir}`));
-  assert.equal(existsSync(stateDir), false);
+  await until(() => reasonMessages(quorate).includes(`cannot write to ${dataDir}`));
+  assert.equal(existsSync(dataDir), false);
 });
 
 test('one whose files are removed writes all that it holds anew', async (t) => {
-  const { quorate, stateDir } = await startOnDisk(t);
-  const folder = openFolder(join(stateDir, 'buckets', 'PaxosKV', '0'), Date.now);
+  const { quorate, dataDir } = await startOnDisk(t);
+  const folder = openFolder(join(dataDir, 'buckets', 'PaxosKV', '0'), Date.now);
   for (const name of await folder.list()) if (!name.startsWith('synced')) await folder.remove(name);
   let keys = 1;
   await until(async () => {

@@ -21,9 +21,9 @@ async function startAll(cluster: ClusterProgram, numbers: readonly number[]): Pr
   return nodes;
 }
 
-/** The first whose path below the state folder begins so. */
-function find(stateDir: string, start: string): string {
-  const folder = join(stateDir, dirname(start));
+/** The first whose path below the data directory begins so. */
+function find(dataDir: string, start: string): string {
+  const folder = join(dataDir, dirname(start));
   const names = readdirSync(folder).sort();
   return join(folder, names.find((name) => name.startsWith(basename(start))) ?? assert.fail(start));
 }
@@ -58,14 +58,14 @@ for (const partitions of [1, 2]) {
 test('a node that is alone is not told that they are damaged, nor to remove them', async (t) => {
   const cluster = await ClusterProgram.create({ ...ALONE, storage: 'disk' }, MERE_USER);
   t.after(() => cluster.end());
-  const stateDir = join(cluster.folder, '1');
+  const dataDir = join(cluster.folder, '1');
   const [first] = await startAll(cluster, [1]);
   await first?.ask('put', 'k', 1);
   await first?.kill();
-  for (const start of ['record.json', 'buckets/PaxosKV/0/log-']) await assertRefused(cluster, 1, find(stateDir, start));
+  for (const start of ['record.json', 'buckets/PaxosKV/0/log-']) await assertRefused(cluster, 1, find(dataDir, start));
   // what was left half written cannot be removed
-  writeFileSync(join(stateDir, 'buckets/PaxosKV/0/checkpoint-9.new'), '');
-  await assertRefused(cluster, 1, find(stateDir, 'buckets/PaxosKV/0'), 0o500);
+  writeFileSync(join(dataDir, 'buckets/PaxosKV/0/checkpoint-9.new'), '');
+  await assertRefused(cluster, 1, find(dataDir, 'buckets/PaxosKV/0'), 0o500);
   const [node] = await startAll(cluster, [1]);
   assert.deepEqual(await node?.ask('get', 'k'), { ok: true, value: 1 });
 });

@@ -18,7 +18,7 @@ async function start(t: TestContext, ...numbers: number[]): Promise<[Quorate, ..
   const nodes: Quorate[] = [];
   t.after(() => Promise.all(nodes.map((node) => node.stop())));
   for (const name of founders)
-    nodes.push(await startQuorate({ ...common, name, stateDir: null, bootstrap: 'new', logger: false }));
+    nodes.push(await startQuorate({ ...common, name, dataDir: null, bootstrap: 'new', logger: false }));
   await Promise.all(nodes.map((node) => node.ready()));
   return nodes as [Quorate];
 }

@@ -48,7 +48,7 @@ async function startLogging(t: TestContext, clients: readonly Client[]): Promise
     name: 'n1@127.0.0.1',
     cookie: 'secret',
     clusterSize: 1,
-    stateDir: null,
+    dataDir: null,
     bootstrap: 'new',
     threads: 0,
     epmd: { port: await freePort() },

@@ -50,7 +50,7 @@ class Spoilt {
       name: 'n1@127.0.0.1',
       cookie: 'secret',
       clusterSize: 1,
-      stateDir: null,
+      dataDir: null,
       bootstrap: 'new',
       threads: 0,
       epmd: { port: await freePort() },

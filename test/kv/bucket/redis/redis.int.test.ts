@@ -200,7 +200,7 @@ async function startCluster(
   t: TestContext,
   options: Pick<QuorateOptions, 'buckets' | 'threads' | 'logger'>,
 ): Promise<Quorate> {
-  const alone = { cookie: 'secret', clusterSize: 1, stateDir: null, bootstrap: 'new', logger: false } as const;
+  const alone = { cookie: 'secret', clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false } as const;
   const quorate = await startQuorate({
     ...alone,
     name: 'n1@127.0.0.1',

@@ -13,7 +13,7 @@ import { hasCode } from '../../../../runtime/errors.ts';
 import { createRecord, takeBoot } from '../../../../kv/cluster/record/record.ts';
 import { hasValues, openRecordFile, removeRecord, resetCommandFor } from '../../../../kv/cluster/record/record-file.ts';
 import { RecordKeeper } from '../../../../kv/cluster/record/record-keeper.ts';
-import { defaultStateDir } from '../../../../kv/cluster/record/state-folder.ts';
+import { defaultDataDir } from '../../../../kv/cluster/record/data-directory.ts';
 import { startQuorate } from '../../../../kv/index.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { failAfterRename } from '../../kit/failing-save.ts';
@@ -281,12 +281,12 @@ test('a folder that cannot be made is refused with its name and what would be ri
   const place = `${process.execPath}/state`;
   const isNamed = (e: unknown): boolean => {
     assert.ok(e instanceof Error && hasCode(e, 'state_unusable'), String(e));
-    return e.message.startsWith(`cannot use ${place} `) && e.message.endsWith('can be given another stateDir');
+    return e.message.startsWith(`cannot use ${place} `) && e.message.endsWith('can be given another dataDir');
   };
   await assert.rejects(openRecordFile(place), isNamed);
   // and by who starts a node
   const node = { name: 'n1@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, threads: 0 } as const;
-  await assert.rejects(startQuorate({ ...node, stateDir: place, logger: false }), isNamed);
+  await assert.rejects(startQuorate({ ...node, dataDir: place, logger: false }), isNamed);
 });
 
 test('a folder below /proc is refused at once', { skip: process.platform !== 'linux' }, async () => {
@@ -297,11 +297,11 @@ test('reset of a node that never ran here finds nothing', async () => {
   await inFolder(async (folder) => assert.equal(await removeRecord(folder), false));
 });
 
-test("the default folder lies in the user's state folder, one per node name", () => {
-  assert.equal(defaultStateDir('1@127.0.0.1', { XDG_STATE_HOME: '/state' }), '/state/quorate/1%40127.0.0.1');
-  const unset = defaultStateDir('n1', {});
+test("the default folder lies in the user's data directory, one per node name", () => {
+  assert.equal(defaultDataDir('1@127.0.0.1', { XDG_STATE_HOME: '/state' }), '/state/quorate/1%40127.0.0.1');
+  const unset = defaultDataDir('n1', {});
   assert.ok(unset.endsWith('/.local/state/quorate/n1'));
-  for (const XDG_STATE_HOME of ['', 'relative']) assert.equal(defaultStateDir('n1', { XDG_STATE_HOME }), unset);
+  for (const XDG_STATE_HOME of ['', 'relative']) assert.equal(defaultDataDir('n1', { XDG_STATE_HOME }), unset);
 });
 
 test('a folder that cannot be read is not taken for one without values', () =>

@@ -279,7 +279,7 @@ test('a node whose record waits for a bucket that lists it says which, and what 
     let record = createRecord(`n${number}`, `id${number}`);
     for (const config of [c1, c2, c3]) record = recordDecided(record, CLUSTER_CHAIN, config);
     for (const config of [b1, b2]) record = recordDecided(record, 'B', config);
-    const settings = { founders: ['n1', 'n2', 'n3'], clusterSize: 3, resetCommand: 'quorate reset --state-dir x' };
+    const settings = { founders: ['n1', 'n2', 'n3'], clusterSize: 3, resetCommand: 'quorate reset --data-dir x' };
     return createCluster({ record, settings, mayFound: true, join: [], proposer: number });
   };
   const state = created(3);
@@ -291,7 +291,7 @@ test('a node whose record waits for a bucket that lists it says which, and what 
   assert.equal(state.record.id, 'id3', 'it is not renewed');
   assert.match(
     explainCluster(state) ?? '',
-    /n3 gave up its seat; .* bucket B has followed, .* \(quorate reset --state-dir x/,
+    /n3 gave up its seat; .* bucket B has followed, .* \(quorate reset --data-dir x/,
   );
 });
 

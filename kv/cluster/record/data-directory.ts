@@ -8,7 +8,7 @@ import { StateError } from '../../errors.ts';
  *
  * @throws `state_unusable` for a user without a home
  */
-export function userStateFolder(environment: NodeJS.ProcessEnv = process.env): string {
+export function userDataDirectory(environment: NodeJS.ProcessEnv = process.env): string {
   const given = environment['XDG_STATE_HOME'] ?? '';
   return join(isAbsolute(given) ? given : join(home(), '.local', 'state'), 'quorate');
 }
@@ -17,8 +17,8 @@ function home(): string {
   try {
     return isAbsolute(homedir()) ? homedir() : userInfo().homedir;
   } catch (cause) {
-    const remedy = 'give one by stateDir or QUORATE_STATE_DIR, to the command by --state-dir, or set XDG_STATE_HOME';
-    throw new StateError('state_unusable', `this user has no home for a state folder: ${remedy}`, { cause });
+    const remedy = 'give one by dataDir or QUORATE_DATA_DIR, to the command by --data-dir, or set XDG_STATE_HOME';
+    throw new StateError('state_unusable', `this user has no home for a data directory: ${remedy}`, { cause });
   }
 }
 
@@ -26,9 +26,9 @@ function home(): string {
  * The folder of one node in the user's.
  *
  * ```ts
- * const folder = defaultStateDir('n1@127.0.0.1');
+ * const folder = defaultDataDir('n1@127.0.0.1');
  * ```
  */
-export function defaultStateDir(nodeName: string, environment?: NodeJS.ProcessEnv): string {
-  return join(userStateFolder(environment), encodeURIComponent(nodeName));
+export function defaultDataDir(nodeName: string, environment?: NodeJS.ProcessEnv): string {
+  return join(userDataDirectory(environment), encodeURIComponent(nodeName));
 }
