@@ -49,8 +49,8 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   const names = await namesToAsk(asked);
   if (cookie === null) {
     if (names.length === 0) throw nobody(names);
-    const remedy = 'give theirs by QUORATE_COOKIE or --cookie-file, or their --data-dir';
-    throw new CommandError('state', `${folder()} holds no cookie to ask ${names.join(', ')} with: ${remedy}`);
+    const remedy = "Pass the cluster's cookie with QUORATE_COOKIE or --cookie-file, or its directory with --data-dir.";
+    throw new CommandError('state', `Cannot connect to ${names.join(', ')}: no cookie in ${folder()}. ${remedy}`);
   }
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
   let hint: string | undefined;

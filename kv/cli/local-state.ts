@@ -6,7 +6,7 @@ import { accessSync, constants, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/index.ts';
-import { assertFolder } from '../cluster/options.ts';
+import { assertDataDir } from '../cluster/options.ts';
 import { ownerOf, remedyOf } from '../cluster/record/record-file.ts';
 import { userDataDirectory } from '../cluster/record/data-directory.ts';
 import { makeFolder } from '../../runtime/internal.ts';
@@ -15,7 +15,7 @@ import { CommandError } from './exit-codes.ts';
 /** The folder of all local nodes: the given one, or the user's. Throws `state` when there is none. */
 export function dataDirectory(given: string | undefined): string {
   try {
-    assertFolder('the data directory', given);
+    assertDataDir(given);
     return given === undefined ? userDataDirectory() : resolve(given);
   } catch (error) {
     throw new CommandError('state', (error as Error).message, error);

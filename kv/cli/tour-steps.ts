@@ -27,39 +27,39 @@ const NOT_FOUND = "{ ok: false, error: 'not_found', outcome: 'not-applied' }";
 const NO_QUORUM = "'no_quorum'";
 
 export const TOUR_STEPS: readonly TourAction[] = [
-  say('A node alone is one of three: no quorum, so nothing is promised'),
+  say('One node of three is not a quorum, so writes fail'),
   start(1),
   check(1, "(await put('apple', 'red')).error", NO_QUORUM),
 
-  say('Two of three are a quorum: the put is decided'),
+  say('Two nodes of three are a quorum, so the write succeeds'),
   start(2),
   check(2, '(await Cluster.status()).hasQuorum', 'true', SOON_MS),
   check(1, "await put('apple', 'red')", ok('red'), SOON_MS),
 
-  say('The third node finds what was decided before it came'),
+  say('The third node reads the value that was written before it joined'),
   start(3),
   check(1, '(await Cluster.status()).connected', '3', SOON_MS),
   check(3, "await get('apple')", ok('red'), SOON_MS),
 
-  say('A second put gets the first value, on every node: what is chosen stays chosen'),
+  say('Keys are write-once: a second put returns the first value on every node'),
   check(2, "await put('apple', 'green')", ok('red')),
   check(3, "await put('apple', 'blue')", ok('red')),
   check(1, "await get('apple')", ok('red')),
 
-  say('A key can be bound to the life of a process'),
+  say('An ephemeral key is deleted when its process exits'),
   check(3, "worker = spawn(() => receive()); await put('session', 'open', { pid: worker })", ok('open')),
   check(1, "await get('session')", ok('open')),
   check(3, "exit(worker, 'done'); await get('session')", NOT_FOUND, SOON_MS),
   check(1, "await get('session')", NOT_FOUND, SOON_MS),
   check(2, "await get('session')", NOT_FOUND, SOON_MS),
 
-  say('kill -9 of one node: the other two go on, and forget nothing'),
+  say('After kill -9 of one node, the other two continue with all data'),
   kill(3),
   check(1, "await get('apple')", ok('red'), SOON_MS),
   check(2, "await put('banana', 'yellow')", ok('yellow'), SOON_MS),
   check(1, "await put('banana', 'brown')", ok('yellow'), SOON_MS),
 
-  say('kill -9 of the second: one of three is left, and it refuses rather than risk two truths'),
+  say('After kill -9 of a second node, the last node refuses writes to stay consistent'),
   kill(2),
   check(1, "(await put('cherry', 'dark')).error", NO_QUORUM, SOON_MS),
   check(1, "(await get('apple')).error", NO_QUORUM, SOON_MS),

@@ -27,7 +27,7 @@ export function explainNoQuorum(state: ClusterState, own: Config, connected: rea
     return `${advice}, or, if those are lost for good, ${force}; nodes with dataDir: null have none, and get here whenever most restart at once`;
   // they run, and `explainUnreachable` says what helps
   if (missing.length > 0 && missing.every((name) => unreachableText(state, name) !== null)) return advice;
-  return `${advice}; if they run, see what keeps them apart. Only if they are lost for good: ${force}`;
+  return `${advice}; if they are running, check the network. Only if they are permanently lost, ${force}`;
 }
 
 /** It runs, with another boot record than the one that has its seat. */

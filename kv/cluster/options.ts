@@ -1,7 +1,7 @@
 /** The options of a node's part in a cluster, checked before anything starts. */
 import { resolve } from 'node:path';
-import { describeValue, hostOf, isLoopback, parseNodeName } from '../../runtime/internal.ts';
-import { BadArgumentError } from '../../runtime/index.ts';
+import { hostOf, invalidArgument, isLoopback, parseNodeName } from '../../runtime/internal.ts';
+import type { QuorateError } from '../../runtime/index.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { SEATS_MAX } from '../paxos/quorum.ts';
 
@@ -48,34 +48,28 @@ export interface CheckedClusterOptions {
 
 type Given = { readonly [Name in keyof ClusterOptions]: ClusterOptions[Name] | undefined };
 
-/** As it was typed: `join` makes `~/x` of `./~/x`. @throws `badarg` */
-export function assertFolder(what: string, given: string | null | undefined): void {
-  if (typeof (given ?? '') !== 'string')
-    throw new BadArgumentError(`${what} must be the path of a folder, or null for none, not ${describeValue(given)}`);
-  if (given === '') throw new BadArgumentError(`${what} is empty: give a folder, or leave it out for the default one`);
-  if (!/^~(\/|$)/.test(given ?? '')) return;
-  throw new BadArgumentError(
-    `${what} ${given}: only a shell takes ~ for the home; give the whole path, or ./${given} if that is meant`,
-  );
+function invalidOption(option: string, expected: string, value: unknown): QuorateError {
+  return invalidArgument('Cluster options', option, expected, value);
+}
+
+/** Call this before the path is normalized, because `path.join` turns `./~/x` into `~/x`. @throws `badarg` */
+export function assertDataDir(path: string | null | undefined): void {
+  if (typeof (path ?? '') !== 'string' || path === '') throw invalidOption('dataDir', 'the path of a directory', path);
+  if (/^~(\/|$)/.test(path ?? '')) throw invalidOption('dataDir', 'a path without ~, which only a shell expands', path);
 }
 
 /** `looksUp`: the nodes to join are looked up, and told later. @throws `badarg` */
 export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp = false): CheckedClusterOptions {
   const { clusterSize = 3, join = [], dataDir, bootstrap } = options;
-  if (!Number.isInteger(clusterSize) || clusterSize < 1 || clusterSize > SEATS_MAX) {
-    throw new BadArgumentError(
-      `clusterSize must be a whole number from 1 to ${SEATS_MAX}, not ${typeof clusterSize} ${String(clusterSize)}`,
-    );
-  }
+  if (!Number.isInteger(clusterSize) || clusterSize < 1 || clusterSize > SEATS_MAX)
+    throw invalidOption('clusterSize', `an integer from 1 to ${SEATS_MAX}`, clusterSize);
   if (bootstrap !== undefined && bootstrap !== 'new' && bootstrap !== 'join')
-    throw new BadArgumentError(`bootstrap must be 'new' or 'join', not ${String(bootstrap)}`);
-  assertFolder('dataDir', dataDir);
+    throw invalidOption('bootstrap', "'new' or 'join'", bootstrap);
+  assertDataDir(dataDir);
   for (const [option, names] of Object.entries({ founders: options.founders, join })) {
     if (names === undefined || (Array.isArray(names) && names.every(isDialable))) continue;
-    const also = option === 'join' ? '; or, instead of the array, one dns:HOST or srv:NAME' : '';
-    throw new BadArgumentError(
-      `${option} must be an array of node names in ASCII, like ['n1@127.0.0.1'] or ['n1@fd00::1'], without ports${also}, not ${describeValue(names, 200)}`,
-    );
+    const expected = "an array of ASCII node names without ports, such as ['n1@127.0.0.1'] or ['n1@fd00::1']";
+    throw invalidOption(option, option === 'join' ? `dns:HOST, srv:NAME or ${expected}` : expected, names);
   }
   // a cluster of one that names nobody to join is this node alone, whatever number its name ends in
   const isAlone = clusterSize === 1 && join.length === 0;
@@ -83,17 +77,12 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   const founders =
     options.founders ?? (isJoiner ? [...new Set(join)] : isAlone ? [nodeName] : defaultFounders(nodeName, clusterSize));
   // too few for `clusterSize` may be right: the cluster may have grown since they founded it
-  if (founders.length === 0) throw new BadArgumentError('founders is empty: name at least one, or leave it out');
-  if (new Set(founders).size !== founders.length)
-    throw new BadArgumentError(`founders [${founders.join(', ')}] names a node twice`);
+  if (founders.length === 0 || new Set(founders).size !== founders.length)
+    throw invalidOption('founders', 'a list of one or more different node names', founders);
   if (dataDir === null && bootstrap === undefined) {
-    const when =
-      isAlone && founders.join() === nodeName
-        ? 'every start, as it is alone'
-        : "its very first start and 'join' at all others";
-    throw new BadArgumentError(
-      `with dataDir: null the node cannot know whether it has run before: say bootstrap: 'new' at ${when}`,
-    );
+    const isOnlyMember = isAlone && founders.join() === nodeName;
+    const expected = isOnlyMember ? "'new'" : "'new' at the node's first start and 'join' at later starts";
+    throw invalidOption('bootstrap', `${expected} when dataDir is null`, bootstrap);
   }
   return {
     clusterSize,
@@ -128,10 +117,7 @@ function defaultFounders(nodeName: NodeName, clusterSize: number): readonly Node
   const [, base, , rest] = /^(.*?)(\d+)(@.*)$/.exec(nodeName) ?? [];
   if (base === undefined || rest === undefined) {
     if (clusterSize === 1) return [nodeName];
-    throw new BadArgumentError(
-      `the founders of a cluster cannot be told from the name ${nodeName}: give them, or end the names in numbers ` +
-        '(n1@host, n2@host, ...); for a cluster that runs, name a node of it in join',
-    );
+    throw invalidOption('name', 'numbered, as in n1@host, unless founders or join lists other nodes', nodeName);
   }
   return Array.from({ length: clusterSize }, (_, i) => `${base}${i + 1}${rest}`);
 }

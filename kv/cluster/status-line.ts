@@ -76,7 +76,8 @@ export class StatusLog {
     this.#startupEndsMs ??= nowMs + STARTUP_MS;
     if (nowMs < this.#startupEndsMs && isStartupStep(this.#told, now)) return null;
     const { hasQuorum, configuration } = now.status;
-    const mayPass = !now.works && (configuration === null ? now.peers.length > 0 : hasQuorum);
+    const mayRecover = configuration === null ? now.peers.length > 0 : hasQuorum;
+    const mayPass = isAdmittingVoter(this.#told, now) || (!now.works && mayRecover);
     this.#stuckSinceMs = mayPass ? (this.#stuckSinceMs ?? nowMs) : null;
     if (this.#stuckSinceMs !== null && nowMs < this.#stuckSinceMs + PASSING_MS) return null;
     const line = now === this.#told ? null : statusLine(this.#told, now);
@@ -85,11 +86,16 @@ export class StatusLog {
   }
 }
 
-/** The node still waits for its first quorum, or, with every peer still connected, for a new peer to get its vote. */
-function isStartupStep(before: Sight | null, { status, works, peers }: Sight): boolean {
-  if (before === null) return !works;
-  if (onlyIn(before.peers, peers).length > 0) return false;
-  return !works || (status.clients.length > 0 && status.connected < status.clusterSize);
+/** The node still waits for its first quorum, or for a new peer to get its vote, and no peer has left. */
+function isStartupStep(before: Sight | null, now: Sight): boolean {
+  if (before === null) return !now.works;
+  return isAdmittingVoter(before, now) || (!now.works && onlyIn(before.peers, now.peers).length === 0);
+}
+
+/** A peer has just connected while a vote is free. One line can report both its arrival and its vote. */
+function isAdmittingVoter(before: Sight | null, { status, works, peers }: Sight): boolean {
+  if (before?.works !== true || !works || onlyIn(before.peers, peers).length > 0) return false;
+  return status.connected < status.clusterSize && onlyIn(status.clients, before.peers).length > 0;
 }
 
 function statusLine(before: Sight | null, { status, works, peers }: Sight): ClusterLogEvent | null {

@@ -182,7 +182,7 @@ function explainFounding(state: ClusterState): string {
       `no cluster is known yet, and ${list(founders)} cannot found one of ${clusterSize}: ` +
       `unless there is one that has grown since, give one designated founder, or at least ${needed}`
     );
-  const there = `no cluster yet: ${here.length} of ${founders.length} founders are here`;
+  const there = `no cluster yet: ${here.length} of ${founders.length} initial members are connected`;
   const unless = mayHearOfCluster(state) ? ', unless one that runs already is heard of within three seconds' : '';
   // no Hello tells that of a node
   const joiners =

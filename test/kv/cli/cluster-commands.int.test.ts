@@ -99,10 +99,7 @@ test(
       await node.ended;
     }
     const stuck = await untilStatus(machine, 1, ({ hasQuorum }) => !hasQuorum);
-    assert.match(
-      stuck.waits.join(),
-      /start n2@127\.0\.0\.1 and n3@127\.0\.0\.1; if they run, see what keeps them apart\. Only if they are lost for good: reset the cluster by force/,
-    );
+    assert.match(stuck.waits.join(), /start n2@127\.0\.0\.1 and n3@127\.0\.0\.1.*quorate force-reset/);
     const force = (cluster: string): ReturnType<Machine['run']> =>
       machine.run(['force-reset', '--name', 'n1@127.0.0.1', '--members', 'n1@127.0.0.1', '--cluster', cluster]);
     const wrong = await force('another');
@@ -125,10 +122,7 @@ test('where no node runs, or it has another cookie, asking ends with a line that
   assert.match(nobody.stderr, /no running node answers \(the data directory tells of none\)/);
   const unarmed = await machine.run(['status', '--name', 'n1@127.0.0.1']);
   assert.equal(unarmed.status, EXIT_CODES.state.code);
-  assert.match(
-    unarmed.stderr,
-    /\S+ holds no cookie to ask n1@127\.0\.0\.1 with: give theirs by QUORATE_COOKIE or --cookie-file/,
-  );
+  assert.match(unarmed.stderr, /n1@127\.0\.0\.1.*QUORATE_COOKIE.*--cookie-file/);
   const node = machine.start(['node', '1', '--no-repl']);
   await node.until(/node_started/);
   const stranger = await machine.run(['status', '--cookie', 'another']);

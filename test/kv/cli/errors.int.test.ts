@@ -318,7 +318,7 @@ test('an EPMD without room ends with 71', async (context) => {
   const epmd = await startEpmdServer(ask.transport, ask.env, ask.address);
   context.after(() => epmd.close());
   for (let i = 0; i < 600; i++) await askRegister(ask, `idle${i}`, 1, true);
-  assertFailure(await machine.run(['node', '1', '--eval', '1']), 'systemLimit', /which nobody has/);
+  assertFailure(await machine.run(['node', '1', '--eval', '1']), 'systemLimit', /ERL_EPMD_PORT/);
 });
 
 test('an EPMD that has its port and gives no answer is not taken for none', async (context) => {

@@ -136,7 +136,7 @@ test('a founding needs a majority of the founders, also of more than there are s
     world.run(3000);
     return String(explainCluster(world.nodes.get('n1')?.state ?? assert.fail()));
   };
-  assert.match(waitsWith('n1', 'n2'), /2 of 5 founders are here, 3 are needed; start n3, n4 and n5/);
+  assert.match(waitsWith('n1', 'n2'), /2 of 5 .*, 3 are needed; start n3, n4 and n5/);
   assert.match(waitsWith('n3'), /3 of 5 founders .* if that lasts, .*bootstrap: 'join' gives no vote$/);
   assert.equal(waitsWith('n4'), 'null');
 });

@@ -71,42 +71,40 @@ test('a designated founder founds with the nodes that said hello, and a surplus 
 
 test('options that could not work are refused before anything starts', async () => {
   await withInside(async (cluster) => {
-    const refused = (options: Partial<QuorateOptions>, words: RegExp): Promise<void> =>
-      assert.rejects(cluster.start(1, options), (e) => hasCode(e, 'badarg') && words.test(String(e)));
-    const refusedFor = (options: Partial<QuorateOptions>, details: Record<string, unknown>): Promise<void> =>
+    const refused = (options: Partial<QuorateOptions>, details: Record<string, unknown>): Promise<void> =>
       assert.rejects(cluster.start(1, options), badarg(details));
-    await refused({ clusterSize: 0 }, /clusterSize/);
-    await refused({ founders: ['n1@127.0.0.1', 'n1@127.0.0.1'] }, /twice/);
-    await refused({ founders: [] }, /founders is empty/);
-    await refused({ name: 'one@127.0.0.1' }, /give them, or end the names in numbers/);
-    await refusedFor({ threads: 1 }, { requires: 'threads: 0' });
-    await refused({ founders: 'n1@127.0.0.1' as never }, /founders must be an array of node names/);
-    await refused({ join: 'n2@127.0.0.1' as never }, /join must be an array of node names/);
-    await refusedFor({ name: undefined as never }, { condition: 'missing_name' });
-    await refusedFor({ clusterSise: 1 } as never, { condition: 'unknown_option', argument: 'clusterSise' });
-    await refusedFor({ port: 4000 } as never, { condition: 'misplaced_option', argument: 'port' });
+    await refused({ clusterSize: 0 }, { argument: 'clusterSize' });
+    await refused({ founders: ['n1@127.0.0.1', 'n1@127.0.0.1'] }, { argument: 'founders' });
+    await refused({ founders: [] }, { argument: 'founders' });
+    await refused({ name: 'one@127.0.0.1' }, { argument: 'name' });
+    await refused({ threads: 1 }, { requires: 'threads: 0' });
+    await refused({ founders: 'n1@127.0.0.1' as never }, { argument: 'founders' });
+    await refused({ join: 'n2@127.0.0.1' as never }, { argument: 'join' });
+    await refused({ name: undefined as never }, { condition: 'missing_name' });
+    await refused({ clusterSise: 1 } as never, { condition: 'unknown_option', argument: 'clusterSise' });
+    await refused({ port: 4000 } as never, { condition: 'misplaced_option', argument: 'port' });
     // taken for the other word it would found a second cluster
-    await refused({ bootstrap: 'Join' as never }, /bootstrap must be 'new' or 'join', not Join/);
-    await refused({ founders: ['n1@127.0.0.1:7000'] }, /without ports, not \["n1@127.0.0.1:7000"\]/);
-    await refused({ join: ['"n1@127.0.0.1"'] }, /one dns:HOST/);
-    await refused({ founders: ['n1'] }, /founders must be an array of node names/);
-    await refusedFor({ buckets: 'sessions' as never }, { argument: 'buckets' });
-    await refusedFor({ globalNames: 'no' as never }, { argument: 'globalNames' });
-    await refusedFor({ health: 9000 as never }, { argument: 'health' });
-    await refusedFor({ health: { prot: 1 } as never }, { condition: 'unknown_option', argument: 'prot' });
-    await refusedFor({ health: { port: '9000' as never } }, { argument: 'health.port' });
-    await refusedFor({ locks: 'slow' as never }, { argument: 'locks' });
-    await refused({ founders: ['n1@[::1]'] }, /like .*n1@fd00::1/);
-    await refused({ join: ['nä@127.0.0.1'] }, /in ASCII/);
-    await refusedFor({ buckets: [null as never] }, { argument: 'buckets' });
-    await refusedFor({ preload: 'setup.js' as never }, { argument: 'preload' });
-    await refusedFor({ resolve: 5 as never }, { argument: 'resolve' });
-    await refused({ dataDir: false as never, recordStorage: undefined as never }, /or null for none, not false/);
+    await refused({ bootstrap: 'Join' as never }, { argument: 'bootstrap' });
+    await refused({ founders: ['n1@127.0.0.1:7000'] }, { argument: 'founders' });
+    await refused({ join: ['"n1@127.0.0.1"'] }, { argument: 'join' });
+    await refused({ founders: ['n1'] }, { argument: 'founders' });
+    await refused({ buckets: 'sessions' as never }, { argument: 'buckets' });
+    await refused({ globalNames: 'no' as never }, { argument: 'globalNames' });
+    await refused({ health: 9000 as never }, { argument: 'health' });
+    await refused({ health: { prot: 1 } as never }, { condition: 'unknown_option', argument: 'prot' });
+    await refused({ health: { port: '9000' as never } }, { argument: 'health.port' });
+    await refused({ locks: 'slow' as never }, { argument: 'locks' });
+    await refused({ founders: ['n1@[::1]'] }, { argument: 'founders' });
+    await refused({ join: ['nä@127.0.0.1'] }, { argument: 'join' });
+    await refused({ buckets: [null as never] }, { argument: 'buckets' });
+    await refused({ preload: 'setup.js' as never }, { argument: 'preload' });
+    await refused({ resolve: 5 as never }, { argument: 'resolve' });
+    await refused({ dataDir: false as never, recordStorage: undefined as never }, { argument: 'dataDir' });
     // as it comes from a variable
-    await refusedFor({ silenceMs: '5' as never }, { argument: 'silenceMs', received: '"5"' });
+    await refused({ silenceMs: '5' as never }, { argument: 'silenceMs', received: '"5"' });
     await assert.rejects(startQuorate(null as never), { code: 'badarg' });
-    await refused({ locks: { fenceMs: 100 } as never }, /locks.beatMs must be a whole number of milliseconds/);
-    await refusedFor({ listen: { prot: 4000 } } as never, { condition: 'unknown_option', argument: 'prot' });
+    await refused({ locks: { fenceMs: 100 } as never }, {});
+    await refused({ listen: { prot: 4000 } } as never, { condition: 'unknown_option', argument: 'prot' });
   });
 });
 

@@ -53,14 +53,19 @@ function linesFrom(startMs: number, sights: readonly Sight[]): (string | null)[]
 const linesOf = (...sights: Sight[]): (string | null)[] => linesFrom(STARTUP_MS, sights);
 
 test('the line names the nodes that joined and left', () => {
-  assert.deepEqual(linesOf(sight([]), sight([2, 3]), sight([2]), sight([3]), sight([3]), sight([3], ['n7'])), [
+  assert.deepEqual(linesOf(sight([]), sight([2, 3]), sight([2]), sight([3]), sight([3])), [
     'cluster_changed 1/3',
     'quorum_reached 3/3 joined=n2,n3',
     'cluster_changed 2/3 left=n3',
     'cluster_changed 2/3 joined=n3 left=n2',
     null,
-    'cluster_changed 2/3 joined=n7',
   ]);
+});
+
+test('a node that joins is reported once it votes, or after a second without a vote', () => {
+  const [two, joined] = [sight([2]), sight([2], ['n3'])];
+  assert.deepEqual(linesOf(two, joined, sight([2, 3])).slice(1), [null, 'cluster_changed 3/3 joined=n3']);
+  assert.deepEqual(linesOf(two, joined, joined, joined).slice(1), [null, null, 'cluster_changed 2/3 joined=n3']);
 });
 
 test('during startup the steps towards a full cluster are not logged, but a lost quorum is', () => {

@@ -16,10 +16,7 @@ test('an empty host is not all addresses, and ~ is no folder', () =>
       { health: { port: 0, host: '' } },
       { dataDir: '~/state', recordStorage: undefined as never },
     ])
-      await assert.rejects(
-        nodes.start(1, slip),
-        'dataDir' in slip ? { code: 'badarg', message: /only a shell/ } : badarg({ argument: /\.host$/ }),
-      );
+      await assert.rejects(nodes.start(1, slip), badarg({ argument: 'dataDir' in slip ? 'dataDir' : /\.host$/ }));
   }));
 
 test('a cookie with a line end, and founders that were guessed wrongly, are named', () =>
