@@ -11,6 +11,7 @@ import { parseCommand } from './cli/options.ts';
 import { tell } from './cli/print.ts';
 import type { Command } from './cli/commands.ts';
 import { runAskCommand } from './cli/ask-command.ts';
+import { runBackupCommand } from './cli/backup-command.ts';
 import { runObserveCommand } from './cli/observe-command.ts';
 import { runLockCommand } from './cli/lock-command.ts';
 import { runListCommand } from './cli/list-command.ts';
@@ -42,6 +43,9 @@ function run(command: Command): number | Promise<number> {
       return runListCommand(command);
     case 'schedules':
       return runSchedulesCommand(command);
+    case 'backup':
+    case 'restore':
+      return runBackupCommand(command);
     case 'observe':
       return runObserveCommand(command);
     case 'node':

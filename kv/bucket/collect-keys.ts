@@ -84,7 +84,7 @@ interface Told {
  * of their lifetimes only the queues of locks, and of their histories only the newest change. Where they differ on
  * whether a key is live that is settled; the rest may turn out otherwise. Null, and nothing more, without a quorum.
  */
-async function* streamCells(
+export async function* streamCells(
   at: Scheduler,
   bucket: string,
   selector: Selector | null,

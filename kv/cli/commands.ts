@@ -113,6 +113,11 @@ export interface ObserveCommand extends Asking {
   readonly mayAct: boolean;
 }
 
+export interface BackupCommand extends Asking {
+  readonly command: 'backup' | 'restore';
+  readonly file: string;
+}
+
 export type AskCommand = StatusCommand | ResizeCommand | ReplaceCommand | ForceResetCommand;
 
 export type Command =
@@ -124,4 +129,5 @@ export type Command =
   | ListCommand
   | SchedulesCommand
   | ObserveCommand
+  | BackupCommand
   | { readonly command: 'help' | 'version' };

@@ -12,13 +12,13 @@ export const EXIT_CODES = {
   portInUse: { code: 3, meaning: 'a port is in use by another program' },
   nameTaken: { code: 4, meaning: 'a node of that name runs already' },
   wrongCookie: { code: 5, meaning: 'the other nodes have another cookie' },
-  state: { code: 6, meaning: 'the data directory, or the cookie file, cannot be used' },
+  state: { code: 6, meaning: 'the data directory, the cookie file or the backup file cannot be used' },
   unreachable: { code: 7, meaning: 'no running node answers, or no quorum' },
   refused: { code: 8, meaning: 'the cluster refused what was asked for, or it was not done in time' },
   bug: { code: 70, meaning: 'a bug: please report the stack' },
   systemLimit: { code: 71, meaning: 'the system gives no more files or threads, or EPMD no more names' },
   notFree: { code: 75, meaning: 'the lock was not free, or not in time' },
-  interrupted: { code: 130, meaning: 'the tour or given code was interrupted; code by SIGTERM: 143' },
+  interrupted: { code: 130, meaning: 'the tour, given code, a backup or a restore was interrupted; by SIGTERM: 143' },
 } as const;
 
 export type ExitName = keyof typeof EXIT_CODES;
@@ -39,6 +39,8 @@ const EXITS: Readonly<Record<string, ExitName>> = {
   state_unusable: 'state',
   kept_on_disk: 'state',
   partitions_differ: 'refused',
+  backup_unusable: 'state',
+  restore_refused: 'refused',
   system_limit: 'systemLimit',
   EMFILE: 'systemLimit',
   ENFILE: 'systemLimit',

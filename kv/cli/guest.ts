@@ -49,8 +49,9 @@ export async function startGuest(
     const quorumMs = Math.max(QUORUM_MS, asked.quorumMs ?? 0);
     const { clusterSize, members } = await waitForFounding(asking, quorumMs);
     const options = { clusterSize, founders: [], join: members, dataDir: null, mayFound: false };
-    const root = await startClusterRoot(node, { options, buckets: await bucketsOf(asking), locks: times });
-    await waitForLocks(node, quorumMs);
+    const buckets = await bucketsOf(asking);
+    const root = await startClusterRoot(node, { options, buckets, locks: times });
+    if (buckets.some(({ bucket }) => bucket === LOCK_BUCKET)) await waitForLocks(node, quorumMs);
     return {
       node,
       by: asking.name,

@@ -29,6 +29,8 @@ export const COMMANDS = [
   'resize',
   'replace',
   'force-reset',
+  'backup',
+  'restore',
 ] as const;
 type CommandName = (typeof COMMANDS)[number];
 
@@ -41,6 +43,8 @@ const ANSWERED: readonly CommandName[] = [
   'resize',
   'replace',
   'force-reset',
+  'backup',
+  'restore',
 ];
 const ASK: readonly CommandName[] = ['lock', ...ANSWERED];
 
@@ -278,6 +282,12 @@ export function parseCommand(args: readonly string[]): Command {
       return parseList(command, values);
     case 'schedules':
       return { command, act: parseAct(rest), ...asking(values) };
+    case 'backup':
+    case 'restore': {
+      const [file = '', ...more] = rest;
+      if (file === '' || more.length > 0) refuse(`${command} takes one file name`);
+      return { command, file, ...asking(values) };
+    }
     case 'observe': {
       refuseMore(command, rest);
       const serve = readServe(text(values, 'serve') ?? '');

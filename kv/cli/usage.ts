@@ -14,6 +14,8 @@ const COMMANDS: readonly (readonly [form: string, help: string])[] = [
   ['quorate status', 'how a running node sees its cluster, and what it waits for'],
   ['quorate resize N', 'changes the number of seats, one agreed step at a time'],
   ['quorate replace A B', 'gives the seat of node A to node B, which runs without one'],
+  ['quorate backup FILE', 'saves the keys of a running cluster to FILE'],
+  ['quorate restore FILE', 'writes the keys in FILE to a new, empty cluster'],
   ['quorate force-reset', 'the last resort: goes on with what the named nodes hold; values may be lost'],
   ['quorate reset', 'stopped nodes forget their cluster; values too in --data-dir or QUORATE_DATA_DIR'],
 ];

@@ -89,7 +89,7 @@ export function explainStuck({ buckets, waits }: ClusterStatus): string[] {
 const runnerOf = (one: BucketStatus): NodeName | undefined =>
   membersIn(one, 'active', 'merging')[0] ?? one.merging[0]?.name;
 
-const isRun = (one: BucketStatus): boolean => runnerOf(one) !== undefined;
+export const isRun = (one: BucketStatus): boolean => runnerOf(one) !== undefined;
 
 /** Somebody runs it, and too few vote. */
 const isStuck = (one: BucketStatus): boolean => isRun(one) && lacksVotes(one);

@@ -43,7 +43,7 @@ interface Written {
 }
 
 const VERSION: Atom = nameAtom('$version');
-const VERSIONS: Atom = nameAtom('$versions');
+export const VERSIONS: Atom = nameAtom('$versions');
 /** Below every version. */
 const NONE = -1;
 /** With more announced versions than that a writer says at once that its own is written. */

@@ -27,7 +27,7 @@ export const KEPT_MAX = 32;
 export const BYTES_MAX: number = 16 * 1024;
 
 const LEADER: Atom = nameAtom('$leader');
-const PROCLAIMED: Atom = nameAtom('$proclaimed');
+export const PROCLAIMED: Atom = nameAtom('$proclaimed');
 
 /** Under which key an election has its lock. */
 export function lockKeyOf(name: unknown): unknown {

@@ -50,6 +50,28 @@ export const NODE_ERRORS = {
     'The cluster service on this node exited during the request. Completed steps remain in effect.',
   ],
   global_name_failed: ['unknown', 'Cannot <operation> the name { global: <name> }: <why>'],
+
+  // Backup and restore
+  backup_file_unusable: ['backup_unusable', 'Cannot use the backup file <path>: <why>'],
+  backup_not_regular_file: ['backup_unusable', '<path> exists and is not a regular file. Choose another path.'],
+  not_a_backup: ['backup_unusable', '<path> is not a file from quorate backup.'],
+  backup_version: [
+    'backup_unusable',
+    '<path> has format version <received>, but this release reads version <limit>. Use the release that wrote the file.',
+  ],
+  backup_damaged: ['backup_unusable', '<path> is truncated or corrupt. Nothing was restored. Use another copy.'],
+  restore_bucket_missing: [
+    'restore_refused',
+    'The backup contains buckets that the cluster does not run: <bucket>. Add them to the buckets option of every node.',
+  ],
+  restore_not_empty: [
+    'restore_refused',
+    'The cluster already has data in bucket <bucket>. Restore into a new cluster, before the application writes to it.',
+  ],
+  restore_of_other_file: [
+    'restore_refused',
+    'The cluster contains an incomplete restore of another backup. Finish that restore, or use a new cluster.',
+  ],
 } as const;
 
 export const nodeError: ErrorFactory<typeof NODE_ERRORS> = errorFactory(NODE_ERRORS);

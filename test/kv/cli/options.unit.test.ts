@@ -68,6 +68,8 @@ test('lock takes a name, its options, and a command with options of its own', ()
 
 const wrong: readonly (readonly [args: string, words: RegExp])[] = [
   ['conquer', /unknown command conquer: there are tour, node, /],
+  ['backup', /one file name/],
+  ['restore a b', /one file name/],
   ['node', /needs a number/],
   ['node x', /number of a node must be a whole number/],
   ['node 0', /from 1 to 999, or _, not "0"/],
