@@ -87,7 +87,7 @@ function stagePackage(): void {
   if (spawnSync(process.execPath, [stage, directory], { stdio: 'inherit' }).status !== 0) {
     throw new Error('The package cannot be bundled. See the messages above.');
   }
-  process.env['QUORATE_PACKAGE'] = directory;
+  process.env['TESTS_PACKAGE'] = directory;
 }
 
 function compiledPath(file: string, bundled?: string): string {
@@ -128,7 +128,7 @@ function printTimes({ seconds }: Report): void {
 async function main({ words, nodeOptions, tier, printsTimes }: Arguments): Promise<number> {
   const files = selectFiles(findTestFiles(), tier, words);
   if (files.length === 0) throw new Error(`No test file matches ${words.join(' or ')}.`);
-  if (tier === 'soak') process.env['QUORATE_TEST_TIER'] = tier;
+  if (tier === 'soak') process.env['TESTS_TIER'] = tier;
   console.log(`${files.length} test files on Node ${process.version}`);
 
   // Coverage counts the lines of the sources, so it needs the unbundled modules.

@@ -134,13 +134,13 @@ export async function runClusterRoot(
   }
   self.send(starter, tuple2(CLUSTER_STARTED, self.pid));
   const isEnd = isExit(supervisor);
-  const isStop = (message: unknown): message is readonly unknown[] => isTagged(message, STOP, 2) || isEnd(message);
+  const isStop = (message: unknown): message is readonly unknown[] =>
+    (isTagged(message, STOP, 2) && isPid(message[1])) || isEnd(message);
   const message = await self.receive(isStop);
   if (!isEnd(message)) await endTree(self, supervisor);
   await release(self, storage, env);
   if (isEnd(message)) self.exit(message.reason);
-  const asker = message[1];
-  if (isPid(asker)) self.send(asker, STOPPED);
+  self.send(message[1] as Pid, STOPPED);
 }
 
 /** A disk that hangs keeps the folder; it must not keep the node's connections, and its seat with them. */

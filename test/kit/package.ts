@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { repositoryRoot } from '../tooling/repository.ts';
 
 /** The folder of the bundled package; undefined where there is none. */
-export const stagedPackage: string | undefined = process.env['QUORATE_PACKAGE'];
+export const stagedPackage: string | undefined = process.env['TESTS_PACKAGE'];
 
 export const packageRoot: string = stagedPackage ?? repositoryRoot;
 

@@ -4,7 +4,7 @@
  */
 
 /** True under `npm run test:soak`. */
-export const isSoak: boolean = process.env['QUORATE_TEST_TIER'] === 'soak';
+export const isSoak: boolean = process.env['TESTS_TIER'] === 'soak';
 
 /** The `skip` option of a slow case in a file of a faster tier. */
 export const unlessSoak: string | false = isSoak ? false : 'runs in npm run test:soak';

@@ -1,5 +1,5 @@
 /**
- * Makes the folder of `QUORATE_PACKAGE` (test/kit/package.ts): `node dist/test/tooling/stage.js FOLDER`. It has what is
+ * Makes the folder of `TESTS_PACKAGE` (test/kit/package.ts): `node dist/test/tooling/stage.js FOLDER`. It has what is
  * packed for users, the packages that this needs, and programs: the examples, which import the package by its name, and
  * those of tests, which import it where the repository has it.
  */

@@ -274,8 +274,9 @@ test('a bucket that a deploy has left behind is no quorum in the log, and is bla
     await back.registers.get('key', { noQuorum: 'retry' });
     await assert.rejects(back.ready({ timeoutMs: 1000 }), /jobs/);
     await heir.stop();
-    const line = { node: back.node.name, left: [heir.node.name], hasQuorum: false };
-    await eventually(() => cluster.logged.has('cluster_changed', line), cluster.logged.describe);
+    const { logged } = cluster;
+    await eventually(() => logged.has('cluster_changed', { node: back.node.name, hasQuorum: false }), logged.describe);
+    assert.equal(logged.has('quorum_reached', { node: back.node.name }), false);
     await back.node.run(() => Cluster.forceReset({ cluster: back.status?.cluster ?? '', members: [back.node.name] }));
     await back.ready();
     assert.equal(await back.registers.get('key'), 1);

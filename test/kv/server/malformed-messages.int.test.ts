@@ -128,8 +128,13 @@ test('known tags with malformed fields end no process of a store on disk and on 
     rmSync(dataDir, { recursive: true });
   });
   await quorate.ready();
-  await quorate.node.run(() => Paxtor.whereis(Paxtor.name('tally', Tally.childSpec('slow'))));
-  const targets = await quorate.node.processes();
+  const singleton = await quorate.node.run(() => Paxtor.whereis(Paxtor.name('tally', Tally.childSpec('slow'))));
+  // The singleton's runner and the root of the store have no names. Other unnamed processes may end at any time.
+  const targets = (await quorate.node.processes()).filter(
+    ({ registeredName, initialCall, links }) =>
+      registeredName !== undefined || initialCall === 'runClusterRoot' || links.some((pid) => pid.equals(singleton)),
+  );
+  assert.ok(targets.filter(({ registeredName }) => registeredName === undefined).length >= 2);
   const messages = messageTags().flatMap((tag) => [
     tuple(tag, 1),
     tuple(tag, 1, 2),

@@ -156,7 +156,7 @@ import * as worker from './worker.js';
 export default createThreadEntry({ modules: { worker } });`,
     'main.js': `
 import * as worker from './worker.js';
-${MAIN.replace("...JSON.parse(more[0] ?? '{}')", "threadEntry: new URL('../thread.js', import.meta.url), modules: { worker }")}`,
+${MAIN.replace("...JSON.parse(more[0] ?? '{}')", "threadEntry: new URL('./thread.js', import.meta.url), modules: { worker }")}`,
   });
   assert.match(
     await run(t, folder, ['./main.js', 'worker']),
@@ -212,7 +212,7 @@ test(
       'endless.js': 'for (;;);',
       'main.js': `
 import { LocalNode } from 'quorate/runtime';
-const preload = [new URL('../endless.js', import.meta.url)];
+const preload = [new URL('./endless.js', import.meta.url)];
 await LocalNode.start({ preload }).catch((error) => console.log(error.code, error.details.condition, error.details.modules));`,
     });
     const output = await run(t, folder, ['./main.js']);

@@ -89,7 +89,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     makeCertificate(folder, 'node', 'authority', 'DNS:elsewhere.example');
     await until(async () => {
       await b.disconnect(a.name);
-      return !(await b.connect(a.name)) && log.has('tls_unreadable', { detail: /tls_wrong_host/ });
+      return !(await b.connect(a.name)) && log.has('tls_wrong_host');
     }, log.describe);
   });
 
@@ -162,7 +162,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'clientAuth' });
     const [a, b, log] = await startTwo(t, nodePaths, node);
     assert.equal(await b.connect(a.name), false);
-    await until(() => log.has('tls_unreadable', { detail: /has to be for serverAuth and clientAuth/ }), log.describe);
+    await until(() => log.has('tls_bad_certificate', { verifyError: 'INVALID_PURPOSE' }), log.describe);
   });
 
   test('an authority without its root is named', async (t) => {
@@ -172,7 +172,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const tls = { ...nodePaths, ca: `${folder}/between.pem` };
     const [a, b, log] = await startTwo(t, tls, tls);
     assert.equal(await b.connect(a.name), false);
-    await until(() => log.has('tls_unreadable', { detail: /ca needs the root too/ }), log.describe);
+    await until(() => log.has('tls_bad_certificate', { verifyError: 'UNABLE_TO_GET_ISSUER_CERT' }), log.describe);
   });
 
   test('a key of another type, and an authority that has lost its line ends or is cut off, refuse the start', async (t) => {
