@@ -100,6 +100,6 @@ export type { Quorate } from './node/quorate.ts';
 export type { NodeBucket, QuorateOptions } from './node/quorate-options.ts';
 export type { LogFields, Logger, LogLevel, LogMethods } from '../runtime/index.ts';
 export type { Discovery } from './node/discovery.ts';
-export type { BucketStorage } from './bucket/partition.ts';
+export type { BucketStorage } from './bucket/context.ts';
 export type { NodeName } from './paxos/messages.ts';
 export type { Ready } from './node/ready.ts';

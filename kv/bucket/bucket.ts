@@ -6,7 +6,6 @@
 import {
   assertKnown,
   describeCopies,
-  describeValue,
   nameAtom,
   presentEnv,
   runProcess,
@@ -22,18 +21,16 @@ import {
   type Self,
 } from '../../runtime/index.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
-import { PARTITIONS_MAX } from '../cluster/partitions.ts';
 import { acceptorName } from '../cluster/messages/view.ts';
 import { destroyKept } from './acceptor/take-boot.ts';
 import { storageOfNode } from './attach.ts';
-import { foreignOf, INTENSITY, partitionSpecs, tripleOf } from './partition-tree.ts';
 import { hashOf } from './redis/client.ts';
 import { RedisMembers } from './redis/members.ts';
 import { RedisStorage } from './redis/storage.ts';
-import { layoutOf } from './routes.ts';
-import { seatSpec } from './seat-server.ts';
+import { readiness } from './readiness.ts';
 import type { SweepTimes } from './table.ts';
-import { createPartition, type Partition, type BucketStorage } from './partition.ts';
+import { foreignTree, memberTree } from './tree.ts';
+import { createBucketContext, type BucketContext, type BucketStorage } from './context.ts';
 
 export interface BucketOptions {
   /** The name of the bucket, the same on all nodes. Names that begin with `$` are kept for the cluster. */
@@ -44,22 +41,16 @@ export interface BucketOptions {
    */
   readonly name?: string | null;
   /**
-   * How many parts the keys are spread over, each with an acceptor, a proposer and a learner of its own on one of the
-   * node's threads; default 1: all on the thread that starts the bucket. Agreed when the bucket is founded: a node that
-   * says another number does not take part.
-   */
-  readonly partitions?: number;
-  /**
    * Where the values are: in the memory of the members (`memory`), so that they are there as long as
    * some of them run; or on their disks too (`disk`), below `dataDir`, so that they are there when all were stopped,
    * or lost power; or in Redis or Valkey servers (`redis([...])`), and then this node is a client without a vote. The
    * same on all nodes. Default: the `storage` of `startQuorate`, else memory.
    */
   readonly storage?: BucketStorage | RedisStorage;
-  /** @internal time and randomness, for tests: then all partitions run on the thread that starts the bucket */
+  /** @internal time and randomness, for tests */
   readonly env?: Env;
-  /** @internal more processes around its table, which start last; only with one partition */
-  readonly more?: (shared: Partition) => readonly ChildSpec[];
+  /** @internal further children that share the bucket's context and start last */
+  readonly more?: (shared: BucketContext) => readonly ChildSpec[];
   /** @internal how soon the sweep acts, for tests */
   readonly sweepTimes?: SweepTimes;
 }
@@ -67,33 +58,19 @@ export interface BucketOptions {
 /** The options as the bucket's processes have them. */
 export type CheckedBucketOptions = Omit<BucketOptions, 'bucket'> & { readonly bucket: string };
 
-/**
- * With one partition the supervisor holds the table itself. With more, each partition has a supervisor on its own
- * thread that does, and one that ends takes the others with it: the bucket's boot is lost with the first table, and the
- * next is taken when all are gone.
- */
 class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
   static readonly module: string = import.meta.url;
   static readonly exported: string = 'BucketSupervisor';
 
   override async init(given: CheckedBucketOptions, self: Self): Promise<SupervisorInit> {
     const options = checkBucketOptions(given);
-    const { bucket, partitions = 1, env = presentEnv() } = options;
+    const { bucket, env = presentEnv() } = options;
     const storage = options.storage ?? (await storageOfNode(self, bucket));
     const { sweepTimes, more = () => [] } = options;
     if (storage instanceof RedisStorage)
-      return foreignOf(bucket, () => new RedisMembers(bucket, storage.clients, env, sweepTimes), env);
-    const seat = seatSpec({ bucket, partitions });
-    if (partitions > 1) {
-      const children = [...partitionSpecs({ ...options, storage, env }, partitions), seat];
-      return { ...INTENSITY, strategy: 'oneForAll', children };
-    }
-    const shared = createPartition(
-      { bucket, partitions, partition: 0, boot: null, ownerPid: null, storage, sweepTimes },
-      env,
-    );
-    const triple = tripleOf(shared);
-    return { ...triple, children: [...(triple.children ?? []), seat, ...more(shared)] };
+      return foreignTree(bucket, () => new RedisMembers(bucket, storage.clients, env, sweepTimes), env);
+    const shared = createBucketContext({ bucket, storage, sweepTimes }, env);
+    return memberTree(shared, more(shared));
   }
 }
 
@@ -101,30 +78,20 @@ export { BucketSupervisor };
 
 /** @throws `badarg` */
 export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions {
-  const { partitions = 1 } = options;
   const bucket = isAtom(options.bucket) ? options.bucket.name : options.bucket;
   if (typeof bucket !== 'string' || bucket === '')
     throw new BadArgumentError('a bucket needs a name: { bucket: "Name" }');
   if (bucket.startsWith('$'))
     throw new BadArgumentError(`bucket ${bucket}: names that begin with $ are the cluster's own`);
   const { env: _env, more: _more, sweepTimes: _times, ...named } = options;
-  assertKnown(named, { bucket: true, name: true, partitions: true, storage: true }, `bucket ${bucket}`);
-  nameAtom(acceptorName(bucket, PARTITIONS_MAX));
-  if (!Number.isInteger(partitions) || partitions < 1 || partitions > PARTITIONS_MAX) {
-    throw new BadArgumentError(
-      `bucket ${bucket}: partitions must be a whole number from 1 to ${PARTITIONS_MAX}, not ${describeValue(partitions)}`,
-    );
-  }
-  checkStorage(bucket, options.storage, partitions);
+  assertKnown(named, { bucket: true, name: true, storage: true }, `bucket ${bucket}`);
+  nameAtom(acceptorName(bucket)); // throws if the name is too long for an atom
+  checkStorage(bucket, options.storage);
   return { ...options, bucket };
 }
 
-function checkStorage(bucket: string, storage: BucketOptions['storage'], partitions: number): void {
-  if (storage instanceof RedisStorage) {
-    if (partitions === 1) return;
-    throw new BadArgumentError(`bucket ${bucket}: with storage: redis([...]) there are no partitions`);
-  }
-  if (storage === undefined || storage === 'memory' || storage === 'disk') return;
+function checkStorage(bucket: string, storage: BucketOptions['storage']): void {
+  if (storage === undefined || storage === 'memory' || storage === 'disk' || storage instanceof RedisStorage) return;
   throw new BadArgumentError(
     `bucket ${bucket}: storage must be 'memory', 'disk' or redis([...]), not ${String(storage)}${describeCopies()}`,
   );
@@ -138,7 +105,7 @@ function registeredAs(options: CheckedBucketOptions): { readonly name?: string }
 export const Bucket: {
   /**
    * Starts a bucket, linked to the calling process. Rejects with `badarg` or a StartError (`already_started`;
-   * `start_failed` when no cluster runs on this node, or the bucket was founded with another number of partitions).
+   * `start_failed` when no cluster runs on this node).
    *
    * ```ts
    * await Bucket.startLink({ bucket: 'Sessions' });
@@ -181,7 +148,7 @@ export const Bucket: {
   },
   async destroy(given) {
     const { bucket } = checkBucketOptions({ bucket: given });
-    if ((await withScheduler(async (at) => layoutOf(at, bucket)))?.isForeign === true)
+    if ((await withScheduler(async (at) => readiness(at, bucket)))?.isForeign === true)
       throw new QuorateError(
         'bucket_runs',
         `bucket ${bucket} is in Redis servers: stop it on all nodes, then delete the key ${hashOf(bucket)} on each server`,

@@ -1,8 +1,8 @@
 /**
- * The way to a bucket from a thread that does not run it: one process per thread and partition, which sends what its
- * thread asks for in a turn as one message, and hands the outcomes out. It ends with the bucket's proposer; what that
- * one may have done is `unknown` then, and the rest `ended`. Deadlines are the proposer's; should its thread not answer
- * at all, the caller's own clock ends the wait a little later.
+ * Runs operations from a thread that does not run the bucket. One process per thread and bucket sends the requests of
+ * an event loop turn as one message and delivers the outcomes. It exits with the proposer: operations that may have
+ * been applied are then `unknown`, and the others `ended`. The proposer enforces deadlines. If its thread is
+ * unresponsive, the client times the operation out after a grace period.
  */
 import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
 import { isDown, type Pid, type Self, type TimerHandle } from '../../runtime/index.ts';
@@ -21,7 +21,6 @@ import {
   type Settle,
   type Settled,
 } from './requests.ts';
-import { withRoute, type Route } from './routes.ts';
 import { markInternal } from '../server/processes.ts';
 
 /** How much longer than its deadline an operation waits for the thread of the proposer. */
@@ -43,7 +42,7 @@ export type Cancel = () => void;
 
 const clients: WeakMap<Scheduler, Map<string, StoreClient>> = new WeakMap();
 
-/** Hands an operation to the proposer of this node that has its key; `ended` when there is none now. */
+/** Sends an operation to the bucket's proposer on this node. The outcome is `ended` if the proposer is not running. */
 export function runElsewhere(
   scheduler: Scheduler,
   bucket: string,
@@ -51,20 +50,14 @@ export function runElsewhere(
   isCancellable: boolean,
   settle: Settle,
 ): Cancel {
-  let client: StoreClient | null = null;
-  let id = 0;
-  let isCancelled = false;
-  withRoute(scheduler, bucket, request.key, Math.max(0, request.timeoutMs + GRACE_MS), (route, waitedMs = 0) => {
-    if (route === null || isCancelled) return settle(ABSENT);
-    client = clientOf(scheduler, bucket, route);
-    const rest = waitedMs === 0 ? request : { ...request, timeoutMs: Math.max(0, request.timeoutMs - waitedMs) };
-    id = client.run(rest, isCancellable, settle);
-  });
-  if (!isCancellable) return NEVER;
-  return () => {
-    isCancelled = true;
-    client?.cancel(id);
-  };
+  const proposer = scheduler.whereis(proposerName(bucket));
+  if (proposer === undefined) {
+    settle(ABSENT);
+    return NEVER;
+  }
+  const client = clientOf(scheduler, bucket, proposer);
+  const id = client.run(request, isCancellable, settle);
+  return isCancellable ? () => client.cancel(id) : NEVER;
 }
 
 /**
@@ -76,15 +69,14 @@ export function isBucketHere(scheduler: Scheduler, bucket: string): boolean {
   return names.some((name) => scheduler.whereis(name) !== undefined);
 }
 
-function clientOf(scheduler: Scheduler, bucket: string, { proposer, partition }: Route): StoreClient {
+function clientOf(scheduler: Scheduler, bucket: string, proposer: Pid): StoreClient {
   let known = clients.get(scheduler);
   if (known === undefined) clients.set(scheduler, (known = new Map()));
-  const at = proposerName(bucket, partition);
-  let client = known.get(at);
+  let client = known.get(bucket);
   if (client === undefined || client.isClosed || !client.proposer.equals(proposer)) {
     for (const [name, { isClosed }] of known) if (isClosed) known.delete(name);
     client = new StoreClient(scheduler, proposer);
-    known.set(at, client);
+    known.set(bucket, client);
   }
   return client;
 }

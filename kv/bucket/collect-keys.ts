@@ -1,9 +1,8 @@
 /** The live keys of a bucket, merged from what its connected members hold. */
 import type { Self, TimerHandle } from '../../runtime/index.ts';
-import { messageOf, nameAtom, runProcess, tuple2, type Scheduler } from '../../runtime/internal.ts';
+import { messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
-import { partitionOf } from '../cluster/partitions.ts';
 import { acceptorName, proposerName } from '../cluster/messages/view.ts';
 import { decodeKey } from '../key.ts';
 import { sameBallot } from '../paxos/ballot.ts';
@@ -14,9 +13,9 @@ import { choice, quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { settleDisputes, type Cells, type Newest } from './disputes.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
-import { isNoAnswer, layoutOf } from './routes.ts';
+import { readiness, tryCall } from './readiness.ts';
 import type { Selector } from './selector.ts';
-import type { Names } from './partition.ts';
+import type { Names } from './context.ts';
 import { SHARDS, shardAt } from './memory/sealed-table.ts';
 import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { lookInTurn } from './looks.ts';
@@ -42,10 +41,7 @@ export interface Asker {
   readonly stallsMsMax?: number;
 }
 
-/**
- * The live keys, decoded, a part at a time; null, and nothing more, when fewer than a quorum of the members answer, of
- * any partition.
- */
+/** Yields the live keys in batches, decoded. Yields null and ends if fewer than a quorum of the members answer. */
 export async function* streamKeys(
   at: Scheduler,
   bucket: string,
@@ -90,22 +86,20 @@ export async function* streamCells(
   selector: Selector | null,
   asker: Asker,
 ): AsyncGenerator<Cells | null> {
-  const layout = await despiteStalls(at, bucket, asker, () => layoutOf(at, bucket), Boolean);
-  if (layout === null) return yield null;
-  if (layout.isForeign === true) return yield* streamForeign(at, bucket, selector, asker);
-  for (let partition = 0; partition < layout.partitions; partition++) {
-    for (let from = 0; from < SHARDS;) {
-      const look = (): Promise<Asked | null> =>
-        despiteStalls(at, bucket, asker, () => askMembers(at, bucket, partition, selector, from), isByQuorum);
-      const askPart = (isAgain: boolean): Promise<Told | null> =>
-        askQuorum(at, isAgain, () => lookInTurn(at, `${partition} of ${bucket}`, look, asker.onWait, isByQuorum));
-      const told = await askPart(false);
-      if (told === null) return yield null;
-      const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart(true))?.newest ?? null);
-      if (cells === null) return yield null;
-      yield cells;
-      from = told.next;
-    }
+  const state = await despiteStalls(at, bucket, asker, () => readiness(at, bucket), Boolean);
+  if (state === null) return yield null;
+  if (state.isForeign === true) return yield* streamForeign(at, bucket, selector, asker);
+  for (let from = 0; from < SHARDS;) {
+    const look = (): Promise<Asked | null> =>
+      despiteStalls(at, bucket, asker, () => askMembers(at, bucket, selector, from), isByQuorum);
+    const askPart = (isAgain: boolean): Promise<Told | null> =>
+      askQuorum(at, isAgain, () => lookInTurn(at, `members of ${bucket}`, look, asker.onWait, isByQuorum));
+    const told = await askPart(false);
+    if (told === null) return yield null;
+    const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart(true))?.newest ?? null);
+    if (cells === null) return yield null;
+    yield cells;
+    from = told.next;
   }
 }
 
@@ -163,7 +157,7 @@ async function* streamForeign(
 ): AsyncGenerator<Cells | null> {
   const proposer = nameAtom(proposerName(bucket));
   const askInTurn = <T>(call: (self: Self) => Promise<T>): Promise<T | null> =>
-    lookInTurn(at, `servers of ${bucket}`, async () => (signal?.aborted === true ? null : ask(at, call)), onWait);
+    lookInTurn(at, `servers of ${bucket}`, async () => (signal?.aborted === true ? null : tryCall(at, call)), onWait);
   const namesAfter = (after: string): Promise<Names | null> =>
     askInTurn((self) =>
       ProposerServer.call(proposer, { kind: 'names', selector, after }, { self, timeoutMs: FOREIGN_MS }),
@@ -205,31 +199,20 @@ function joinParts(parts: readonly KeysPart[], config: Config, isAgain: boolean)
   return { newest: found, next };
 }
 
-/**
- * What each member of a key's partition holds for it: null when it does not answer. Null: the members are not known
- * here.
- */
+/** Each member's entry for a key, or null for a member that does not answer. Null if the members are unknown. */
 export async function collectInstance(
   at: Scheduler,
   bucket: string,
   key: Key,
 ): Promise<Map<NodeName, Entry | null | undefined> | null> {
-  const layout = await layoutOf(at, bucket);
-  if (layout === null) return null;
-  const asked = await askMembers(at, bucket, partitionOf(key, layout.partitions), { kind: 'key', key }, 0, true);
+  const asked = await askMembers(at, bucket, { kind: 'key', key }, 0, true);
   if (asked === null) return null;
   return new Map(asked.parts.map(([name, part]) => [name, part === null ? null : part.entries[0]?.[1]]));
 }
 
 /** Is that still the newest change of the key, for a quorum? Unlike a read it moves no value. False: a read tells. */
-export async function isUnchanged(
-  at: Scheduler,
-  bucket: string,
-  partition: number,
-  key: Key,
-  change: Ballot,
-): Promise<boolean> {
-  const asked = await askMembers(at, bucket, partition, { kind: 'key', key }, 0);
+export async function isUnchanged(at: Scheduler, bucket: string, key: Key, change: Ballot): Promise<boolean> {
+  const asked = await askMembers(at, bucket, { kind: 'key', key }, 0);
   if (asked === null) return false;
   const cells = asked.parts.map(([, part]) => part?.entries[0]?.[1].cell);
   const same = cells.filter((cell) => cell?.live === true && sameBallot(newestChange(cell), change));
@@ -250,21 +233,20 @@ interface Asked {
 async function askMembers(
   at: Scheduler,
   bucket: string,
-  partition: number,
   selector: Selector | null,
   from: number,
   isOfAll = false,
 ): Promise<Asked | null> {
-  const proposer = nameAtom(proposerName(bucket, partition));
-  const view = await ask(at, (self) => ProposerServer.call(proposer, { kind: 'view' }, { self }));
+  const proposer = nameAtom(proposerName(bucket));
+  const view = await tryCall(at, (self) => ProposerServer.call(proposer, { kind: 'view' }, { self }));
   const config = view?.configs.at(-1);
   if (!view || config === undefined) return null;
   let idleCount = 0;
   const askMember = async (member: Incarnation): Promise<Said> => {
     const { name } = member;
     if (!view.present.some((p) => sameIncarnation(p, member))) return [name, null];
-    const acceptor = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(name));
-    const answer = await ask(at, async (self) => {
+    const acceptor = tuple2(nameAtom(acceptorName(bucket)), nameAtom(name));
+    const answer = await tryCall(at, async (self) => {
       if (view.isForeign !== true || selector?.kind !== 'key') {
         const wish = { kind: 'keys', selector, from, ...(isOfAll ? {} : { epoch: config.epoch }) } as const;
         const timeoutMs = name === self.node ? OWN_PART_MS : PART_MS;
@@ -305,14 +287,4 @@ function allOrEnough({ env }: Scheduler, asked: readonly Promise<Said>[], enough
       .finally(() => timer?.cancel())
       .then(resolve, reject);
   });
-}
-
-/** From a process of its own: a process waits for one answer at a time. Null: there is none. */
-async function ask<T>(at: Scheduler, call: (self: Self) => Promise<T>): Promise<T | null> {
-  try {
-    return await runProcess(at, call);
-  } catch (error) {
-    if (isNoAnswer(error)) return null;
-    throw error;
-  }
 }

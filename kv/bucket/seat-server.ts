@@ -1,6 +1,6 @@
 /**
  * Gives up the bucket's seat when the bucket is stopped on this node: it is the last child of the bucket's supervisor,
- * so it is the first to be stopped, and the acceptors still vote while the others agree on going on without them.
+ * so it is the first to be stopped, and the acceptor still votes while the others agree on going on without it.
  */
 import type { Self } from '../../runtime/index.ts';
 import { Next, type CallResult, type CastResult, type ChildSpec, type InitResult } from '../../supervisors/index.ts';
@@ -28,43 +28,36 @@ export async function leave(self: Self, bucket: string | null, isOfUse: () => bo
     await ClusterServer.call(server, { kind: 'status' }, { self, timeoutMs: SILENT_MS });
 }
 
-interface Seat {
-  readonly bucket: string;
-  readonly partitions: number;
-}
-
 const nothing: Shape = () => false;
 
-class SeatServer extends StoreServer<Seat, never, never, Seat> {
+/** The state is the name of the bucket. */
+class SeatServer extends StoreServer<string, never, never, string> {
   protected override readonly asks: Shape = nothing;
   protected override readonly tells: Shape = nothing;
 
-  protected override begin(seat: Seat): InitResult<Seat> {
+  protected override begin(bucket: string): InitResult<string> {
     this.self.trapExit(true);
-    return Next.ok(seat);
+    return Next.ok(bucket);
   }
 
-  protected override onCall(_request: never, _from: never, seat: Seat): CallResult<Seat, never> {
-    return Next.noreply(seat);
+  protected override onCall(_request: never, _from: never, bucket: string): CallResult<string, never> {
+    return Next.noreply(bucket);
   }
 
-  protected override onCast(_message: never, seat: Seat): CastResult<Seat> {
-    return Next.noreply(seat);
+  protected override onCast(_message: never, bucket: string): CastResult<string> {
+    return Next.noreply(bucket);
   }
 
-  override async terminate(_reason: unknown, { bucket, partitions }: Seat): Promise<void> {
+  override async terminate(_reason: unknown, bucket: string): Promise<void> {
     const { self } = this;
-    const acceptors = Array.from({ length: partitions }, (_, partition) => acceptorName(bucket, partition));
-    const isWhole = (): boolean => acceptors.every((name) => self.whereis(name) !== undefined);
-    // on its way to a restart: for a seat that is given up the others would merge, and answer nothing meanwhile
-    if (partitions > 1 && !isWhole()) return;
-    // a node that stops has waited already
-    const isOfUse = (): boolean => self.whereis(STOPPING) === undefined && isWhole();
+    // A node that is shutting down has already waited, and without an acceptor there is nothing to hand over.
+    const isOfUse = (): boolean =>
+      self.whereis(STOPPING) === undefined && self.whereis(acceptorName(bucket)) !== undefined;
     // when the cluster's process has ended the bucket's boot is lost anyway, and comes back as a new one
     await leave(self, bucket, isOfUse).catch(() => undefined);
   }
 }
 
-export function seatSpec(seat: Seat): ChildSpec {
-  return { id: 'seat', start: (self) => SeatServer.startLink(seat, { self }), shutdown: 'infinity' };
+export function seatSpec(bucket: string): ChildSpec {
+  return { id: 'seat', start: (self) => SeatServer.startLink(bucket, { self }), shutdown: 'infinity' };
 }

@@ -10,9 +10,14 @@ import { isName, VALUE_BYTES_MAX } from '../key.ts';
 import type { Cell, Key, KeyedEntry, RegisterRequest } from '../paxos/messages.ts';
 import { assertValueSize, malformed } from './fields.ts';
 
+/**
+ * The key that `waitForBucket` reads. No term has this encoding. It may get a promise and a tombstone, but never a
+ * value, which listings would try to decode.
+ */
+export const PROBE_KEY: Key = '';
+
 const BINARY = 'm';
 const BINARY_HEAD = 5;
-const PROBE_CHARACTERS_MAX = 8;
 
 /** `keys`: those that are in the table, and were judged. Only a Prepare or an Accept makes a new one. */
 export function assertStorable(message: RegisterRequest, keys: { has(key: Key): boolean }): void {
@@ -25,13 +30,8 @@ export function assertEntry([key, { cell }]: KeyedEntry): void {
   assertHeld(key, cell);
 }
 
-/** A probe is no term (see `probeKeys`). It may get a promise and a tombstone, but nothing that would be listed. */
-export function isProbe(key: Key): boolean {
-  return key.length <= PROBE_CHARACTERS_MAX && (key === '' || key.startsWith('\0'));
-}
-
 export function assertHeld(key: Key, cell: Cell | null, isJudged = false): void {
-  if (isProbe(key) ? cell?.live === true : !isJudged) assertKey(key);
+  if (key === PROBE_KEY ? cell?.live === true : !isJudged) assertKey(key);
   if (cell !== null) assertCell(cell);
 }
 

@@ -7,7 +7,7 @@
  *
  * The ticket is a random number that the proposer gives to this member alone: only who has it can answer for the
  * member, whatever others send. The seal says whom the sender means: a member of another cluster, another boot or
- * another partition that has the same name refuses the batch. All ballots that a batch asks about are (Epoch, round,
+ * another bucket that has the same name refuses the batch. All ballots that a batch asks about are (Epoch, round,
  * Proposer), so only the round is repeated; a reply goes to the pid that asked, whose proposer number is its own. The
  * parts and their strictness are in fields.ts.
  */
@@ -83,12 +83,8 @@ const BEHIND = 7;
 const INACTIVE = 8;
 
 /** One small number for the very incarnation that requests are meant for. */
-export function sealOf(
-  cluster: string,
-  { bucket, partition }: { readonly bucket: string; readonly partition: number },
-  { name, id, boot }: Incarnation,
-): number {
-  return hashText([cluster, bucket, partition, name, id, boot].join('\n')) >>> 1;
+export function sealOf(cluster: string, bucket: string, { name, id, boot }: Incarnation): number {
+  return hashText([cluster, bucket, name, id, boot].join('\n')) >>> 1;
 }
 
 /** Who is asked: the very incarnation, and what only it is told. */

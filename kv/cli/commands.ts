@@ -1,5 +1,5 @@
 /** What the arguments of the command come to: one shape for each command. */
-import type { BucketStorage } from '../bucket/partition.ts';
+import type { BucketStorage } from '../bucket/context.ts';
 import type { Discovery } from '../node/discovery.ts';
 import type { Serve } from './checks.ts';
 

@@ -38,7 +38,6 @@ const EXITS: Readonly<Record<string, ExitName>> = {
   state_foreign: 'state',
   state_unusable: 'state',
   kept_on_disk: 'state',
-  partitions_differ: 'refused',
   backup_unusable: 'state',
   restore_refused: 'refused',
   system_limit: 'systemLimit',

@@ -45,7 +45,6 @@ import {
   votingMembers,
 } from './evidence.ts';
 import { mergingMembers } from './merging.ts';
-import { partitionsRefusal } from './partitions.ts';
 import { chainOf, newestOf, wasAlwaysAlone, type ChainName } from './record/record.ts';
 import type { ClusterState, Plan } from './state.ts';
 
@@ -72,8 +71,6 @@ export function foundingDelayMs(nodes: number): number {
 /** The plan for a bucket that runs here; null when there is nothing to do, or nothing that could be done. */
 export function planForBucket(state: ClusterState, own: Config, bucket: string): Plan | null {
   const newest = newestOf(chainOf(state.record, bucket));
-  const here = state.running.get(bucket);
-  if (here !== undefined && partitionsRefusal(newest, here.partitions) !== null) return null;
   const runners = bucketRunners(state, own, bucket);
   const turn = runners.filter((m) => m.name < state.record.name).length * TURN_MS;
   const isWorthWaiting = runners.length < reachableMembers(state, own).length;

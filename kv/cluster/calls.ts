@@ -21,7 +21,6 @@ export type ClusterCall =
       {
         readonly kind: 'bucketUp';
         readonly bucket: string;
-        readonly partitions: number;
         readonly boot: number | null;
         /** Its values are on this node's disk. */
         readonly isKept: boolean;

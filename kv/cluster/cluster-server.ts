@@ -209,14 +209,14 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   }
 
   async #bucketUp(request: BucketUp, from: From): Promise<void> {
-    const { bucket, partitions, isKept, owner } = request;
+    const { bucket, isKept, owner } = request;
     const kept = keptBoot(this.#state.record, bucket);
     if (!isKept && kept !== null) return this.#answer(from, null);
     // another disk, an older state of it, or what was given up
     const boot = isKept && request.boot !== kept ? null : request.boot;
     // what it acknowledged would be lost with a boot that the disk has given up
     const isInDoubt = this.#keeper.inDoubt.has(bucket) && !this.#state.running.has(bucket);
-    if (!isInDoubt) await this.#step({ kind: 'bucketUp', bucket, partitions, boot, isKept });
+    if (!isInDoubt) await this.#step({ kind: 'bucketUp', bucket, boot, isKept });
     if (isInDoubt || (boot === null && this.#state.unsaved !== null))
       return void this.#unnumbered.set(bucket, { request, from });
     const present = this.#state.running.get(bucket)?.boot ?? 0;

@@ -63,7 +63,6 @@ export interface Founding {
   readonly clusterSize: number;
   readonly members: readonly Incarnation[];
   readonly bucket?: string;
-  readonly partitions?: number;
 }
 
 /** The first configuration of a cluster or of a bucket. Throws `bad_step` when the members are too few or too many. */
@@ -78,7 +77,7 @@ export function foundConfig(founding: Founding): Config {
     uniform: true,
     mergeAll: false,
     prev: null,
-    ...(founding.bucket === undefined ? {} : { bucket: founding.bucket, partitions: founding.partitions ?? 1 }),
+    ...(founding.bucket === undefined ? {} : { bucket: founding.bucket }),
   };
   return assertSound(made);
 }
@@ -290,7 +289,6 @@ export function sameConfig(a: Config, b: Config): boolean {
     a.fresh === b.fresh &&
     a.forced === b.forced &&
     a.bucket === b.bucket &&
-    a.partitions === b.partitions &&
     a.members.length === b.members.length &&
     a.members.every((m, i) => sameIncarnation(m, b.members[i] as Incarnation))
   );

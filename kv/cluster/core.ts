@@ -105,7 +105,8 @@ export function stepCluster(state: ClusterState, input: ClusterInput, context: S
       break;
     case 'bucketActive': {
       const here = state.running.get(input.bucket);
-      if (here?.boot === input.boot) state.running.set(input.bucket, withVotes(here, input));
+      const { epoch: activeIn, merged, trouble = null } = input;
+      if (here?.boot === input.boot) state.running.set(input.bucket, { ...here, activeIn, merged, trouble });
       break;
     }
     case 'bucketDown':
@@ -207,7 +208,7 @@ function onDown(state: ClusterState, name: NodeName, context: StepContext): void
 }
 
 function onBucketUp(state: ClusterState, input: ClusterInput & { kind: 'bucketUp' }): void {
-  const { bucket, partitions, isKept = false } = input;
+  const { bucket, isKept = false } = input;
   let { boot } = input;
   if (boot !== null && boot <= (state.record.bootsBefore ?? 0)) return; // of a record that this node gave up: it has to come as a new one
   if (boot === null) {
@@ -217,21 +218,9 @@ function onBucketUp(state: ClusterState, input: ClusterInput & { kind: 'bucketUp
   }
   state.unannounced.delete(bucket);
   state.leaving.delete(bucket);
-  // every partition says this, and again when the cluster's process is back
+  // The acceptor announces the same incarnation again after it or the cluster service has restarted.
   const here = state.running.get(bucket);
-  if (here?.boot !== boot)
-    state.running.set(bucket, { boot, partitions, isKept, activeIn: 0, votesIn: [], merged: [], troubles: [] });
-}
-
-/** A member votes when all its partitions do. */
-function withVotes(here: RunningBucket, input: ClusterInput & { kind: 'bucketActive' }): RunningBucket {
-  const { partition, epoch: e } = input;
-  const withOne = <T>(all: readonly T[], one: T, none: T): T[] =>
-    Array.from({ length: here.partitions }, (_, i) => (i === partition ? one : (all[i] ?? none)));
-  const votesIn = withOne(here.votesIn, e, 0);
-  const activeIn = votesIn.every((epoch) => epoch === e) ? e : 0;
-  const merged = withOne(here.merged, input.merged, 0);
-  return { ...here, votesIn, activeIn, merged, troubles: withOne(here.troubles, input.trouble ?? null, null) };
+  if (here?.boot !== boot) state.running.set(bucket, { boot, isKept, activeIn: 0, merged: 0, trouble: null });
 }
 
 /** Records decided configurations, in order. What that means for rounds and Hellos is seen at the end of the step. */

@@ -127,16 +127,15 @@ export function salvagers(state: ClusterState, own: Config, bucket: string): rea
 
 function runnersAmong(state: ClusterState, nodes: Iterable<Incarnation>, bucket: string): readonly Incarnation[] {
   const here = state.running.get(bucket);
+  if (here === undefined) return [];
   const runners: Incarnation[] = [];
   for (const { name, id } of nodes) {
     if (name === state.record.name) {
-      if (here !== undefined && id === state.record.id && !isLeaving(state, bucket))
-        runners.push({ name, id, boot: here.boot });
+      if (id === state.record.id && !isLeaving(state, bucket)) runners.push({ name, id, boot: here.boot });
       continue;
     }
     const there = bucketThere(state, bucket, { name, id });
-    if (there?.running === true && !there.leaving && there.partitions === here?.partitions)
-      runners.push({ name, id, boot: there.boot });
+    if (there?.running === true && !there.leaving) runners.push({ name, id, boot: there.boot });
   }
   return runners.sort(byName);
 }

@@ -7,7 +7,6 @@ import type { NodeName } from '../paxos/messages.ts';
 import { sourcesOf } from '../paxos/transfer.ts';
 import { hasMember } from './config.ts';
 import { hasVotingQuorum, isLeaving, ownBoot, presentMembers } from './evidence.ts';
-import { mergedOf } from './messages/hello.ts';
 import { chainOf, newestOf } from './record/record.ts';
 import type { ClusterEffect, ClusterState, StepContext } from './state.ts';
 
@@ -17,8 +16,7 @@ const PATIENCE_MS = 5000;
 export function noteLate(state: ClusterState, context: StepContext, effects: ClusterEffect[]): void {
   for (const [bucket, here] of state.running) {
     const known = state.late.get(bucket);
-    const { boot } = here;
-    const merged = mergedOf(here);
+    const { boot, merged } = here;
     // one that stops takes no seat again, and a start on a full disk would hold its end up
     if (isLeaving(state, bucket) || !cannotMerge(state, bucket)) state.late.delete(bucket);
     else if (known?.boot !== boot || known.merged !== merged)

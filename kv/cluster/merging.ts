@@ -7,7 +7,7 @@ import { quorumSize, sameIncarnation } from '../paxos/quorum.ts';
 import { obstaclesText } from './absent.ts';
 import { hasMember } from './config.ts';
 import { awaitedSources, bucketRunners, bucketThere, helloOf, presentMembers, votingMembers } from './evidence.ts';
-import { mergedOf, troubleOf } from './messages/hello.ts';
+import { troubleOf } from './messages/hello.ts';
 import { list } from './list-names.ts';
 import { chainOf, newestOf } from './record/record.ts';
 import type { ClusterState } from './state.ts';
@@ -47,7 +47,7 @@ function toldMembers(state: ClusterState, own: Config, bucket: string, newest: C
 
 function progressOf(state: ClusterState, bucket: string, member: Incarnation): Merging {
   const here = member.name === state.record.name ? state.running.get(bucket) : undefined;
-  const merged = here === undefined ? bucketThere(state, bucket, member)?.merged : mergedOf(here);
+  const merged = (here ?? bucketThere(state, bucket, member))?.merged;
   return { name: member.name, merged: merged ?? 0 };
 }
 

@@ -187,10 +187,9 @@ export function proposal(state: ClusterState, round: Round, newId: () => string)
     return active < own.mergeSize || step.kind === 'found' ? null : nextConfig(own, step);
   }
   const base = newestOf(chainOf(state.record, chain));
-  const partitions = state.running.get(chain)?.partitions ?? 1;
   if (step.kind === 'found') {
     const { members } = step;
-    return foundConfig({ cluster: own.cluster, clusterSize: own.seats, members, bucket: chain, partitions });
+    return foundConfig({ cluster: own.cluster, clusterSize: own.seats, members, bucket: chain });
   }
   return base === null ? null : nextConfig(base, step);
 }

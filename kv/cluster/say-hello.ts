@@ -1,6 +1,6 @@
 /** The one way in which a Hello leaves: each replaces the one before, so each has to say everything. */
 import { ownHello, resizingTo } from './evidence.ts';
-import { helloFor, mergedOf, type Hello } from './messages/hello.ts';
+import { helloFor, type Hello } from './messages/hello.ts';
 import { seatFor } from './passing.ts';
 import { owesAnswer } from './peers.ts';
 import { completeSince, epochOf } from './record/record.ts';
@@ -35,6 +35,6 @@ const summaryOf: (state: ClusterState) => string = remembered((state) => {
   let text = `${record.id} ${epochOf(record.system)} ${record.active} ${state.isStopping} ${resizingTo(state)} ${state.unsaved === null}`;
   for (const [bucket, chain] of Object.entries(record.buckets))
     text += `, ${bucket} ${epochOf(chain)} ${completeSince(chain)}`;
-  for (const [bucket, here] of state.running) text += `; ${bucket} ${here.boot} ${here.activeIn} ${mergedOf(here)}`;
+  for (const [bucket, here] of state.running) text += `; ${bucket} ${here.boot} ${here.activeIn} ${here.merged}`;
   return `${text}: ${[...state.leaving].join()}`;
 });

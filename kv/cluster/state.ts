@@ -216,7 +216,6 @@ export type ClusterInput =
   | {
       readonly kind: 'bucketUp';
       readonly bucket: string;
-      readonly partitions: number;
       readonly boot: number | null;
       readonly isKept?: boolean;
     }

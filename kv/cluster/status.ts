@@ -10,7 +10,6 @@ import { explainUnreachable } from './absent.ts';
 import { explainStorages } from './words/storages.ts';
 import { memberNamed } from './config.ts';
 import { isGuest, sizeDifference } from './messages/hello.ts';
-import { partitionsRefusal } from './partitions.ts';
 import { mergingMembers, type Merging } from './merging.ts';
 import { chainOf, newestOf } from './record/record.ts';
 import { ownSeat } from './plan.ts';
@@ -40,8 +39,6 @@ export interface BucketStatus extends ConfigStatus {
   readonly merging: readonly Merging[];
   /** This node does not run it: it has no part in whether this node has a quorum, and is not in `waits`. */
   readonly notRunHere?: true;
-  /** This node runs it with another number of partitions than it was founded with, and gets no answers from it. */
-  readonly refusedHere?: true;
 }
 
 export interface ClusterStatus extends ClusterCounts {
@@ -76,7 +73,7 @@ export function membersIn(config: ConfigStatus | null, ...states: readonly Membe
 
 /** Do enough members vote, in the cluster and in every bucket of this node? */
 export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): boolean {
-  const isSilent = (one: BucketStatus): boolean => one.refusedHere ?? (one.notRunHere !== true && lacksVotes(one));
+  const isSilent = (one: BucketStatus): boolean => one.notRunHere !== true && lacksVotes(one);
   return hasQuorum && unfounded === undefined && !buckets.some(isSilent);
 }
 
@@ -164,13 +161,7 @@ function bucketStatuses(state: ClusterState, own: Config): BucketStatus[] {
     };
     const merging = mergingMembers(state, own, bucket);
     const here = state.running.get(bucket);
-    const isRefused = here !== undefined && partitionsRefusal(newest, here.partitions) !== null;
-    const status: BucketStatus = {
-      bucket,
-      ...configStatus(newest, stateOf),
-      merging,
-      ...(isRefused && { refusedHere: true }),
-    };
+    const status: BucketStatus = { bucket, ...configStatus(newest, stateOf), merging };
     // a store does not begin to work by a stop; but nobody waits for a bucket that all have stopped
     const wasHere = state.leaving.has(bucket) && (state.isStopping || isRun(status));
     const isHere = here !== undefined || wasHere || state.settings.ownBuckets?.includes(bucket);

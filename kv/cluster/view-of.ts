@@ -59,9 +59,8 @@ function renewal(state: ClusterState, bucket: string, me: Incarnation | null): B
   }
   if (state.late.get(bucket)?.isOver === true) return 'removed';
   const { prev } = newest;
-  const votesIn = state.running.get(bucket)?.votesIn ?? [];
-  if (prev === null || newest.fresh || newest.forced || !hasMember(newest, me) || votesIn.includes(newest.epoch))
-    return null;
+  const isVoting = state.running.get(bucket)?.activeIn === newest.epoch;
+  if (prev === null || newest.fresh || newest.forced || !hasMember(newest, me) || isVoting) return null;
   return prev.members.filter((m) => m.name !== me.name && !isGone(state, own, bucket, m)).length < prev.mergeSize
     ? 'hopeless'
     : null;

@@ -4,7 +4,7 @@
  * too, and nobody else gets any.
  */
 import { samePid } from '../../runtime/index.ts';
-import type { Needs } from '../bucket/partition.ts';
+import type { Needs } from '../bucket/context.ts';
 import { pause } from '../operations/run-request.ts';
 import type { Entries } from './entries.ts';
 import type { Entry } from './entry.ts';

@@ -6,7 +6,7 @@
 import type { Atom, Pid, Self, TimerHandle } from '../../runtime/index.ts';
 import { nameAtom, pidThread, tuple2 } from '../../runtime/internal.ts';
 import { beatTerm, movedTerm, vouches, type Beaten, type Moved } from '../bucket/beats.ts';
-import type { Needs } from '../bucket/partition.ts';
+import type { Needs } from '../bucket/context.ts';
 import { hasMember, stepRefusal } from '../cluster/config.ts';
 import { acceptorName, type BucketView } from '../cluster/messages/view.ts';
 import { createTicket, sealOf, type FarMember } from '../bucket/wire.ts';
@@ -52,7 +52,7 @@ interface Client {
   untilMs: number | null;
 }
 
-type Shared = Needs<'bucket' | 'partition' | 'env' | 'acceptor'>;
+type Shared = Needs<'bucket' | 'env' | 'acceptor'>;
 
 export class Heartbeat {
   readonly #shared: Shared;
@@ -334,9 +334,9 @@ export class Heartbeat {
   }
 
   #memberOf({ cluster }: Config, incarnation: Incarnation): Member {
-    const { bucket, partition, env } = this.#shared;
-    const to = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(incarnation.name));
-    const seal = sealOf(cluster, this.#shared, incarnation);
+    const { bucket, env } = this.#shared;
+    const to = tuple2(nameAtom(acceptorName(bucket)), nameAtom(incarnation.name));
+    const seal = sealOf(cluster, bucket, incarnation);
     const isPresent = this.#isPresent(incarnation);
     return { to, incarnation, seal, ticket: createTicket(env), isPresent, known: 0, last: null, toldAt: 0 };
   }

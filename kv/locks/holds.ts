@@ -4,7 +4,7 @@
  */
 import type { Pid, Self, TimerHandle } from '../../runtime/index.ts';
 import type { Settled } from '../bucket/requests.ts';
-import type { LockDesk, Needs } from '../bucket/partition.ts';
+import type { LockDesk, Needs } from '../bucket/context.ts';
 import { describeBallot, isLower, maxBallot, ZERO } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
 import type { Ballot, Cell, Key, Ticket } from '../paxos/messages.ts';
@@ -48,7 +48,7 @@ import { WaitingRoom } from './waiting-room.ts';
 const LOOK_MS = 5000;
 const RELEASED: HoldEvent = { kind: 'released' };
 
-type Shared = Needs<'bucket' | 'partition' | 'env' | 'acceptor' | 'proposer'>;
+type Shared = Needs<'bucket' | 'env' | 'acceptor' | 'proposer'>;
 
 export class Holds implements LockDesk, Beaters, Parts {
   readonly heartbeat: Heartbeat;

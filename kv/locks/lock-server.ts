@@ -9,7 +9,7 @@ import type { Call, CallResult, CastResult, ChildSpec, From, InitResult } from '
 import { Attachment } from '../bucket/attach.ts';
 import { isMovedTerm, readBeaten, readMoved } from '../bucket/beats.ts';
 import { takeOrDrop } from '../server/cast.ts';
-import { takePart, type Partition } from '../bucket/partition.ts';
+import { takePart, type BucketContext } from '../bucket/context.ts';
 import { isViewCast } from '../cluster/messages/call-shapes.ts';
 import type { ViewCast } from '../cluster/messages/view.ts';
 import { isFlag, union, type Shape } from '../server/shape.ts';
@@ -27,7 +27,7 @@ interface DrainRequest {
 }
 
 interface LockServerArgs {
-  readonly shared: Partition;
+  readonly shared: BucketContext;
   readonly times: LockTimes;
 }
 
@@ -125,6 +125,6 @@ export async function drainLocks(self: Self, isFinal = false): Promise<void> {
 }
 
 /** The last to start, and the first to end: it gives back what the node holds while the bucket still works. */
-export function lockServerSpec(shared: Partition, times: LockTimes): ChildSpec {
+export function lockServerSpec(shared: BucketContext, times: LockTimes): ChildSpec {
   return { id: 'locks', start: (self) => LockServer.startLink({ shared, times }, { self, name: LOCK_SERVER }) };
 }

@@ -1,7 +1,7 @@
 /** Queues of locks in the registers of their bucket, through the proposer of this node. */
 import type { Self } from '../../runtime/index.ts';
 import type { Settled } from '../bucket/requests.ts';
-import type { Needs } from '../bucket/partition.ts';
+import type { Needs } from '../bucket/context.ts';
 import type { Change } from '../paxos/change.ts';
 import type { Key } from '../paxos/messages.ts';
 import { createChange, createRead, type Operation, type OperationSettings } from '../paxos/operation.ts';

@@ -23,7 +23,7 @@ import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2 } from '../..
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { waitForLog } from '../bucket/disk/log-server.ts';
-import type { BucketStorage } from '../bucket/partition.ts';
+import type { BucketStorage } from '../bucket/context.ts';
 import { leave } from '../bucket/seat-server.ts';
 import { createKept, type ClusterArgs } from '../cluster/cluster-args.ts';
 import { ClusterServer } from '../cluster/cluster-server.ts';
@@ -53,7 +53,7 @@ const LOG_MS = 5000;
 /** How much longer the root is waited for. */
 const ROOT_MS = 15_000;
 
-export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'partitions'> & { readonly storage?: BucketStorage };
+export type BucketSpec = Pick<CheckedBucketOptions, 'bucket'> & { readonly storage?: BucketStorage };
 
 export interface TreeOptions {
   readonly options: CheckedClusterOptions;

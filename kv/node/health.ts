@@ -7,7 +7,6 @@ import type { Merging } from '../cluster/merging.ts';
 import { proposerName } from '../cluster/messages/view.ts';
 import type { BucketStatus, ClusterStatus, MemberStatus } from '../cluster/status.ts';
 import type { BucketSpec } from './cluster-tree.ts';
-import type { StoreKeeper } from './store-keeper.ts';
 import { healthReason, type HealthReason } from './log-messages.ts';
 
 export interface Health {
@@ -88,16 +87,9 @@ export function servingUntil(
   return isServing(status, specs, votesSoon) ? Math.min(formerMs, nowMs + PASSING_MS) : -Infinity;
 }
 
-/** Of the node's own buckets, those that are being started again, or stand still in part. */
-export function explainSilent(node: LocalNode, buckets: readonly BucketSpec[], store: StoreKeeper): HealthReason[] {
-  const explain = (bucket: string, partition: number): HealthReason | null => {
-    const proposer = node.whereis(proposerName(bucket, partition));
-    if (proposer !== undefined) return store.explainStuck(bucket, proposer);
-    return healthReason({ code: 'bucket_restarting', bucket });
-  };
-  const all = buckets.flatMap(({ bucket, partitions: length = 1 }) =>
-    Array.from({ length }, (_, i) => explain(bucket, i)),
-  );
-  const reasons = all.filter((reason) => reason !== null);
-  return [...new Map(reasons.map((reason) => [reason.message, reason])).values()];
+/** Reports those of the node's own buckets that are restarting. */
+export function explainRestarting(node: LocalNode, buckets: readonly BucketSpec[]): HealthReason[] {
+  return buckets
+    .filter(({ bucket }) => node.whereis(proposerName(bucket)) === undefined)
+    .map(({ bucket }) => healthReason({ code: 'bucket_restarting', bucket }));
 }

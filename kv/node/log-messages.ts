@@ -40,7 +40,6 @@ export interface HealthReasonFields extends StoreFailureFields {
   store_restarting: { waits: readonly string[] };
   store_thread_down: { detail: string };
   store_thread_blocked: Blocked;
-  bucket_thread_blocked: Blocked & { bucket: string };
   bucket_restarting: { bucket: string };
   redis_unavailable: { bucket: string; waitsFor: string | null };
   cluster_waiting: { detail: string };
@@ -160,9 +159,6 @@ export const HEALTH_REASONS: LogTable<HealthReasonFields> = {
   store_restarting: warn((f) => ['The store is restarting.', ...labelled('Waiting', f.waits)].join(' ')),
   store_thread_down: error((f) => `The store is waiting for its thread to restart: ${f.detail}`),
   store_thread_blocked: warn((f) => `Thread ${f.thread}, which runs the store and the connections, is ${blocked(f)}.`),
-  bucket_thread_blocked: warn(
-    (f) => `Thread ${f.thread}, which runs a partition of bucket ${f.bucket}, is ${blocked(f)}.`,
-  ),
   bucket_restarting: warn((f) => `Bucket ${f.bucket} is restarting on this node. If this lasts, see the log.`),
   redis_unavailable: error(
     (f) =>

@@ -85,13 +85,12 @@ function bucketFamilies(buckets: readonly BucketMetrics[]): Family[] {
   const keys = new Family('keys', 'gauge', 'Entries that the member on this node holds, with tombstones');
   const tombstones = new Family('tombstones', 'gauge', 'Entries of keys that ended and are not forgotten yet');
   const roundTrip = new Family('round_trip_seconds', 'gauge', 'Of a message to the other members, a moving average');
-  for (const { bucket, partition, operations, ...own } of buckets) {
-    const of = { bucket, partition };
-    keys.add(own.keys, of);
-    tombstones.add(own.tombstones, of);
-    roundTrip.add(own.roundTripMs / 1000, of);
+  for (const { bucket, operations, ...own } of buckets) {
+    keys.add(own.keys, { bucket });
+    tombstones.add(own.tombstones, { bucket });
+    roundTrip.add(own.roundTripMs / 1000, { bucket });
     for (const { kind, outcome, count, attempts: rounds, totalMs, durations: classes } of operations) {
-      const labels = { ...of, kind, outcome };
+      const labels = { bucket, kind, outcome };
       attempts.add(rounds, labels);
       let upTo = 0;
       DURATIONS_MS.forEach((boundMs, i) => {

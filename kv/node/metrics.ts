@@ -1,15 +1,14 @@
 /** Figures of a node, as plain data. Nothing is counted for them while nobody asks. */
 import type { LocalNode, Self, ThreadStats } from '../../runtime/index.ts';
-import { innerOf, nameAtom, runProcess, tuple2 } from '../../runtime/internal.ts';
+import { innerOf, nameAtom, pidThread, runProcess, tuple2 } from '../../runtime/internal.ts';
 import { CallError, callServer } from '../../supervisors/index.ts';
-import type { PartitionMetrics } from '../bucket/proposer/proposer-server.ts';
+import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import { proposerName } from '../cluster/messages/view.ts';
-import type { StoreKeeper } from './store-keeper.ts';
+import { UNREADY_MS } from './store-keeper.ts';
 
-export interface BucketMetrics extends PartitionMetrics {
+export interface BucketMetrics extends ProposerMetrics {
   readonly bucket: string;
-  readonly partition: number;
 }
 
 /** Of a node that is connected. */
@@ -39,11 +38,9 @@ export type Reader = 'scraper' | 'page';
 
 export class Meter {
   readonly #node: LocalNode;
-  readonly #store: StoreKeeper;
   readonly #untoldMs: Record<Reader, number[]> = { scraper: [], page: [] };
 
-  constructor(node: LocalNode, store: StoreKeeper) {
-    this.#store = store;
+  constructor(node: LocalNode) {
     this.#node = node;
   }
 
@@ -56,7 +53,7 @@ export class Meter {
 
   async measure(reader: Reader, names: readonly string[]): Promise<Omit<Metrics, 'cluster'>> {
     const { scheduler } = this.#node;
-    const buckets = Promise.all([...new Set(names)].flatMap((bucket) => this.#askPartitions(bucket)));
+    const buckets = Promise.all([...new Set(names)].map((bucket) => this.#measureBucket(bucket)));
     const threads = (await this.threads()).map((one) => {
       const loopDelayMs = this.#untoldMs[reader][one.thread] ?? 0;
       this.#untoldMs[reader][one.thread] = 0;
@@ -67,21 +64,16 @@ export class Meter {
     return { threads, peers: await Promise.all(peers), buckets: (await buckets).filter((one) => one !== null) };
   }
 
-  /** As far as they run here. */
-  #askPartitions(bucket: string): Promise<BucketMetrics | null>[] {
-    const asked: Promise<BucketMetrics | null>[] = [];
-    for (let partition = 0; ; partition++) {
-      const proposer = this.#node.whereis(proposerName(bucket, partition));
-      if (proposer === undefined) return asked;
-      if (this.#store.explainStuck(bucket, proposer) !== null) continue;
-      const answer = runProcess(this.#node.scheduler, (self) => callServer(self, proposer, { kind: 'metrics' }));
-      asked.push(
-        answer.then(
-          (own) => ({ bucket, partition, ...(own as PartitionMetrics) }),
-          () => null,
-        ),
-      );
-    }
+  /** Resolves to null if the bucket does not run here or does not answer. */
+  async #measureBucket(bucket: string): Promise<BucketMetrics | null> {
+    const node = this.#node;
+    const proposer = node.whereis(proposerName(bucket));
+    // The application may have started the bucket on a thread that is now blocked. A scrape must not wait for it.
+    if (proposer === undefined || node.silentMs(pidThread(proposer)) >= UNREADY_MS) return null;
+    return runProcess(node.scheduler, (self) => callServer(self, proposer, { kind: 'metrics' })).then(
+      (own) => ({ bucket, ...(own as ProposerMetrics) }),
+      () => null,
+    );
   }
 }
 

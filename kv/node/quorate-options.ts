@@ -12,7 +12,7 @@ import {
 import { isAtom, type Atom, type Logger, type NodeOptions } from '../../runtime/index.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { RedisStorage } from '../bucket/redis/storage.ts';
-import type { BucketStorage } from '../bucket/partition.ts';
+import type { BucketStorage } from '../bucket/context.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
@@ -24,7 +24,7 @@ import type { HealthListen } from './health-server.ts';
 import type { BucketsByStorage } from './log-messages.ts';
 
 /** `storage: redis([...])`: its members are those servers, and this node is a client of them. */
-export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'partitions' | 'storage'>;
+export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'storage'>;
 
 /**
  * `name` (`name@host`) and `cookie` are needed. What is not given comes from the environment: `QUORATE_NAME`,
@@ -34,10 +34,7 @@ export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'partitions' | 's
 export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOptions {
   /** More nodes to look for, or how to find them; one of the cluster is enough. */
   readonly join?: readonly string[] | Discovery;
-  /**
-   * Buckets to start besides the default one, by name or with their number of partitions and their storage; the default
-   * one may be among these.
-   */
+  /** Buckets to start besides the default one, as names or with their storage. The list may include the default one. */
   readonly buckets?: readonly (string | Atom | NodeBucket)[];
   /**
    * Whether `{ global }` names are kept in the store, beside the locks. Default true; the same on all nodes.

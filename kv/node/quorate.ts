@@ -30,7 +30,6 @@ import {
 import { nodeError } from './error-messages.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
-import { PARTITION_MODULE } from '../bucket/partition-tree.ts';
 import { inTurns } from '../cluster/record/record-storage.ts';
 import type { ClusterStatus } from '../cluster/status.ts';
 import type { TreeOptions } from './cluster-tree.ts';
@@ -51,7 +50,7 @@ import {
 import { explainForeign, startForeign } from './foreign-buckets.ts';
 import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
 import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
-import { explainSilent, isSettled, servingUntil, STARTING, type Health } from './health.ts';
+import { explainRestarting, isSettled, servingUntil, STARTING, type Health } from './health.ts';
 import { serveHealth } from './health-server.ts';
 import { metricsText } from './metric-families.ts';
 import { Meter, type Metrics, type Reader } from './metrics.ts';
@@ -184,7 +183,8 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   const onStarted = takesSignals ? endOnSignals() : null;
   try {
     if (health !== undefined) probes = await serveHealth(health, probed);
-    const preload = [...ownModules(globalNames, own), ...(nodeOptions.preload ?? [])];
+    // A thread never reloads a module that failed to load. A failed preload replaces the thread instead.
+    const preload = [...(globalNames ? [GLOBAL_NAMES_ENTRY] : []), ...(nodeOptions.preload ?? [])];
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
@@ -199,12 +199,6 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     throw asSystemLimit(error);
   }
   return running;
-}
-
-/** A thread that has failed to load these is replaced: later, as without file handles, it would be spoilt for good. */
-function ownModules(hasGlobalNames: boolean, buckets: TreeOptions['buckets']): string[] {
-  const isSplit = buckets.some(({ partitions = 1 }) => partitions !== 1);
-  return [...(hasGlobalNames ? [GLOBAL_NAMES_ENTRY] : []), ...(isSplit ? [PARTITION_MODULE] : [])];
 }
 
 class RunningQuorate implements Quorate {
@@ -256,7 +250,7 @@ class RunningQuorate implements Quorate {
       this.#store.onStatus(status);
       this.#noteReady();
     });
-    this.#meter = new Meter(node, this.#store);
+    this.#meter = new Meter(node);
     this.#observatory = new Observatory(node, () => this.#measure('page'));
     this.#events.on('log', (...line) => {
       writeLog(logger, line);
@@ -334,8 +328,8 @@ class RunningQuorate implements Quorate {
 
   /** What no status tells. */
   #explainBuckets(): HealthReason[] {
-    const silent = this.#trouble === null ? explainSilent(this.node, this.#tree.buckets, this.#store) : [];
-    return [...silent, ...explainForeign(this.node, this.#foreign)];
+    const restarting = this.#trouble === null ? explainRestarting(this.node, this.#tree.buckets) : [];
+    return [...restarting, ...explainForeign(this.node, this.#foreign)];
   }
 
   #noteReady(): void {

@@ -16,7 +16,6 @@ import {
 import {
   explainReason,
   mayBeThreadEnd,
-  pidThread,
   repeat,
   runProcess,
   sleep,
@@ -38,7 +37,7 @@ import { healthReason, type Blocked, type HealthReason, type Log, type StoreFail
 
 const AGAIN_MS = 1000;
 /** A thread that stands still for so long answers no request; and for so long, it will hardly go on. */
-const UNREADY_MS = 2000;
+export const UNREADY_MS = 2000;
 const DEAD_MS = 30_000;
 /** A node that stops has half a minute for all of it. */
 const STOP_STUCK_MS = 10_000;
@@ -63,8 +62,8 @@ export class StoreKeeper {
   #wasAlone = true;
   #isStopping = false;
   #isStopped = false;
-  /** By thread: who holds it up, where that was reported. */
-  readonly #stuck: Map<number, Pid | undefined> = new Map();
+  /** The process that was last reported to block the system thread. */
+  #blockedBy: Pid | undefined;
 
   constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, log: Log) {
     this.#node = node;
@@ -89,12 +88,14 @@ export class StoreKeeper {
     await this.#startRoot(this.#tree);
     if (node.systemThread !== 0) this.#unsubscribe = subscribe(distChannel, this.#onDist);
     node.on('thread', (thread, what) => {
-      this.#stuck.delete(thread);
       if (thread !== node.systemThread) return;
+      this.#blockedBy = undefined;
       if (what === 'lost') this.#threadsLost += 1;
       else this.#starts = this.#starts.then(() => this.#startAgain());
     });
-    node.on('longSchedule', ({ thread, pid }) => this.#stuck.set(thread, pid));
+    node.on('longSchedule', ({ thread, pid }) => {
+      if (thread === node.systemThread) this.#blockedBy = pid;
+    });
   }
 
   /** It is in the log already. */
@@ -114,14 +115,9 @@ export class StoreKeeper {
     return !this.#isStopped && (this.#ended === null || this.#isGettingOn) && this.#stuckFor(DEAD_MS) === null;
   }
 
-  /** Why this proposer does not answer now. */
-  explainStuck(bucket: string, proposer: Pid): HealthReason | null {
-    const blocked = this.#stuckFor(UNREADY_MS, pidThread(proposer));
-    return blocked && healthReason({ code: 'bucket_thread_blocked', bucket, ...blocked });
-  }
-
-  #stuckFor(ms: number, thread = this.#node.systemThread): Blocked | null {
-    return this.#node.silentMs(thread) < ms ? null : { thread, blockedBy: this.#stuck.get(thread)?.toString() ?? null };
+  #stuckFor(ms: number): Blocked | null {
+    const thread = this.#node.systemThread;
+    return this.#node.silentMs(thread) < ms ? null : { thread, blockedBy: this.#blockedBy?.toString() ?? null };
   }
 
   onStatus({ members, clients, clusterSize, waits }: ClusterStatus): void {

@@ -37,10 +37,9 @@ export interface PeerFigures {
   readonly roundTripMs: number | null;
 }
 
-/** Of the node's own part of a bucket, all partitions together. */
+/** The metrics of a bucket on one node. */
 export interface BucketFigures {
   readonly bucket: string;
-  readonly partitions: number;
   readonly keys: number;
   readonly tombstones: number;
   readonly operations: readonly OperationFigures[];

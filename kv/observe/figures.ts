@@ -1,15 +1,17 @@
 /** What a node says of itself to the observer page, from what it counts anyway. */
 import type { ThreadStats } from '../../runtime/index.ts';
-import type { PartitionMetrics } from '../bucket/proposer/proposer-server.ts';
+import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
 import { explainStuck, isAnswered, type ClusterStatus } from '../cluster/status.ts';
 import type { BucketFigures, Happening, NodeFigures, OperationFigures, PeerFigures, StoreStatus } from './answers.ts';
+
+type MeasuredBucket = ProposerMetrics & { readonly bucket: string };
 
 /** What `quorate.metrics` gives. */
 export interface Measured {
   readonly cluster: ClusterStatus | null;
   readonly threads: readonly ThreadStats[];
   readonly peers: readonly PeerFigures[];
-  readonly buckets: readonly (PartitionMetrics & { readonly bucket: string })[];
+  readonly buckets: readonly MeasuredBucket[];
 }
 
 interface Moment {
@@ -30,29 +32,22 @@ export function nodeFigures({ cluster, threads, peers, buckets }: Measured, mome
     program: { pid: process.pid, node: process.version },
     threads: threads.map(({ exits, queuedBytes: _queuedBytes, ...own }) => ({ ...own, crashed: exits.crashed })),
     peers,
-    buckets: [...new Set(buckets.map(({ bucket }) => bucket))].map((name) =>
-      bucketFigures(
-        name,
-        buckets.filter(({ bucket }) => bucket === name),
-      ),
-    ),
+    buckets: buckets.map(bucketFigures),
     status: cluster === null ? null : storeStatus(cluster),
   };
 }
 
-function bucketFigures(bucket: string, parts: readonly PartitionMetrics[]): BucketFigures {
-  const sum = (of: (part: PartitionMetrics) => number): number => parts.reduce((all, part) => all + of(part), 0);
+function bucketFigures({ bucket, keys, tombstones, operations }: MeasuredBucket): BucketFigures {
   return {
     bucket,
-    partitions: parts.length,
-    keys: sum(({ keys, tombstones }) => keys - tombstones),
-    tombstones: sum(({ tombstones }) => tombstones),
-    operations: ASKED_FOR.map((kind) => operationFigures(kind, parts)),
+    keys: keys - tombstones,
+    tombstones,
+    operations: ASKED_FOR.map((kind) => operationFigures(kind, operations)),
   };
 }
 
-function operationFigures(kind: OperationFigures['kind'], parts: readonly PartitionMetrics[]): OperationFigures {
-  const all = parts.flatMap(({ operations }) => operations.filter((one) => one.kind === kind));
+function operationFigures(kind: OperationFigures['kind'], operations: ProposerMetrics['operations']): OperationFigures {
+  const all = operations.filter((one) => one.kind === kind);
   const durations: number[] = [];
   for (const one of all) one.durations.forEach((count, i) => (durations[i] = (durations[i] ?? 0) + count));
   const count = all.reduce((sum, one) => sum + one.count, 0);

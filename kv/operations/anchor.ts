@@ -2,11 +2,11 @@
  * A key that is bound to a node is bound to a process that lives as long as that run of the node, too. So a member
  * that has not seen the node go, as it was started later, still finds out that it went.
  */
-import { GEN_CALL, nameAtom, runProcess, tuple2, type Scheduler } from '../../runtime/internal.ts';
+import { GEN_CALL, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { isPid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { GenServer, replyTo } from '../../supervisors/index.ts';
 import { isRequest } from '../../supervisors/server/call.ts';
-import { isNoAnswer } from '../bucket/routes.ts';
+import { tryCall } from '../bucket/readiness.ts';
 import { markInternal } from '../server/processes.ts';
 
 export const ANCHOR: Atom = nameAtom('Quorate.Anchor');
@@ -24,11 +24,6 @@ export async function runAnchor(self: Self): Promise<never> {
 /** Each time, as one that was remembered may be of a former run. Undefined: it has none, or does not say so in time. */
 export async function askAnchor(at: Scheduler, node: string, withinMs: number): Promise<Pid | undefined> {
   const [to, timeoutMs] = [tuple2(ANCHOR, nameAtom(node)), Math.min(ANSWER_MS, Math.floor(withinMs))];
-  try {
-    const answer: unknown = await runProcess(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));
-    return isPid(answer) && answer.node === node ? answer : undefined;
-  } catch (error) {
-    if (isNoAnswer(error)) return undefined;
-    throw error;
-  }
+  const answer: unknown = await tryCall(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));
+  return isPid(answer) && answer.node === node ? answer : undefined;
 }

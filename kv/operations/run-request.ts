@@ -1,5 +1,5 @@
 /**
- * The one way from the functions of the store to the proposer of a key: by a plain call where the bucket runs on this
+ * The one way from the functions of the store to a bucket's proposer: by a plain call where the bucket runs on this
  * thread, else by messages. What is here beside the way: one deadline for the whole operation, aborting, trying again
  * without a quorum, and waiting for a proposer that is being restarted. A bucket that does not run on this node rejects
  * with `no_bucket`.
@@ -16,15 +16,14 @@ import {
   type Scheduler,
 } from '../../runtime/internal.ts';
 import { isBucketHere, runElsewhere, type Cancel } from '../bucket/client.ts';
-import { localOf } from '../bucket/local.ts';
-import type { LocalProposer } from '../bucket/partition.ts';
+import { localBucket } from '../bucket/local.ts';
+import type { LocalProposer } from '../bucket/context.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../bucket/requests.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { decodeKey } from '../key.ts';
 import { isInChange } from './apply-change.ts';
 import { inTurn } from './in-turn.ts';
 import type { CommonOptions } from './kv-options.ts';
-import type { Key } from '../paxos/messages.ts';
 import { failureOf, isDone, type Style } from './results.ts';
 
 export const RETRY_MS = 50;
@@ -86,7 +85,7 @@ function runUnseen<T>(bucket: string, request: OperationRequest, options: Common
         reject(error as Error);
       }
     };
-    const engine = engineHere(at, bucket, request.key);
+    const engine = engineHere(at, bucket);
     if (engine !== null) engine.run(createOperationOf(request, env, nowMs, (settled) => inTurn(at, settled, settle)));
     else runElsewhere(at, bucket, request, false, settle);
   });
@@ -108,7 +107,7 @@ export async function runHere<T>(
   for (let wasHere = false; ; wasHere = true) {
     if (options.signal?.aborted === true) throw aborted('not-applied');
     if (wasHere && !isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
-    const engine = engineHere(at, bucket, request.key);
+    const engine = engineHere(at, bucket);
     // also after its restart, which may be on another thread
     if (engine === null) return null;
     const settled = await runOn(engine, at, { ...request, timeoutMs: deadline - env.now() }, options.signal);
@@ -183,8 +182,8 @@ export function pause(env: Env, ms: number, signal?: AbortSignal): Promise<void>
   });
 }
 
-function engineHere(at: Scheduler, bucket: string, key: Key): LocalProposer | null {
-  return localOf(at, bucket, key)?.proposer ?? null;
+function engineHere(at: Scheduler, bucket: string): LocalProposer | null {
+  return localBucket(at, bucket)?.proposer ?? null;
 }
 
 /**
@@ -238,7 +237,7 @@ function runOnce(
   request: OperationRequest,
   signal: AbortSignal | undefined,
 ): Promise<Settled> {
-  const engine = engineHere(at, bucket, request.key);
+  const engine = engineHere(at, bucket);
   if (engine !== null) return runOn(engine, at, request, signal);
   return new Promise((resolve, reject) => {
     let cancel: Cancel | null = null;

@@ -3,7 +3,8 @@ import { hasStopped, runningScheduler } from '../../runtime/internal.ts';
 import type { Atom } from '../../runtime/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
-import { probeKeys, readiness } from '../bucket/routes.ts';
+import { readiness } from '../bucket/readiness.ts';
+import { PROBE_KEY } from '../bucket/storable.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
 import type { Style } from './results.ts';
@@ -19,10 +20,9 @@ const FIRST_PAUSE_MS = 2;
 const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
 
 /**
- * Resolves when the bucket answers, a quorum of its members said so just now, and this node's own member votes in every
- * partition, if the node has a seat or one is free for it. Rejects with `timeout`, saying what is awaited, `aborted`,
- * `stopped`, `no_node` and `invalid_value`. Without `timeoutMs` it waits for ever; with 0 it says whether the bucket
- * is up now, for which the members get half a second to answer.
+ * Resolves when a quorum of the bucket's members has answered and this node votes, if it has a vote or one is free.
+ * Without `timeoutMs` it waits indefinitely. With 0 it checks once, and gives the members half a second to answer.
+ * Rejects with `timeout` (which says what the bucket waits for), `aborted`, `stopped`, `no_node` or `invalid_value`.
  *
  * A rolling restart waits for `quorate.ready()` instead: another node may have got this one's seat, and still merge.
  *
@@ -44,7 +44,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
     const state = await within(readiness(at, name), env, Math.max(ANSWER_MS, deadline - env.now()), signal);
     const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(patienceMs, deadline - env.now());
     if (state?.isReady === true) {
-      if (await isAnswered(name, state.partitions, probeMs, signal)) return;
+      if (await isAnswered(name, probeMs, signal)) return;
       patienceMs = Math.min(PROBE_MS_MAX, 2 * patienceMs);
     }
     if (env.now() >= deadline) {
@@ -59,16 +59,9 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
   }
 }
 
-async function isAnswered(
-  bucket: string,
-  partitions: number,
-  timeoutMs: number,
-  signal: AbortSignal | undefined,
-): Promise<boolean> {
+function isAnswered(bucket: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
   const options = signal === undefined ? {} : { signal };
-  const probes = probeKeys(partitions).map((key): OperationRequest => ({ kind: 'get', key, timeoutMs }));
-  const ask = (probe: OperationRequest): Promise<boolean> =>
-    runRequest(bucket, probe, options, IS_ANSWERED).catch(() => false);
-  // their keys are no terms, which a span could show
-  return (await asOperation(bucket, 'probe', null, () => Promise.all(probes.map(ask)))).every((isOk) => isOk);
+  const probe: OperationRequest = { kind: 'get', key: PROBE_KEY, timeoutMs };
+  // The probe key is not a term, so the trace span gets no key.
+  return asOperation(bucket, 'probe', null, () => runRequest(bucket, probe, options, IS_ANSWERED).catch(() => false));
 }

@@ -42,6 +42,6 @@ export function eraseDelayMs(config: Config, place: number, key: Key, random: nu
 
 /** Place in the order of the members, which each key begins with another one; the same on all members. */
 export function rankOf({ members: { length } }: Config, place: number, key: Key): number {
-  // the low bits have chosen the partition
+  // The low bits of the hash are the least well mixed.
   return place < 0 ? length : (place + (hashText(key) >>> 8)) % length;
 }

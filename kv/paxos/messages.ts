@@ -147,7 +147,6 @@ export interface Config {
   /** An operator's reset: goes on with what its own members hold, which may lose or bring back values. */
   readonly forced?: true;
   readonly bucket?: string;
-  readonly partitions?: number;
 }
 
 /** Requests about a key's register. `epoch` is the one they were sent under. */

@@ -4,7 +4,7 @@ import { innerOf, onAbort, reserveNames, runProcess, withScheduler } from '../..
 import { stopped } from '../errors.ts';
 
 // The store must be able to register its names even when the application has filled the name table.
-reserveNames(/^\$|^(Paxtor|Quorate)\.|\.(Acceptor|Proposer|Learner|StandIn|Writer)(\.\d+)?$/);
+reserveNames(/^\$|^(Paxtor|Quorate)\.|\.(Acceptor|Proposer|Learner|StandIn|Writer)$/);
 
 /** Marks a long-lived process of the store. A slow peer never suspends it, since that would delay all other peers. */
 export function markInternal(self: Self): void {

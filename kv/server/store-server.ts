@@ -23,7 +23,7 @@ import type { Shape } from './shape.ts';
 /** The reply to a malformed call. */
 export const REFUSED: unknown = tuple2(nameAtom('error'), nameAtom('badarg'));
 
-const REFUSALS: readonly string[] = ['kept_on_disk', 'no_data_dir', 'partitions_differ'];
+const REFUSALS: readonly string[] = ['kept_on_disk', 'no_data_dir'];
 
 export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArgs> extends GenServer<
   State,

@@ -7,7 +7,7 @@ import { encodeKey, type Checked } from '../key.ts';
 import { readWatchOptions, type WatchOptions } from '../operations/kv-options.ts';
 import { presentScheduler } from '../operations/run-request.ts';
 import { EventQueue } from './event-queue.ts';
-import type { WatchPlan } from './feeders.ts';
+import type { WatchPlan } from './subscription.ts';
 import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
 
 /**

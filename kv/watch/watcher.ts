@@ -24,7 +24,7 @@ import { pause, runRequest } from '../operations/run-request.ts';
 import { tellTrouble } from '../server/cast.ts';
 import type { EventQueue } from './event-queue.ts';
 import { lookInTurn } from '../bucket/looks.ts';
-import { Feeders, type WatchPlan } from './feeders.ts';
+import { Subscription, type WatchPlan } from './subscription.ts';
 import { awaitSlice } from './slices.ts';
 import { askTogether } from './together.ts';
 import { Tracks, type Told } from './tracks.ts';
@@ -69,7 +69,7 @@ export class Watcher {
   readonly #tracks: Tracks = new Tracks();
   /** Keys at which a look has overtaken the feed, which has said nothing of them since. */
   readonly #overtaken: Map<Key, true> = new KeyMap();
-  readonly #feeders: Feeders;
+  readonly #subscription: Subscription;
   #lookMs = LOOK_MS;
   /** What a look is reckoned to take. */
   #tookMs = 0;
@@ -81,7 +81,7 @@ export class Watcher {
     this.#self = self;
     this.#plan = plan;
     this.#queue = queue;
-    this.#feeders = new Feeders(at, self, plan);
+    this.#subscription = new Subscription(at, self, plan);
   }
 
   /** Resolves when the bucket was stopped on this node. Rejects with `no_bucket` when it does not run here. */
@@ -99,7 +99,7 @@ export class Watcher {
     }
   }
 
-  /** Takes what is fed, and looks now and then, until a feeder is lost. */
+  /** Takes what is fed, and looks now and then, until the feeder is lost. */
   async #follow(): Promise<void> {
     const { env } = this.#at;
     let lookAtMs = this.#nextLookMs();
@@ -114,32 +114,31 @@ export class Watcher {
       if (isLearnedTerm(message)) await this.#take(message[1], message[2]);
       else if (message === TIME && isOvertaken) await this.#lookAt([...this.#overtaken.keys()], 'gap');
       else if (message === TIME) {
-        const feeds = await this.#feeders.ask();
+        const feeds = await this.#subscription.ask();
         if (feeds === 'lost') return;
         putOff = feeds === 'busy' && putOff < PUT_OFF_MAX ? putOff + 1 : 0;
         if (putOff === 0 && !(await this.#isUnchanged())) await this.#look('calm');
         lookAtMs = this.#nextLookMs();
         againAtMs = env.now() + OVERTAKEN_MS;
-      } else if (this.#feeders.all.some(({ isEnd }) => isEnd(message))) return;
+      } else if (this.#subscription.feeder?.isEnd(message) === true) return;
     }
   }
 
   async #isUnchanged(): Promise<boolean> {
     const { bucket, selector } = this.#plan;
-    const [feeder] = this.#feeders.all;
-    if (this.#large === null || selector.kind !== 'key' || feeder === undefined || this.#feeders.isAlone) return false;
-    return isUnchanged(this.#at, bucket, feeder.partition, selector.key, this.#large);
+    if (this.#large === null || selector.kind !== 'key' || this.#subscription.isAlone) return false;
+    return isUnchanged(this.#at, bucket, selector.key, this.#large);
   }
 
   /** Watches of prefixes look at the same moments: members go through their table once for all who ask together. */
   #nextLookMs(): number {
     const atMs = this.#at.env.now() + this.#lookMs;
-    return this.#plan.selector.kind === 'key' || this.#feeders.isAlone ? atMs : atMs - (atMs % TOGETHER_MS);
+    return this.#plan.selector.kind === 'key' || this.#subscription.isAlone ? atMs : atMs - (atMs % TOGETHER_MS);
   }
 
   async #take(id: number, bytes: unknown): Promise<void> {
-    const feeder = this.#feeders.withId(id);
-    if (feeder === undefined) return;
+    const feeder = this.#subscription.withId(id);
+    if (feeder === null) return;
     let gap: GapReason | null = null;
     const slice = awaitSlice(this.#at);
     if (slice !== undefined) await slice;
@@ -195,7 +194,7 @@ export class Watcher {
       selector.kind === 'key' ? [selector.key] : await this.#news(selector.prefix, why === 'calm'),
       why,
     );
-    const least = this.#feeders.isAlone ? LOOK_ALONE_MS : LOOK_MS;
+    const least = this.#subscription.isAlone ? LOOK_ALONE_MS : LOOK_MS;
     // looks that were long all of a sudden have waited, for a quorum or for the reader
     this.#tookMs = Math.min(env.now() - startedMs, 2 * this.#tookMs + LOOK_GROWS_MS);
     this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), LOOK_PAUSES * this.#tookMs);
@@ -210,7 +209,8 @@ export class Watcher {
         const slice = awaitSlice(this.#at);
         if (slice !== undefined) await slice;
         this.#overtaken.delete(key);
-        if (why === 'calm' && !this.#feeders.isAlone && this.#tracks.skips(key, cell)) this.#overtaken.set(key, true);
+        if (why === 'calm' && !this.#subscription.isAlone && this.#tracks.skips(key, cell))
+          this.#overtaken.set(key, true);
         else await this.#tell(key, this.#tracks[why === 'first' ? 'first' : 'read'](key, cell));
       }
     }
@@ -254,7 +254,7 @@ export class Watcher {
   }
 
   async #subscribe(): Promise<void> {
-    for (let tries = 1; !(await this.#feeders.find()); tries++) await this.#pause(AGAIN_MS * Math.min(tries, 10));
+    for (let tries = 1; !(await this.#subscription.renew()); tries++) await this.#pause(AGAIN_MS * Math.min(tries, 10));
   }
 }
 

@@ -78,7 +78,7 @@ export interface SpawnOptions {
  * While a lost thread is replaced the others are taken; a spawn that has no choice waits for it, 30 seconds at most.
  *
  * On a node with a name both leave thread 1 to the connections and the store, unless it is the only worker thread.
- * Partitions of buckets are on all of them. Code that may end its thread or hold it up is best spawned `isolated`.
+ * Code that may end its thread or hold it up is best spawned `isolated`.
  */
 export type Placement = number | 'caller' | 'roundRobin' | 'leastLoaded';
 

@@ -136,10 +136,9 @@ export class NodeThread implements Outside {
       (source, node, bytes, large) => void this.mesh.accept(source, node, bytes, large),
     );
     const { vitals = null, workers } = options;
-    const ofAll = new Placer(vitals, Math.min(1, workers), workers);
     // A bug of the application is not to cost the connections and the store, which thread 1 of a named node has.
-    this.#placer = workers > 1 && nodeName !== NONODE ? new Placer(vitals, 2, workers) : ofAll;
-    this.scheduler.spawner.nextWorker = () => ofAll.roundRobin();
+    const first = workers > 1 && nodeName !== NONODE ? 2 : Math.min(1, workers);
+    this.#placer = new Placer(vitals, first, workers);
     this.scheduler.spawner.place = (placement) => this.#place(placement ?? options.placement);
     this.scheduler.spawner.isAway = this.#placer.isAway;
     this.mesh = new Mesh(

@@ -38,7 +38,7 @@ test('a wrong part of a control message is a bad frame, and no other error', () 
 test('an acceptor can follow every configuration that a record takes from another node', () => {
   const member = (n: number, boot = 1) => ({ name: `n${n}`, id: `id${n}`, boot });
   const members = [member(1), member(2), member(3)];
-  const first = foundConfig({ cluster: 'c', clusterSize: 3, members, bucket: 'B', partitions: 1 });
+  const first = foundConfig({ cluster: 'c', clusterSize: 3, members, bucket: 'B' });
   const record = recordChain(createRecord('n1', 'id1'), 'B', { configs: [first] });
   const steps: ConfigStep[] = [
     { kind: 'replace', member: member(1, 2) },

@@ -161,7 +161,7 @@ type Field = readonly [name: string, value: unknown];
 function fieldsToAdd(terms: readonly unknown[]): Field[] {
   const kindsIn = (term: unknown): unknown[] =>
     isAtom(term) ? [term.name] : partsOf(term).flatMap(([name, part]) => (name === 'kind' ? [part] : kindsIn(part)));
-  const names = ['more', 'toString', 'toJSON', 'fresh', 'forced', 'bucket', 'partitions'];
+  const names = ['more', 'toString', 'toJSON', 'fresh', 'forced', 'bucket'];
   return [
     ...[...new Set(terms.flatMap(kindsIn))].map((kind): Field => ['kind', kind]),
     ...names.flatMap((name) => [10n ** 30n, { toString: 1 }].map((value): Field => [name, value])),
@@ -217,7 +217,7 @@ function samplesFor({ node }: Quorate): unknown[] {
     historyCut: ZERO,
   };
   const bound = { ...cell, bind: { pid: peer, node: PEER, key: { key: key.value, created: b }, until: 2e12, life: b } };
-  const seal = sealOf(config.cluster, { bucket: BUCKET, partition: 0 }, acceptor.me);
+  const seal = sealOf(config.cluster, BUCKET, acceptor.me);
   const about = { epoch: b.epoch, key: key.value, ballot: b };
   const requests: RegisterRequest[] = [
     { kind: 'prepare', ...about, fast: null },
@@ -289,7 +289,7 @@ function systemMessages(config: Config, b: Ballot): SystemMessage[] {
   // of a bucket that does not run here: who says in good form that something else was decided is believed
   const base = { ...config, bucket: 'other' };
   const next = nextConfig(base, { kind: 'fresh', members: config.members });
-  const counts = { boot: 1, merged: 100, partitions: 1, epoch: config.epoch, complete: 1 };
+  const counts = { boot: 1, merged: 100, epoch: config.epoch, complete: 1 };
   const said = { ...counts, running: true, active: false, leaving: false, configs: [base] };
   const hello = {
     name: PEER,

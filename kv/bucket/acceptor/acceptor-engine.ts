@@ -19,12 +19,11 @@ import type { KeyTable } from '../memory/key-table.ts';
 import { dropIfSwamped, troubleOf } from '../table.ts';
 import { Joining } from './joining.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
-import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { Missed } from './missed.ts';
 import { Replies } from './replies.ts';
 import { Snapshots, type SnapshotAsk, type SnapshotPage } from './snapshots.ts';
 import { assertStorable } from '../storable.ts';
-import type { LocalAcceptor, Needs } from '../partition.ts';
+import type { LocalAcceptor, Needs } from '../context.ts';
 import { TicketWatch } from './ticket-watch.ts';
 import { Upkeep } from './upkeep.ts';
 import type { BucketView, ClusterCast } from '../../cluster/messages/view.ts';
@@ -32,9 +31,7 @@ import { replyTerm, sealOf, type RequestBatch } from '../wire.ts';
 
 const EFFECTS_KEPT = 64;
 
-type Shared = Needs<
-  'bucket' | 'partition' | 'partitions' | 'env' | 'sweepTimes' | 'table' | 'proposer' | 'learner' | 'locks'
->;
+type Shared = Needs<'bucket' | 'env' | 'sweepTimes' | 'table' | 'proposer' | 'learner' | 'locks'>;
 
 export class AcceptorEngine implements LocalAcceptor {
   readonly core: Acceptor;
@@ -70,10 +67,10 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#turns = new Turns(shared.env, self.signal, this.#rest);
     const witness = { core, effects: this.#effects, turns: this.#turns, carryOut: this.#rest };
     this.upkeep = new Upkeep(shared, core, (key) => this.#tickets.onGaveUp(key));
-    this.#lifetimes = new LifetimeWatch(shared, self, witness, this.upkeep);
+    this.#lifetimes = new LifetimeWatch(shared.env, self, witness, this.upkeep);
     this.#tickets = new TicketWatch(shared, self, witness);
     shared.table.owner = self.pid;
-    if (core.config !== null) this.#seal = sealOf(core.config.cluster, shared, core.me);
+    if (core.config !== null) this.#seal = sealOf(core.config.cluster, shared.bucket, core.me);
     this.#watchAll(core.keys as KeyTable);
     this.#carryOut(null);
     shared.learner?.gap('restarted');
@@ -161,7 +158,6 @@ export class AcceptorEngine implements LocalAcceptor {
   onView(view: BucketView): boolean {
     this.#view = view;
     if (this.#isGivenUp(view)) return false;
-    if (partitionsRefusal(view.configs.at(-1) ?? null, this.#shared.partitions) !== null) return true;
     for (const config of view.configs) this.#adopt(config);
     this.#tickets.onConfigs(view.configs);
     this.#joining?.ask(view, false);
@@ -256,7 +252,7 @@ export class AcceptorEngine implements LocalAcceptor {
   #adopt(config: Config): void {
     const { core } = this;
     const adoption = adopt(core, config);
-    this.#seal = sealOf(config.cluster, this.#shared, core.me);
+    this.#seal = sealOf(config.cluster, this.#shared.bucket, core.me);
     if (adoption.kind === 'known' || adoption.kind === 'lags') return;
     const { disk } = this.#shared.table;
     if (config.fresh === true) void disk?.renew();
@@ -365,14 +361,13 @@ export class AcceptorEngine implements LocalAcceptor {
 
   /** The cluster's process says in its Hello whether this bucket boot votes, and else how far it is. */
   tellActive(): void {
-    const { bucket, partition } = this.#shared;
+    const { bucket } = this.#shared;
     const { boot } = this.core.me;
     const e = this.#activeIn();
     const merged = e > 0 ? 100 : (this.#joining?.percent ?? 0);
     const why = troubleOf(this.#shared.table);
     const trouble = why === null ? {} : { trouble: why };
-    const tell = (): void =>
-      this.#cast({ kind: 'bucketActive', bucket, boot, partition, epoch: e, merged, ...trouble });
+    const tell = (): void => this.#cast({ kind: 'bucketActive', bucket, boot, epoch: e, merged, ...trouble });
     if (e > 0) this.#whenSafe(tell);
     else tell();
   }

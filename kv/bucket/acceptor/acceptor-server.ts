@@ -2,7 +2,7 @@
  * The process `<bucket>.Acceptor`: it votes. It gets its boot from the cluster's process, once per table: killed and
  * restarted it goes on with the table it had, and with a new boot when a step threw in it.
  */
-import { Exit, isTagged, QuorateError, type Atom, type Self } from '../../../runtime/index.ts';
+import { Exit, isTagged, type Atom } from '../../../runtime/index.ts';
 import { GEN_CAST, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import {
   GenServer,
@@ -20,7 +20,6 @@ import { AcceptorEngine } from './acceptor-engine.ts';
 import { Attachment } from '../attach.ts';
 import { castTo, CLUSTER, takeOrDrop } from '../../server/cast.ts';
 import { LOOK_MS } from '../../cluster/record/hang.ts';
-import { partitionsRefusal } from '../../cluster/partitions.ts';
 import { isMovedTerm, readBeat, readMoved } from '../beats.ts';
 import { gatherPart, Lister, writePart, type KeysPart } from '../listing.ts';
 import { isSelector, type Selector } from '../selector.ts';
@@ -30,11 +29,11 @@ import { catchUp } from './catch-up.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { readSnapshot, readSnapshotAsk } from './snapshots.ts';
 import { assertEntry } from '../storable.ts';
-import { takePart, type Partition, type Needs } from '../partition.ts';
+import { takePart, type BucketContext } from '../context.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
 import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
 import { readRequestTerm } from '../wire.ts';
-import { isSwamped, troubleOf } from '../table.ts';
+import { isSwamped, troubleOf, type Table } from '../table.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
 
@@ -53,39 +52,32 @@ export type AcceptorCall = Call<
   Uint8Array | null
 >;
 
-/**
- * What a step left half done cannot be trusted: a new boot begins with an empty table. With several partitions that is
- * one for all of them.
- */
-function dropTable(shared: Needs<'bucket' | 'partition' | 'boot' | 'table'>, self: Self): void {
-  const { table } = shared;
+/** A step that threw may have left the table inconsistent, so the acceptor restarts empty, as a new incarnation. */
+function dropTable(table: Table): void {
   table.core = null;
   table.disk = null;
   table.isInStep = false;
-  if (shared.boot === null || table.holder === null) return;
-  self.exit(table.holder, Exit.kill);
-  throw new QuorateError('table_lost', `bucket ${shared.bucket}: the table of partition ${shared.partition} is lost`);
 }
 
 const isCall: Shape = union({ keys: { selector: orNull(isSelector), from: isCount, epoch: optional(isCount) } });
 
-export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Partition> {
+export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, BucketContext> {
   protected override readonly asks: Shape = isCall;
   protected override readonly tells: Shape = isViewCast;
   #engine!: AcceptorEngine;
   #bucket = '';
-  #shared!: Partition;
+  #shared!: BucketContext;
   #attachment!: Attachment;
   #catchUps = 0;
   #lister!: Lister;
   #pacer!: Pacer;
 
-  protected override async begin(shared: Partition): Promise<InitResult<null>> {
+  protected override async begin(shared: BucketContext): Promise<InitResult<null>> {
     const { self } = this;
-    const { bucket, partitions, table } = shared;
+    const { bucket, table } = shared;
     this.#bucket = bucket;
     this.#shared = shared;
-    if (table.isInStep) dropTable(shared, self);
+    if (table.isInStep) dropTable(table);
     self.signal.addEventListener('abort', () => {
       (this.#engine as AcceptorEngine | undefined)?.close();
       // it is closed with its tenure: whoever takes the table over begins another file
@@ -94,8 +86,6 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     this.#attachment = new Attachment(self, bucket, (server, caller) => announceTable(shared, self, server, caller));
     const view = await this.#attachment.attach();
     if (table.core === null) throw new Error(`bucket ${bucket} got no boot`);
-    const refusal = partitionsRefusal(view.configs.at(-1) ?? null, partitions);
-    if (refusal !== null) throw new QuorateError('partitions_differ', refusal);
     this.#engine = new AcceptorEngine(shared, self, table.core);
     this.#pacer = new Pacer(self, (batch) => this.#engine.onRequests(batch));
     const gather = (from: number): Promise<KeysPart> =>
@@ -122,7 +112,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Pa
     const turn = ++this.#catchUps;
     const isOver = (): boolean => self.signal.aborted || table.isBehind || turn !== this.#catchUps;
     const fetch = (key: Key, acceptedAt: Ballot): void => upkeep.fetchLater(key, acceptedAt);
-    self.spawn(catchUp(this.#shared, config, { keys: keys as KeyTable, isOver, fetch }));
+    self.spawn(catchUp(this.#bucket, config, { keys: keys as KeyTable, isOver, fetch }));
   }
 
   protected override onCall(

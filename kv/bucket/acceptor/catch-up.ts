@@ -13,7 +13,6 @@ import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.
 import { quorumSize } from '../../paxos/quorum.ts';
 import { tellTrouble } from '../../server/cast.ts';
 import { ENTRIES_A_TURN, readPart } from '../listing.ts';
-import type { Needs } from '../partition.ts';
 import type { KeyTable } from '../memory/key-table.ts';
 import { SHARDS } from '../memory/sealed-table.ts';
 
@@ -32,23 +31,18 @@ export interface Missing {
 }
 
 /** The process. It ends when enough others were looked through: what was chosen without this member is at one. */
-export function catchUp(of: Needs<'bucket' | 'partition'>, config: Config, missing: Missing): (self: Self) => unknown {
-  return (self) => askEnough(self, of, config, missing);
+export function catchUp(bucket: string, config: Config, missing: Missing): (self: Self) => unknown {
+  return (self) => askEnough(self, bucket, config, missing);
 }
 
-async function askEnough(
-  self: Self,
-  { bucket, partition }: Needs<'bucket' | 'partition'>,
-  { seats, members }: Config,
-  missing: Missing,
-): Promise<void> {
+async function askEnough(self: Self, bucket: string, { seats, members }: Config, missing: Missing): Promise<void> {
   let waiting = members.map(({ name }) => name).filter((name) => name !== self.node);
   // those who chose it are a quorum, without this member
   let left = waiting.length - quorumSize(seats) + 1;
   while (left > 0 && waiting.length > 0 && !missing.isOver()) {
     const again: NodeName[] = [];
     for (const name of waiting) {
-      const acceptor = tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(name));
+      const acceptor = tuple2(nameAtom(acceptorName(bucket)), nameAtom(name));
       if (left > 0 && (await lookThrough(self, acceptor, missing))) left -= 1;
       else again.push(name);
     }

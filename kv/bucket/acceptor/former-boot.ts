@@ -1,10 +1,9 @@
 /** What a start makes of the files that it finds: it goes on with them, gives them up, or is refused. */
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { innerOf, sleep } from '../../../runtime/internal.ts';
-import { QuorateError, type Folder, type Pid, type Self } from '../../../runtime/index.ts';
+import type { Folder, Pid, Self } from '../../../runtime/index.ts';
 import { ClusterServer } from '../../cluster/cluster-server.ts';
 import { hasMember } from '../../cluster/config.ts';
-import { partitionsRefusal } from '../../cluster/partitions.ts';
 import type { Keeping } from '../../cluster/record/record.ts';
 import { StateError } from '../../errors.ts';
 import type { Incarnation, NodeName } from '../../paxos/messages.ts';
@@ -21,12 +20,11 @@ const LOOK_MS = 200;
 export interface Asking {
   readonly server: Pid;
   readonly bucket: string;
-  readonly partitions: number;
   readonly caller: Caller;
 }
 
-/** What the folder of a partition has. */
-export interface Finding {
+/** What a start found in the bucket's directory. */
+interface Finding {
   /** Null: nothing, or it is damaged. */
   readonly member: Incarnation | null;
   readonly epoch: number;
@@ -51,38 +49,32 @@ export function sayer(self: Self, bucket: string): Say {
 }
 
 /**
- * The boot that all partitions have. Null: a new one is needed, which gives up what is there; so all that speaks
- * against that is looked at before. Rejects with `partitions_differ`, and with `state_damaged` when too few others have
- * the values, also in a backup that comes too late, or they are of another record, whose boots have the same numbers.
+ * Resolves to the incarnation number under which the files are valid, or to null if the member must start empty, which
+ * discards them. Rejects with `state_damaged` if that could lose data: too few other members have the values, the files
+ * are a backup that was restored too late, or they belong to another hard state, which reuses the same numbers.
  */
-export async function bootOf(findings: readonly Finding[], home: DataDir, asking: Asking): Promise<number | null> {
+export async function bootOf(finding: Finding, home: DataDir, asking: Asking): Promise<number | null> {
   const { dataDir } = home;
-  const { server, bucket, partitions, caller } = asking;
+  const { server, bucket, caller } = asking;
+  const { member, hasKeys, isOfOtherBucket, damage } = finding;
   const place = bucketFolder(dataDir, bucket);
   const refusal = (why: string): StateError => new StateError('state_damaged', `bucket ${bucket} cannot start: ${why}`);
   const { config, boot, isAlone } = await ClusterServer.call(server, { kind: 'keeps', bucket }, caller);
-  const differ = partitionsRefusal(config, partitions);
-  if (differ !== null) throw new QuorateError('partitions_differ', differ);
-  for (const { member } of findings) {
-    if (member === null || (await ClusterServer.call(server, { kind: 'isOwn', member }, caller))) continue;
+  if (member !== null && !(await ClusterServer.call(server, { kind: 'isOwn', member }, caller)))
     throw refusal(
       `${place} is of another boot record than the one in ${dataDir}: put back what belongs together, ` +
         `or remove the bucket's folder, which gives up the values that no other member has`,
     );
-  }
-  const odd = findings.findIndex(({ member }) => member?.boot !== boot);
-  if (odd < 0) return boot;
+  if (member?.boot === boot) return boot;
   await home.assertThere(); // it may have gone while it was read
-  const damage = findings.find((one) => one.damage !== null)?.damage ?? null;
-  if (isLateBackup(findings, { config, boot, isAlone }))
+  if (isLateBackup(finding, { config, boot, isAlone }))
     throw refusal(
       `${place} is from before this node ran without it, and would be deleted. If other members have the values, move it away; ` +
         `else put back all of ${dataDir} as it was then, on every member while all are stopped`,
     );
-  const counts = ({ member, hasKeys, isOfOtherBucket }: Finding): boolean =>
-    isOfOtherBucket || (hasKeys && (isAlone || (member?.boot ?? 0) >= (boot ?? 0)));
-  if (damage === null && !findings.some(counts)) return null;
-  const what = damage ?? `${join(place, String(odd))} is missing, or not what this node kept there`;
+  const mayBeNeeded = isOfOtherBucket || (hasKeys && (isAlone || (member?.boot ?? 0) >= (boot ?? 0)));
+  if (damage === null && !mayBeNeeded) return null;
+  const what = damage ?? `${place} is not what this node kept there`;
   const lacking = isAlone ? [] : await waitForOthers(what, asking);
   if (lacking !== null) throw refusal(`${what}, and ${waysOut(place, lacking)}`);
   await home.assertThere();
@@ -113,13 +105,12 @@ function waysOut(place: string, lacking: readonly NodeName[]): string {
 }
 
 /**
- * All of an earlier boot, whose values nobody is known to have taken over: it still has its seat, or the bucket began
- * anew after it. What an interrupted start has left is not whole; who is alone gives up no part either.
+ * Whether the files belong to an earlier incarnation whose values may exist nowhere else: that incarnation is still a
+ * member, or the bucket restarted empty after it.
  */
-function isLateBackup(findings: readonly Finding[], { config, boot, isAlone }: Keeping): boolean {
-  if (!findings.some(({ member, hasKeys }) => hasKeys && (member?.boot ?? 0) < (boot ?? 0))) return false;
+function isLateBackup({ member: former, epoch, hasKeys }: Finding, { config, boot, isAlone }: Keeping): boolean {
+  if (!hasKeys || (former?.boot ?? 0) >= (boot ?? 0)) return false;
   if (isAlone) return true;
-  const { member: former, epoch } = findings[0] as Finding;
-  if (former === null || config === null || findings.some(({ member }) => member?.boot !== former.boot)) return false;
+  if (former === null || config === null) return false;
   return hasMember(config, former) || [config, config.prev].some((one) => one?.fresh === true && one.epoch > epoch);
 }

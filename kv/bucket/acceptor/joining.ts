@@ -14,7 +14,7 @@ import { malformed } from '../fields.ts';
 import { ReceivedTable } from '../memory/sealed-table.ts';
 import { PageWindow } from './page-window.ts';
 import { snapshotAskTerm, type SnapshotPage } from './snapshots.ts';
-import type { Needs } from '../partition.ts';
+import type { Needs } from '../context.ts';
 
 /** A connection over which nothing comes is lost by itself long before; this is for what nobody thought of. */
 const STALLED_MS = 30_000;
@@ -39,7 +39,7 @@ interface Source {
 }
 
 /** One merge in the making. */
-type Shared = Needs<'bucket' | 'partition' | 'env'>;
+type Shared = Needs<'bucket' | 'env'>;
 
 export class Joining {
   readonly config: Config;
@@ -135,9 +135,9 @@ export class Joining {
   #sourceOf(name: NodeName): Source {
     const known = this.#sources.get(name);
     if (known !== undefined) return known;
-    const { bucket, partition, env } = this.#shared;
+    const { bucket, env } = this.#shared;
     const fresh: Source = {
-      acceptor: tuple2(nameAtom(acceptorName(bucket, partition)), nameAtom(name)),
+      acceptor: tuple2(nameAtom(acceptorName(bucket)), nameAtom(name)),
       ticket: randomSecret(env),
       watch: null,
       copy: null,

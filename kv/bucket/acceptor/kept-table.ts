@@ -3,7 +3,6 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { Env, Folder, Self } from '../../../runtime/index.ts';
 import { innerOf, openFolder } from '../../../runtime/internal.ts';
-import { endsInTime, givenUp } from '../../cluster/record/hang.ts';
 import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
 import { StateError } from '../../errors.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
@@ -11,13 +10,13 @@ import type { Incarnation } from '../../paxos/messages.ts';
 import { sameIncarnation } from '../../paxos/quorum.ts';
 import { tellStep } from '../../server/start-steps.ts';
 import { KeyTable } from '../memory/key-table.ts';
-import { createTable, type Table } from '../table.ts';
+import type { Table } from '../table.ts';
 import { AcceptorDisk } from '../disk/acceptor-disk.ts';
 import { numberOf, tidy } from '../disk/log-files.ts';
 import { withPieces } from '../disk/pieces.ts';
 import type { Share } from '../disk/own-log.ts';
 import { LogClient } from '../disk/log-server.ts';
-import type { Tenure } from '../disk/tenure.ts';
+import { Tenure } from '../disk/tenure.ts';
 import { DamagedError, recover, type Recovered } from '../disk/recover.ts';
 
 const NAME_BYTES_MAX = 255;
@@ -36,8 +35,8 @@ export function bucketFolder(dataDir: string, bucket: string): string {
 
 export type Say = (level: 'info' | 'error', text: string) => void;
 
-/** The files of a partition, and its way to the log of the node. */
-export interface Place {
+/** The files of a bucket, and its access to the node's shared log. */
+interface Place {
   readonly folder: Folder;
   readonly share: Share;
   readonly tenure: Tenure;
@@ -107,35 +106,30 @@ function foldersOf(env: Env, { dataDir, assertThere }: DataDir): (path: string) 
 /** The last values of a bucket whose files are deleted. Rejects with what the system says. */
 export async function removeFromLog(self: Self, env: Env, home: DataDir, bucket: string): Promise<void> {
   const left = await new LogClient(innerOf(self).scheduler, foldersOf(env, home), env).settle();
-  if (left.some(({ folder }) => folder.startsWith(`${folderName(bucket)}/`)))
+  if (left.some(({ folder }) => folder === folderName(bucket)))
     throw new Error(`its last values cannot be taken out of ${join(home.dataDir, BUCKETS_FOLDER, '$log')}`);
 }
 
 /**
- * Resolves with the places of a bucket's partitions, in which all is found that the log of the node had of
- * them: their tenures are taken before. Rejects with `state_unusable`.
+ * Takes the bucket's writer lock and opens its directory. Reads include the writes that are still only in the shared
+ * log. Rejects with `state_unusable`.
  */
-export async function openPlaces(
-  self: Self,
-  env: Env,
-  home: DataDir,
-  bucket: string,
-): Promise<(partition: number, tenure: Tenure) => Place> {
+export async function openPlace(self: Self, env: Env, home: DataDir, bucket: string): Promise<Place> {
+  // The lock comes first: the previous writer may append to the shared log until it has closed its files.
+  const tenure = await Tenure.take(self, bucket, home.dataDir);
   const { scheduler } = innerOf(self);
   const folders = foldersOf(env, home);
   const log = new LogClient(scheduler, folders, env);
   tellStep(scheduler, `the values in ${join(home.dataDir, BUCKETS_FOLDER)}`);
   const left = await log.settle().catch((error: unknown) => Promise.reject(unusable(folders(''), error)));
-  return (partition, tenure) => {
-    const folder = `${folderName(bucket)}/${partition}`;
-    const pieces = left.filter((piece) => piece.folder === folder);
-    const own = withPieces(folders(folder), pieces);
-    return {
-      tenure,
-      folder: inSteps(tenure.over(own), () => tellStep(scheduler, `the values in ${own.place}`)),
-      share: (file, { position, bytes }) => log.append({ folder, file, position, bytes }),
-      usedUpTo: pieces.reduce((most, { file }) => Math.max(most, numberOf(file)), 0),
-    };
+  const folder = folderName(bucket);
+  const pieces = left.filter((piece) => piece.folder === folder);
+  const own = withPieces(folders(folder), pieces);
+  return {
+    tenure,
+    folder: inSteps(tenure.over(own), () => tellStep(scheduler, `the values in ${own.place}`)),
+    share: (file, { position, bytes }) => log.append({ folder, file, position, bytes }),
+    usedUpTo: pieces.reduce((most, { file }) => Math.max(most, numberOf(file)), 0),
   };
 }
 
@@ -194,15 +188,4 @@ export async function keepTable(
   table.isBehind = isFound;
   if (isFound) await disk.resume(found);
   else await disk.renew();
-}
-
-/** Puts an empty table of `me` in the place of what is there. Rejects with `state_unusable` when that takes long. */
-export async function keepBlank(place: Place, me: Incarnation, env: Env, say: Say): Promise<void> {
-  const table = createTable();
-  await keepTable(table, place, null, me, env, say);
-  const disk = table.disk as AcceptorDisk;
-  const isKept = await endsInTime(new Promise<void>((resolve) => disk.whenSynced(resolve)), env);
-  const why = givenUp(disk.trouble ?? `cannot write to ${place.folder.place}`);
-  await disk.close();
-  if (!isKept) throw new StateError('state_unusable', why);
 }

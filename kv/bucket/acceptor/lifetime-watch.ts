@@ -22,10 +22,8 @@ import type { Ballot, Bind, Key, NodeName } from '../../paxos/messages.ts';
 import { isName } from '../../key.ts';
 import { BoundKeys } from '../memory/bound-keys.ts';
 import type { KeyTable } from '../memory/key-table.ts';
-import { FarKeys, readKeyGone, type Spreader } from './far-keys.ts';
 import { MassEnds, type Eraser } from './mass-ends.ts';
 import { Overdue } from './overdue.ts';
-import type { Needs } from '../partition.ts';
 import type { Witness } from './witness.ts';
 
 const isAnyNodeDown = isNodeDown();
@@ -81,34 +79,32 @@ class Causes<Id, Watch> {
   }
 }
 
+interface Spreader {
+  /** Makes all connected members accept the chosen value of the key. */
+  spread(key: Key): void;
+}
+
 export class LifetimeWatch {
   readonly #env: Env;
   readonly #self: Self;
   readonly #witness: Witness;
-  readonly #upkeep: Eraser;
+  readonly #upkeep: Eraser & Spreader;
   readonly #pids = new Causes<string, Ref>((ref) => this.#self.demonitor(ref));
   readonly #nodes = new Causes<NodeName, Atom>((node) => this.#self.monitorNode(node, false));
   readonly #times = new Causes<number, TimerHandle>((timer) => timer.cancel());
   /** The incarnations of other keys. */
   readonly #others: Map<Key, Causes<string, Ballot>> = new KeyMap();
   readonly #over: Overdue = new Overdue();
-  readonly #far: FarKeys;
   readonly #masses: MassEnds;
   /** System time less elapsed time: the least at which a timer was set. */
   #offsetMs = Infinity;
 
-  constructor(
-    shared: Needs<'bucket' | 'partition' | 'partitions' | 'env'>,
-    self: Self,
-    witness: Witness,
-    upkeep: Eraser & Spreader,
-  ) {
-    this.#env = shared.env;
+  constructor(env: Env, self: Self, witness: Witness, upkeep: Eraser & Spreader) {
+    this.#env = env;
     this.#self = self;
     this.#witness = witness;
     this.#upkeep = upkeep;
-    this.#far = new FarKeys(shared, self, witness.core, upkeep);
-    this.#masses = new MassEnds(shared.env, witness.core, upkeep, (key, life) => this.#over.add(key, life));
+    this.#masses = new MassEnds(env, witness.core, upkeep, (key, life) => this.#over.add(key, life));
   }
 
   /** Watches what the key is bound to instead of what it was bound to before. */
@@ -125,12 +121,7 @@ export class LifetimeWatch {
 
   /** True when the message was about a lifetime, whether or not a key still waits for it. */
   onMessage(message: unknown): boolean {
-    if (this.#far.onMessage(message)) return true;
-    const gone = readKeyGone(message);
-    if (gone !== null) {
-      this.#far.answered(gone.key, gone.created);
-      this.#onOtherGone(gone.key, gone.created);
-    } else if (isAnyDown(message)) {
+    if (isAnyDown(message)) {
       const id = isPid(message.object) ? message.object.key : '';
       if (this.#pids.all.get(id)?.watch.equals(message.ref) === true) this.#onEnd(this.#pids, id);
     } else if (isAnyNodeDown(message)) this.#onEnd(this.#nodes, message[1].name);
@@ -145,7 +136,6 @@ export class LifetimeWatch {
 
   /** The key is another incarnation, a tombstone or forgotten: keys bound to it may go too. */
   onKeyChanged(key: Key): void {
-    this.#far.onKeyChanged(key);
     this.#lookAtOther(key);
   }
 
@@ -160,16 +150,14 @@ export class LifetimeWatch {
       effects.push({ kind: 'eraseSoon', key, life });
       // those who have to agree may have missed the end of the other key
       const other = cell?.bind?.key?.key;
-      if (other !== undefined && !spread.has(other) && spread.set(other, true)) this.#far.spread(other);
+      if (other !== undefined && !spread.has(other) && spread.set(other, true)) this.#upkeep.spread(other);
     });
     turns.sweep(this.#others, this.#others.keys(), (other) => this.#lookAtOther(other));
-    this.#far.sweep(turns);
     this.#followClock();
   }
 
   /** The table was emptied. */
   clear(): void {
-    for (const other of this.#others.keys()) this.#far.drop(other);
     for (const all of [this.#pids, this.#nodes, this.#times, this.#others, this.#over, this.#masses]) all.clear();
   }
 
@@ -208,8 +196,7 @@ export class LifetimeWatch {
 
   #lookAtOther(other: Key): void {
     for (const { watch: created } of this.#others.get(other)?.all.values() ?? []) {
-      if (this.#far.isFar(other)) this.#far.ask(other, created);
-      else if (isIncarnationGone(this.#witness.core, other, created)) this.#onOtherGone(other, created);
+      if (isIncarnationGone(this.#witness.core, other, created)) this.#onOtherGone(other, created);
     }
   }
 
@@ -219,9 +206,7 @@ export class LifetimeWatch {
   }
 
   #forgetIfFree(other: Key): void {
-    if (this.#others.get(other)?.all.size !== 0) return;
-    this.#others.delete(other);
-    this.#far.drop(other);
+    if (this.#others.get(other)?.all.size === 0) this.#others.delete(other);
   }
 
   #watchNode(key: Key, life: Ballot, node: NodeName): void {

@@ -11,7 +11,7 @@ import { sameBallot } from '../../paxos/ballot.ts';
 import { isForgettable } from '../../paxos/change.ts';
 import { bytesOf } from '../../paxos/entries.ts';
 import type { Ballot, Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
-import type { Needs } from '../partition.ts';
+import type { Needs } from '../context.ts';
 
 /** By `bytesOf`: two thousand small entries. */
 const PIECE_BYTES = 128 * 1024;

@@ -22,7 +22,7 @@ import { observe } from '../../paxos/lifetimes.ts';
 import { indexOfLife } from '../../paxos/lives.ts';
 import type { Ballot, Cell, Config, Key, Ticket } from '../../paxos/messages.ts';
 import { ticketsOf } from '../../paxos/tickets.ts';
-import type { Needs } from '../partition.ts';
+import type { Needs } from '../context.ts';
 import type { Witness } from './witness.ts';
 
 /** How often silence is looked for. A longer time between two looks was this thread's own standstill. */

@@ -18,7 +18,7 @@ import { createCollect, createErase, createSettle, type Operation } from '../../
 import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
 import { ABSENT, type Settle, type Settled } from '../requests.ts';
 import { Sweep } from './sweep.ts';
-import type { LocalUpkeep, Needs } from '../partition.ts';
+import type { LocalUpkeep, Needs } from '../context.ts';
 import { troubleOf } from '../table.ts';
 
 const AT_ONCE = 192;

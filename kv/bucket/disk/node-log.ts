@@ -3,7 +3,7 @@
  * belongs in its own file, which it does not sync. What comes while the disk is busy, from whichever bucket, is the
  * next batch here.
  *
- *   buckets/$log/shared-12   pieces of buckets/jobs/0/log-7, buckets/PaxosKV/0/log-3 ...
+ *   buckets/$log/shared-12   pieces of buckets/jobs/log-7, buckets/PaxosKV/log-3 ...
  *
  * A file is *settled* when it is full, before a bucket reads its own, and at a stop: its pieces are written to their
  * places again, those are synced, and it is removed. That is all there is to do after a loss of power, too. So a bucket
@@ -13,7 +13,7 @@
 import { TermWriter } from '../../../runtime/internal.ts';
 import { hasCode, type Env, type Folder, type WritableFile } from '../../../runtime/index.ts';
 import { frameOf, readBatches } from './batches.ts';
-import { LACKING } from './log-files.ts';
+import { LACKING, numberOf } from './log-files.ts';
 import { byFile, readPieces, writePiece, type Piece } from './pieces.ts';
 
 /** No bucket has such a name. */
@@ -230,12 +230,11 @@ async function tellAllBuckets(folders: Folders): Promise<void> {
   const below = async (path: string): Promise<readonly string[]> =>
     (await folders(path).list().catch(unlessMissing)) ?? [];
   for (const bucket of await below('')) {
-    for (const partition of await below(bucket)) {
-      if (!/^\d+$/.test(partition)) continue;
-      const folder = folders(`${bucket}/${partition}`);
-      await (await folder.create(LACKING)).close();
-      await folder.sync();
-    }
+    // Skip the shared log itself and directories that belong to the application.
+    if (!(await below(bucket)).some((name) => numberOf(name) < Infinity)) continue;
+    const folder = folders(bucket);
+    await (await folder.create(LACKING)).close();
+    await folder.sync();
   }
 }
 

@@ -5,14 +5,14 @@ import { isCount, object, type Shape } from '../../server/shape.ts';
 import { FieldReader, readCount, readText, writeCount, writeText } from '../fields.ts';
 
 export interface Piece extends Patch {
-  /** As `jobs/0`. */
+  /** The name of the bucket's directory. */
   readonly folder: string;
   readonly file: string;
 }
 
 /** Whoever sends one can write to the log of a bucket with it, and to no other file. */
 export const isPiece: Shape = object({
-  folder: (folder) => typeof folder === 'string' && /^[^./\\][^/\\]*\/\d+$/.test(folder),
+  folder: (folder) => typeof folder === 'string' && /^[^$./\\][^/\\]*$/.test(folder),
   file: (file) => typeof file === 'string' && /^log-\d+$/.test(file),
   position: isCount,
   bytes: (bytes) => bytes instanceof Uint8Array,

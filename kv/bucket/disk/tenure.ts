@@ -1,7 +1,7 @@
 /**
- * The files of a partition have one writer at a time. An acceptor that has ended is still closing them, and the next
- * one, on whichever thread, would read too little and give its own the same names. So a process with a registered name
- * stands for the writer until nothing of his is under way any more.
+ * The writer lock on the files of a bucket. An acceptor that has exited may still be closing its files. Without the
+ * lock, its successor would miss the last writes and reuse the file names. The lock is a registered process that lives
+ * until the writer's last file operation has completed.
  */
 import { isDown, type Folder, type Self, type WritableFile } from '../../../runtime/index.ts';
 import { assertAlive, innerOf, onAbort, type Scheduler } from '../../../runtime/internal.ts';
@@ -29,8 +29,8 @@ export class Tenure {
   #isOver = false;
 
   /** Waits for the one before. Rejects with `state_unusable`, which names `place`, when his disk hangs. */
-  static async take(self: Self, bucket: string, partition: number, place: string): Promise<Tenure> {
-    const name = writerName(bucket, partition);
+  static async take(self: Self, bucket: string, place: string): Promise<Tenure> {
+    const name = writerName(bucket);
     for (let former = self.whereis(name); former !== undefined; former = self.whereis(name)) {
       const monitor = self.monitor(former);
       if ((await self.receive(isDown(monitor), { timeoutMs: LOOKS_MAX * LOOK_MS, otherwise: null })) !== null) continue;

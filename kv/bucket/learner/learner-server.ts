@@ -19,7 +19,7 @@ import { StoreServer } from '../../server/store-server.ts';
 import { isTakenTerm, learnedTerm } from './feed-terms.ts';
 import { Feed, Learned, type Fed } from './learner.ts';
 import { isSelector, type Selector } from '../selector.ts';
-import { takePart, type Partition } from '../partition.ts';
+import { takePart, type BucketContext } from '../context.ts';
 
 /** Is this node's acceptor a member that votes? Another one hears of nothing. */
 export interface Feeding {
@@ -53,14 +53,14 @@ const isCall: Shape = union({
   watch: { pid: isPid, id: isCount, selector: isSelector, entriesMax: isCount },
 });
 
-export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Partition> {
+export class LearnerServer extends StoreServer<Learned, LearnerCall, never, BucketContext> {
   protected override readonly asks: Shape = isCall;
   protected override readonly tells: Shape = () => false;
   /** By the watcher's pid. */
   readonly #watching: Map<string, Watching> = new Map();
-  #shared!: Partition;
+  #shared!: BucketContext;
 
-  protected override begin(shared: Partition): InitResult<Learned> {
+  protected override begin(shared: BucketContext): InitResult<Learned> {
     const { outside } = innerOf(this.self).scheduler;
     const learned = new Learned(shared.env, (node) => outside.drained(node));
     this.#shared = shared;
@@ -93,8 +93,7 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Part
 
   #watch({ pid, id, selector, entriesMax }: WatchRequest, learned: Learned): void {
     const { self } = this;
-    // A watcher that comes again, after a lost answer or since another partition's learner ended, has given up what it
-    // had.
+    // A watcher that subscribes again, for example after a lost reply, has abandoned its previous feed.
     this.#drop(pid, learned);
     const send = (list: readonly Fed[]): void => {
       if (!self.signal.aborted) self.send(pid, learnedTerm(id, list));

@@ -3,7 +3,7 @@ import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal
 import type { Self } from '../../../runtime/index.ts';
 import { acceptorName } from '../../cluster/messages/view.ts';
 import type { Config, RegisterRequest } from '../../paxos/messages.ts';
-import type { Needs } from '../partition.ts';
+import type { Needs } from '../context.ts';
 import {
   createTicket,
   HINTS_MAX,
@@ -33,15 +33,15 @@ export class Batches {
   #count = 0;
   #hints = 0;
 
-  constructor(shared: Needs<'bucket' | 'partition' | 'env'>, self: Self, config: Config, proposer: number) {
+  constructor(shared: Needs<'bucket' | 'env'>, self: Self, config: Config, proposer: number) {
     this.#self = self;
     this.#epoch = config.epoch;
     this.#proposer = proposer;
-    const name = nameAtom(acceptorName(shared.bucket, shared.partition));
+    const name = nameAtom(acceptorName(shared.bucket));
     this.#members = config.members.flatMap((member, place) => {
       if (member.name === self.node) return [];
       const to = tuple2(name, nameAtom(member.name));
-      return [{ place, to, seal: sealOf(config.cluster, shared, member), ticket: createTicket(shared.env) }];
+      return [{ place, to, seal: sealOf(config.cluster, shared.bucket, member), ticket: createTicket(shared.env) }];
     });
   }
 

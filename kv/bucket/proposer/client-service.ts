@@ -5,7 +5,7 @@
 import { TermWriter } from '../../../runtime/internal.ts';
 import type { Env, Pid, Self } from '../../../runtime/index.ts';
 import type { Operation } from '../../paxos/operation.ts';
-import type { LocalProposer } from '../partition.ts';
+import type { LocalProposer } from '../context.ts';
 import { createOperationOf, outcomesTerm, pushOutcome, readRuns, type Settle } from '../requests.ts';
 
 /** What goes to one client. */

@@ -9,7 +9,7 @@ import { quorumSize } from '../../paxos/quorum.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import type { Proposer } from '../../paxos/proposer-state.ts';
 import type { Key } from '../../paxos/messages.ts';
-import type { Needs } from '../partition.ts';
+import type { Needs } from '../context.ts';
 
 export class Overtaken {
   readonly #shared: Needs<'table'>;

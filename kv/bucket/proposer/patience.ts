@@ -13,8 +13,8 @@ const DECAY = 0.9;
 const FORGET_MS = 60_000;
 
 /**
- * Limits that follow slow disks and long links. Only replies make them longer, never silence: after a partition a
- * proposer is as quick to try again as before.
+ * Limits that follow slow disks and long links. Only replies make them longer, never silence: after a network
+ * partition a proposer is as quick to try again as before.
  */
 export class Patience {
   readonly limits: ProposerLimits & { attemptMs: number } = { ...PROPOSER_LIMITS };

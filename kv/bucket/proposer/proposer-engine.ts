@@ -24,7 +24,7 @@ import {
   stepTime,
 } from '../../paxos/proposer.ts';
 import type { Proposer, ProposerEffect } from '../../paxos/proposer-state.ts';
-import type { Chosen, Forget, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
+import type { Chosen, Forget, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Admission, AT_ONCE } from '../admission.ts';
 import { Batches } from './batches.ts';
@@ -32,12 +32,11 @@ import { ChangeQueue } from './change-queue.ts';
 import { Contenders, isContending, isOutdated, resume } from './contenders.ts';
 import { Forgetting } from './forgetting.ts';
 import { stepTimely } from './late-promises.ts';
-import { partitionOf, partitionsRefusal } from '../../cluster/partitions.ts';
 import { Overtaken } from './overtaken.ts';
 import { hurryRefused, Patience, quietMs } from './patience.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
-import type { LocalProposer, Needs } from '../partition.ts';
+import type { LocalProposer, Needs } from '../context.ts';
 import { maskOf, type BucketView } from '../../cluster/messages/view.ts';
 import { readReplies, type ReplyBatch } from '../wire.ts';
 
@@ -53,7 +52,7 @@ const EFFECTS_KEPT = 64;
 /** Nothing was done: the successor of this proposer may be asked. */
 const NOT_DONE: Settled = { kind: 'no_quorum' };
 
-type Shared = Needs<'bucket' | 'partition' | 'partitions' | 'env' | 'table' | 'acceptor' | 'foreign' | 'locks'>;
+type Shared = Needs<'bucket' | 'env' | 'table' | 'acceptor' | 'foreign' | 'locks'>;
 
 export class ProposerEngine implements LocalProposer {
   readonly core: Proposer;
@@ -93,19 +92,13 @@ export class ProposerEngine implements LocalProposer {
   }
 
   run(operation: Operation): void {
-    if (this.#isClosed || !this.#isOurs(operation.key)) return this.#settle(operation, ENDED);
+    if (this.#isClosed) return this.#settle(operation, ENDED);
     operation.sinceMs = this.#look();
     // it would overtake the next ballot of that change unnoticed: who began with that could not tell what became of it
     if (operation.kind === 'collect' && this.#changes.has(operation.key)) return this.#settle(operation, GAVE_UP);
     if (operation.kind === 'change' && !this.#changes.enter(operation)) return this.#armTick();
     this.#start(operation);
     this.#pump();
-  }
-
-  /** A caller who was told of another number of partitions, before the bucket was stopped and started, asks again. */
-  #isOurs(key: Key): boolean {
-    const { partition, partitions } = this.#shared;
-    return partitionOf(key, partitions) === partition;
   }
 
   cancel(operation: Operation): void {
@@ -149,9 +142,6 @@ export class ProposerEngine implements LocalProposer {
     this.view = view;
     const config = view.configs.at(-1) ?? null;
     if (config === null) return;
-    const refusal = partitionsRefusal(config, this.#shared.partitions);
-    // whoever counts the partitions otherwise would look for a key in another one's registers
-    if (refusal !== null) return castTo(this.#self, CLUSTER, { kind: 'trouble', code: 'bucket_error', text: refusal });
     // after a restart of the cluster's process the view may come before this node's boot is known to it
     this.#ownPlace = config.members.findIndex((m) => view.me !== null && sameIncarnation(m, view.me));
     const connected = maskOf(config, view);

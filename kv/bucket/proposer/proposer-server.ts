@@ -28,20 +28,19 @@ import type { OperationCount } from './operation-counts.ts';
 import { ProposerEngine } from './proposer-engine.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
 import { isSelector, type Selector } from '../selector.ts';
-import { takePart, type Partition, type LocalProposer, type Names } from '../partition.ts';
+import { takePart, type BucketContext, type LocalProposer, type Names } from '../context.ts';
 import { readReplyTerm } from '../wire.ts';
 
 export interface Readiness {
   /** A quorum of the bucket's members is connected, and this node's member votes, if it has one or gets one. */
   readonly isReady: boolean;
-  readonly partitions: number;
   readonly waits: string | null;
   /** Its members are no nodes. */
   readonly isForeign?: boolean;
 }
 
-/** Of one partition on this node, since its proposer started. */
-export interface PartitionMetrics {
+/** The metrics of one bucket on this node since its proposer started. */
+export interface ProposerMetrics {
   readonly operations: readonly OperationCount[];
   /** Of a message to the other members and back, as a moving average. */
   readonly roundTripMs: number;
@@ -53,13 +52,13 @@ export interface PartitionMetrics {
 export type ProposerCall =
   | Call<{ readonly kind: 'ready' }, Readiness>
   | Call<{ readonly kind: 'view' }, BucketView | null>
-  | Call<{ readonly kind: 'metrics' }, PartitionMetrics>
+  | Call<{ readonly kind: 'metrics' }, ProposerMetrics>
   /** To members that are no nodes, as `ForeignMembers` has it. */
   | Call<{ readonly kind: 'held'; readonly member: string; readonly key: Key }, Uint8Array | null>
   | Call<{ readonly kind: 'names'; readonly selector: Selector | null; readonly after: string }, Names | null>
   | Call<{ readonly kind: 'agreedOn'; readonly keys: readonly Key[]; readonly isAgain: boolean }, Uint8Array | null>;
 
-export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Partition> {
+export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, BucketContext> {
   protected override readonly asks: Shape = union({
     ready: {},
     view: {},
@@ -70,12 +69,12 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
   });
   protected override readonly tells: Shape = isViewCast;
   #engine!: ProposerEngine;
-  #shared!: Partition;
+  #shared!: BucketContext;
   #clients!: ClientService;
   /** To the cluster's process; null: the members are no nodes, and it knows nothing of them. */
   #attachment: Attachment | null = null;
 
-  protected override async begin(shared: Partition): Promise<InitResult<null>> {
+  protected override async begin(shared: BucketContext): Promise<InitResult<null>> {
     const { self } = this;
     this.#shared = shared;
     this.#engine = new ProposerEngine(shared, self);
@@ -108,14 +107,13 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
   protected override onCall(
     request: RequestOf<ProposerCall>,
     from: From,
-  ): CallResult<null, Readiness | BucketView | PartitionMetrics | Uint8Array | Names | null> {
+  ): CallResult<null, Readiness | BucketView | ProposerMetrics | Uint8Array | Names | null> {
     const { foreign } = this.#shared;
     switch (request.kind) {
       case 'ready':
         return Next.reply(
           {
             isReady: this.#engine.hasQuorum() && this.#engine.view?.isSettled === true,
-            partitions: this.#shared.partitions,
             waits: this.#engine.view?.waits ?? null,
             isForeign: this.#engine.view?.isForeign === true,
           },
@@ -159,7 +157,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Pa
     return Next.noreply(null);
   }
 
-  #metrics(): PartitionMetrics {
+  #metrics(): ProposerMetrics {
     const keys = this.#shared.table.core?.keys;
     return {
       operations: this.#engine.counts.list(),

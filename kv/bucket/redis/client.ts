@@ -5,7 +5,7 @@
 import type { Env } from '../../../runtime/index.ts';
 import { messageOf, plainText } from '../../../runtime/internal.ts';
 import type { Config } from '../../paxos/messages.ts';
-import { isKey, isProbe } from '../storable.ts';
+import { isKey, PROBE_KEY } from '../storable.ts';
 import { readReplyOf, type Reply } from './replies.ts';
 import { hasText, RedisSettingsError, SETTINGS } from './settings.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
@@ -83,7 +83,9 @@ export class RedisServer {
   async names(...args: readonly string[]): Promise<Reply> {
     const page = await this.ask('names', ...args);
     if (page[0] !== 'page') return page;
-    const fields = (page[1] as readonly string[]).filter((field) => isProbe(field.slice(1)) || isKey(field.slice(1)));
+    const fields = (page[1] as readonly string[]).filter(
+      (field) => field.slice(1) === PROBE_KEY || isKey(field.slice(1)),
+    );
     return page.with(1, fields);
   }
 

@@ -10,7 +10,7 @@ import { countBits } from '../../paxos/operation.ts';
 import { choice, quorumSize } from '../../paxos/quorum.ts';
 import { isDisputed, writePart } from '../listing.ts';
 import { commonPart, selectsOf, type Selector } from '../selector.ts';
-import type { Names } from '../partition.ts';
+import type { Names } from '../context.ts';
 import type { RedisServer } from './client.ts';
 import type { Reply } from './replies.ts';
 import { SHARDS } from '../memory/sealed-table.ts';

@@ -9,7 +9,7 @@ import type { Ballot, Bind, Cell, Lifetime } from '../../paxos/messages.ts';
 import { createErase, renewOperation, type Operation } from '../../paxos/operation.ts';
 import type { Proposer } from '../../paxos/proposer-state.ts';
 import { UNKEPT, type Settle, type Settled } from '../requests.ts';
-import type { LocalProposer } from '../partition.ts';
+import type { LocalProposer } from '../context.ts';
 
 /** Instead of a result: this life was over. */
 class Over {

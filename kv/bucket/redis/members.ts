@@ -12,7 +12,7 @@ import { ZERO } from '../../paxos/ballot.ts';
 import type { Config, Key, RecordId, RegisterRequest } from '../../paxos/messages.ts';
 import { createPut, createRead, type Operation } from '../../paxos/operation.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
-import type { ForeignLog, ForeignMembers, LocalProposer, Names } from '../partition.ts';
+import type { ForeignLog, ForeignMembers, LocalProposer, Names } from '../context.ts';
 import { writePart } from '../listing.ts';
 import type { Selector } from '../selector.ts';
 import { besideOf, RedisServer, type RedisClient } from './client.ts';

@@ -8,7 +8,7 @@ import { KeyMap } from '../../key-map.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { createCollect, createErase, type Operation } from '../../paxos/operation.ts';
 import type { Settled } from '../requests.ts';
-import type { LocalProposer } from '../partition.ts';
+import type { LocalProposer } from '../context.ts';
 import { readHeld, type Source } from './merging.ts';
 import { epochText } from './texts.ts';
 

@@ -30,7 +30,7 @@ const isRequest: Shape = union({
 });
 
 export const isClusterCall: Shape = union({
-  bucketUp: { bucket: isText, partitions: isCount, boot: orNull(isCount), isKept: isFlag, owner: isPid },
+  bucketUp: { bucket: isText, boot: orNull(isCount), isKept: isFlag, owner: isPid },
   place: {},
   unsaved: {},
   lacking: { bucket: isText },
@@ -48,7 +48,6 @@ export const isClusterCast: Shape = union({
   bucketActive: {
     bucket: isText,
     boot: isCount,
-    partition: isCount,
     epoch: isCount,
     merged: isCount,
     trouble: optional(isText),

@@ -29,7 +29,6 @@ export interface BucketHello {
   readonly onDisk?: true;
   /** It runs and is about to stop. */
   readonly leaving: boolean;
-  readonly partitions: number;
   /** Of the newest decided configuration; 0: none is known. */
   readonly epoch: number;
   /** The last decided configurations; none for a receiver that knows the newest. */
@@ -70,26 +69,18 @@ export interface Hello {
 /** A bucket that runs on this node. */
 export interface RunningBucket {
   readonly boot: number;
-  readonly partitions: number;
   /** Its values are on a disk: who stops comes back with them. */
   readonly isKept: boolean;
-  /** The epoch in which the acceptors of all its partitions vote; 0 while they do not. */
+  /** The epoch in which its acceptor votes, or 0 while it does not vote. */
   readonly activeIn: number;
-  /** The same by partition; none for those that have said nothing yet. */
-  readonly votesIn: readonly number[];
-  /** By partition: how much of what it takes over it has, in percent. */
-  readonly merged: readonly number[];
-  /** By partition: why its disk keeps it from voting. */
-  readonly troubles: readonly (string | null)[];
+  /** The progress of its state transfer, in percent. */
+  readonly merged: number;
+  /** The disk failure that keeps it from voting. */
+  readonly trouble: string | null;
 }
 
 export function troubleOf(here: RunningBucket | undefined): string | null {
-  return here?.troubles.find((trouble) => trouble !== null) ?? null;
-}
-
-/** Of all partitions together. */
-export function mergedOf({ partitions, merged }: RunningBucket): number {
-  return Math.floor(merged.reduce((all, one) => all + one, 0) / partitions);
+  return here?.trouble ?? null;
 }
 
 export interface Settings {
@@ -134,11 +125,10 @@ export function describeSelf(
       boot: present?.boot ?? idleBoot(record, bucket),
       running: present !== undefined,
       active: present !== undefined && present.activeIn > 0 && present.activeIn === epochOf(chain),
-      merged: present === undefined ? 0 : mergedOf(present),
+      merged: present?.merged ?? 0,
       ...(troubleOf(present) === null && !cannotSit ? {} : { unwritable: true }),
       ...(present?.isKept === true ? { onDisk: true } : {}),
       leaving: present !== undefined && (isStopping || leaving.has(bucket)),
-      partitions: present?.partitions ?? 1,
       epoch: epochOf(chain),
       configs: chain.configs,
       complete: completeSince(chain),

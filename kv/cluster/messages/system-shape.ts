@@ -17,7 +17,6 @@ import {
   orNull,
   type Shape,
 } from '../../server/shape.ts';
-import { PARTITIONS_MAX } from '../partitions.ts';
 import { acceptorName } from './view.ts';
 
 type Kind = 'hello' | 'vote' | 'voted' | 'snapshotAsk' | 'snapshotGiven';
@@ -28,7 +27,7 @@ const NODES_MAX = 1000;
 /** Of a cluster or a boot record, or a ticket. They are saved, sent on and quoted. */
 export const isId: Shape = (value) => typeof value === 'string' && value.length <= 255;
 /** What a bucket can be called, so that its processes have names. */
-const isBucketName: Shape = (value) => isText(value) && isName(acceptorName(value as string, PARTITIONS_MAX));
+const isBucketName: Shape = (value) => isText(value) && isName(acceptorName(value as string));
 export const isSeats: Shape = (value) => isCount(value) && value !== 0 && (value as number) <= SEATS_MAX;
 const isBallot: Shape = exactly({ epoch: isCount, round: isCount, proposer: isCount });
 export const isIncarnation: Shape = exactly({ name: isName, id: isId, boot: isCount });
@@ -44,7 +43,6 @@ const CONFIG = {
   fresh: isSet,
   forced: isSet,
   bucket: optional(isBucketName),
-  partitions: optional((value) => isCount(value) && value !== 0 && (value as number) <= PARTITIONS_MAX),
 };
 export const isConfig: Shape = exactly({
   ...CONFIG,
@@ -63,7 +61,6 @@ const isBucketHello: Shape = object({
   unwritable: optional(isFlag),
   onDisk: optional(isFlag),
   leaving: isFlag,
-  partitions: isCount,
   epoch: isCount,
   configs: listOf(isConfig),
   complete: isCount,

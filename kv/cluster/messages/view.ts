@@ -19,7 +19,7 @@ export interface BucketView {
    * any more; or its merge is `hopeless` and, unless it holds something already, it only blocks the others.
    */
   readonly renew: 'removed' | 'hopeless' | null;
-  /** This node's member votes in all partitions, or the node has none and gets none. */
+  /** This node's member votes, or the node has no vote and will not get one. */
   readonly isSettled: boolean;
   /** In words: what the bucket waits for; null when it works, and all its members vote. */
   readonly waits: string | null;
@@ -34,7 +34,6 @@ export type ClusterCast =
       readonly kind: 'bucketActive';
       readonly bucket: string;
       readonly boot: number;
-      readonly partition: number;
       readonly epoch: number;
       /** How much of what it has to take over before it votes it has, in percent. */
       readonly merged: number;
@@ -54,25 +53,24 @@ export type ClusterCast =
   /** The same for what may come very often, such as a message that cannot be read: it is logged sparingly. */
   | { readonly kind: 'trouble'; readonly code: StoreLogCode; readonly text: string };
 
-/** Names of a bucket's processes: partition 0 has the plain ones, so that a bucket without partitions does. */
-export function acceptorName(bucket: string, partition = 0): string {
-  return partition === 0 ? `${bucket}.Acceptor` : `${bucket}.Acceptor.${partition}`;
+export function acceptorName(bucket: string): string {
+  return `${bucket}.Acceptor`;
 }
 
-export function proposerName(bucket: string, partition = 0): string {
-  return partition === 0 ? `${bucket}.Proposer` : `${bucket}.Proposer.${partition}`;
+export function proposerName(bucket: string): string {
+  return `${bucket}.Proposer`;
 }
 
-export function learnerName(bucket: string, partition = 0): string {
-  return partition === 0 ? `${bucket}.Learner` : `${bucket}.Learner.${partition}`;
+export function learnerName(bucket: string): string {
+  return `${bucket}.Learner`;
 }
 
-/** Of a process that lasts while somebody may change the files of a partition. */
-export function writerName(bucket: string, partition: number): string {
-  return partition === 0 ? `${bucket}.Writer` : `${bucket}.Writer.${partition}`;
+/** The process that holds the writer lock on the bucket's files. */
+export function writerName(bucket: string): string {
+  return `${bucket}.Writer`;
 }
 
-/** Of a process that lasts while the partitions of a bucket are restarted together. */
+/** The process that makes callers wait for a bucket, instead of failing, while the system thread restarts. */
 export function standInName(bucket: string): string {
   return `${bucket}.StandIn`;
 }

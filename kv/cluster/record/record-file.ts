@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { link, open, readdir, readFile, rename, rm, rmdir, unlink, utimes } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { hasCode, realEnv } from '../../../runtime/index.ts';
 import { StateError } from '../../errors.ts';
 import { FolderInUse, isLockThere, lockFolder, type FolderLock } from './folder-lock.ts';
@@ -134,8 +134,7 @@ export async function ownerOf(dataDir: string): Promise<string | null> {
 /** By the names that kv/bucket/disk gives its files: the folder may have the application's too. */
 export async function hasValues(dataDir: string): Promise<boolean> {
   for (const bucket of await pathsIn(join(dataDir, BUCKETS_FOLDER), BUCKET))
-    for (const partition of await pathsIn(bucket, /^\d+$/))
-      if ((await pathsIn(partition, CHECKPOINT)).length > 0) return true;
+    if ((await pathsIn(bucket, CHECKPOINT)).length > 0) return true;
   return false;
 }
 
@@ -144,23 +143,16 @@ export async function hasValues(dataDir: string): Promise<boolean> {
  * and the folders that are empty then: the others may be the application's, mounted, or links.
  */
 export async function prepareRemoval(buckets: readonly string[]): Promise<(signal?: AbortSignal) => Promise<void>> {
-  const [folders, files]: [string[], string[]] = [[], []];
-  for (const bucket of buckets)
-    folders.push(...(basename(bucket) === '$log' ? [bucket] : await pathsIn(bucket, /^\d+$/)));
+  const files: string[] = [];
   // checkpoints last: by them `hasValues` sees that a removal is not finished
   for (const named of [OTHER_FILE, CHECKPOINT])
-    for (const folder of folders) files.push(...(await pathsIn(folder, named)));
+    for (const bucket of buckets) files.push(...(await pathsIn(bucket, named)));
   return async (signal) => {
-    for (const path of [...files, ...folders, ...buckets]) {
+    for (const path of [...files, ...buckets]) {
       signal?.throwIfAborted();
       await (files.includes(path) ? removeFile(path) : removeIfEmpty(path));
     }
   };
-}
-
-/** The numbers of those that have a folder there, in the order in which a start takes them. */
-export async function partitionsIn(bucket: string): Promise<number[]> {
-  return (await pathsIn(bucket, /^\d+$/)).map((path) => Number(basename(path))).sort((a, b) => a - b);
 }
 
 const removeIfEmpty = (folder: string): Promise<void> => rmdir(folder).catch(() => undefined);

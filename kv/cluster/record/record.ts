@@ -211,8 +211,8 @@ function isPossible({ configs, complete = 0 }: Omit<Chain, 'vote'>, own: Config 
 }
 
 /** What no step changes. */
-function isAlike({ cluster, bucket, partitions }: Config, own: Config | null): boolean {
-  return own === null || (cluster === own.cluster && bucket === own.bucket && partitions === own.partitions);
+function isAlike({ cluster, bucket }: Config, own: Config | null): boolean {
+  return own === null || (cluster === own.cluster && bucket === own.bucket);
 }
 
 /** Records that a quorum of the members of that configuration was seen active: older ones are dropped, except a few. */

@@ -6,7 +6,6 @@ import { hasMember, hasRecord, memberNamed, resetsOf, vacantSeats } from '../con
 import {
   awaitedSources,
   bucketRunners,
-  bucketThere,
   idleSurvivors,
   connectedHellos,
   everyStateIsGone,
@@ -24,7 +23,6 @@ import {
 } from '../evidence.ts';
 import { counted, list } from '../list-names.ts';
 import { explainMerging } from '../merging.ts';
-import { partitionsRefusal } from '../partitions.ts';
 import { countFounding, hasSeatFor, keptSeats, mayHearOfCluster } from '../plan.ts';
 import { isFounder, howToForget } from '../messages/hello.ts';
 import { bucketsThatList, chainOf, isRetired, newestOf } from '../record/record.ts';
@@ -234,8 +232,6 @@ export const explainBucket: (state: ClusterState, bucket: string) => string | nu
   (state, bucket) => {
     const own = newestOf(state.record.system);
     if (own === null) return explainCluster(state);
-    const odds = explainPartitions(state, bucket);
-    if (odds !== null) return odds;
     const newest = newestOf(chainOf(state.record, bucket));
     if (newest === null) {
       const q = quorumSize(own.seats);
@@ -261,22 +257,6 @@ function explainReset(state: ClusterState, own: Config, bucket: string): string 
   if (idle.length === 0) return `bucket ${bucket} ${aboutTo(state)} go on with what the survivors hold`;
   const ways = 'start the bucket there, or, to lose them, stop that node and reset by force without it';
   return `bucket ${bucket} waits after the reset for ${list(idle)}, which may have its values: ${ways}`;
-}
-
-/** Why a bucket cannot work with as many partitions as it has here; null: that is not what it waits for. */
-function explainPartitions(state: ClusterState, bucket: string): string | null {
-  const [own, here] = [newestOf(state.record.system), state.running.get(bucket)];
-  if (own === null || here === undefined) return null;
-  const newest = newestOf(chainOf(state.record, bucket));
-  if (newest !== null) return partitionsRefusal(newest, here.partitions);
-  const others = own.members.flatMap((member) => {
-    const there = bucketThere(state, bucket, member);
-    return there?.running === true && there.partitions !== here.partitions
-      ? `${there.partitions} on ${member.name}`
-      : [];
-  });
-  if (others.length === 0 || bucketRunners(state, own, bucket).length >= quorumSize(own.seats)) return null;
-  return `bucket ${bucket} is not founded: partitions is ${here.partitions} here, ${list(others)}; give all nodes the same`;
 }
 
 /** Are enough members here to tell what was decided to those that forgot it? */

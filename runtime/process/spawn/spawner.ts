@@ -74,8 +74,6 @@ export class Spawner {
   readonly #requests: SpawnRequests;
   /** The thread for a placement; set by the node. */
   place: (placement: Placement | undefined) => number;
-  /** Each worker thread in turn, also the system thread; set by the node. */
-  nextWorker: () => number = () => this.#scheduler.thread;
   /** Is that thread being replaced? Set by the node. */
   isAway: (thread: number) => boolean = () => false;
   /** Has another thread ever asked for a process here? */

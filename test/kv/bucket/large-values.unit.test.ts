@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Sweep } from '../../../kv/bucket/acceptor/sweep.ts';
-import { createPartition } from '../../../kv/bucket/partition.ts';
+import { createBucketContext } from '../../../kv/bucket/context.ts';
 import { foundConfig, nextConfig } from '../../../kv/cluster/config.ts';
 import { createAcceptor, type Acceptor } from '../../../kv/paxos/acceptor.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
@@ -15,7 +15,7 @@ const KEYS = 40;
 const member = (n: number, boot = 1): Incarnation => ({ name: `n${n}@h`, id: `r${n}`, boot });
 const first = foundConfig({ cluster: 'c', clusterSize: 3, members: [1, 2, 3].map((n) => member(n)), bucket: 'B' });
 
-const OPTIONS = { bucket: 'B', partitions: 1, partition: 0, boot: null, ownerPid: null, storage: 'memory' } as const;
+const OPTIONS = { bucket: 'B', storage: 'memory' } as const;
 
 /** With acceptances that are not known to be chosen. */
 function holding(n: number, valueBytes: number): Acceptor {
@@ -46,7 +46,7 @@ function pausesOfSweep(valueBytes: number): number {
   const pauses: (() => void)[] = [];
   const env: Env = { ...realEnv, setTimer: (_ms, goOn) => (pauses.push(goOn), { cancel: () => undefined }) };
   const chores = { collect: () => assert.fail(), settle: () => assert.fail() };
-  new Sweep(createPartition(OPTIONS, env), holding(1, valueBytes), chores).begin();
+  new Sweep(createBucketContext(OPTIONS, env), holding(1, valueBytes), chores).begin();
   for (const goOn of pauses) goOn();
   return pauses.length;
 }

@@ -33,7 +33,7 @@ test('a member catches up from the next one when a list is faulty', (t) =>
     const config = foundConfig({ cluster: 'one is faulty', clusterSize: 3, members });
     const fetched: string[] = [];
     const missing = { keys: new KeyTable(), isOver: () => false, fetch: (key: string) => fetched.push(key) };
-    const catching = node.spawn(catchUp({ bucket: 'PaxosKV', partition: 0 }, config, missing));
+    const catching = node.spawn(catchUp('PaxosKV', config, missing));
     await eventually(() => !node.isAlive(catching));
     assert.deepEqual(fetched, [KEY]);
     await eventually(() => cluster.log.some((line) => line.includes('PaxosKV.Acceptor cannot catch up from x@')));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
-import type { Partition } from '../../../kv/bucket/partition.ts';
+import type { BucketContext } from '../../../kv/bucket/context.ts';
 import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import { PaxosKV, Register, type PutOptions } from '../../../kv/index.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
@@ -14,15 +14,15 @@ import { innerOf } from '../../../runtime/process/internal-self.ts';
 
 const KEYS = Array.from({ length: 3000 }, (_, i) => i);
 
-const bucketOf = (node: TestNode): Promise<Partition> =>
-  node.run((self) => localBucket(innerOf(self).scheduler, 'PaxosKV') as Partition);
+const bucketOf = (node: TestNode): Promise<BucketContext> =>
+  node.run((self) => localBucket(innerOf(self).scheduler, 'PaxosKV') as BucketContext);
 
 const setAll = (node: TestNode, options: Pick<PutOptions, 'pid' | 'node'>): Promise<unknown> =>
   node.run(() => Promise.all(KEYS.map((key) => Register.set(key, 0, options))));
 
 const keysLeft = (cluster: TestCluster): Promise<unknown[]> => cluster.node('n1').run(() => PaxosKV.keys());
 
-function erasesOf({ proposer }: Partition): number {
+function erasesOf({ proposer }: BucketContext): number {
   const counts = (proposer as ProposerEngine).counts.list();
   return counts.reduce((sum, { kind, attempts }) => sum + (kind === 'erase' ? attempts : 0), 0);
 }

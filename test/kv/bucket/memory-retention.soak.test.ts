@@ -67,7 +67,7 @@ test('not the values of buckets that are gone, but for the last', async (t) => {
   const { node } = await start(t, { threads: 2 });
   const keptAfter = async (bucket: string): Promise<number> => {
     await node.run(async () => {
-      const tree = await Bucket.startLink({ bucket, partitions: 2 });
+      const tree = await Bucket.startLink({ bucket });
       await PaxosKV.waitForBucket(bucket);
       await Promise.all(
         Array.from({ length: 100 }, (_, key) => Register.change(key, () => 'x'.repeat(20_000), { bucket })),

@@ -66,7 +66,7 @@ const requests: RegisterRequest[] = [
 const holding = { acceptedAt: older, fast: true, cell: fresh, chosen: true, acceptedEpoch: 0, floorBefore: older };
 const seen = [{ life: older }, { life: b }];
 const answer = { from: 2, epoch: 3, ballot: b, clock: 99 };
-const config: Config = { ...configOf(3, 2), prev: configOf(3), bucket: 'PaxosKV', partitions: 2, fresh: true };
+const config: Config = { ...configOf(3, 2), prev: configOf(3), bucket: 'PaxosKV', fresh: true };
 const entry: Entry = { promised: b, ...holding, acceptedAt: b, cell: fresh, seen: [] };
 const replies: RegisterReply[] = [
   { kind: 'promise', ...answer, ...holding, seen },

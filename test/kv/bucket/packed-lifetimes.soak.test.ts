@@ -104,23 +104,21 @@ test('any number of keys that end together are kept with their lifetimes', () =>
   assert.ok(keys.isEmpty);
 });
 
-for (const partitions of [1, 4]) {
-  test(`a key ends with another whose end a member has missed, while the third is down (${partitions} partitions)`, () =>
-    simulate({ buckets: [{ bucket: 'PaxosKV', partitions }] }, async (cluster) => {
-      const n2 = cluster.node('n2');
-      const children = KEYS.slice(0, 8);
-      await n2.run(async () => {
-        await Register.set('parent', 1);
-        for (const child of children) await PaxosKV.put(child, 1, { key: 'parent' });
-      });
-      await cluster.advance(500);
-      cluster.cut('n3');
-      await cluster.advance(20_000);
-      await n2.run(() => Register.delete('parent'));
-      cluster.crash('n1');
-      await cluster.advance(100);
-      cluster.heal();
-      await cluster.advance(30_000);
-      for (const child of children) assert.equal((await n2.run(() => PaxosKV.get(child))).ok, false);
-    }));
-}
+test('a key ends with another whose end a member has missed, while the third is down', () =>
+  simulate({}, async (cluster) => {
+    const n2 = cluster.node('n2');
+    const children = KEYS.slice(0, 8);
+    await n2.run(async () => {
+      await Register.set('parent', 1);
+      for (const child of children) await PaxosKV.put(child, 1, { key: 'parent' });
+    });
+    await cluster.advance(500);
+    cluster.cut('n3');
+    await cluster.advance(20_000);
+    await n2.run(() => Register.delete('parent'));
+    cluster.crash('n1');
+    await cluster.advance(100);
+    cluster.heal();
+    await cluster.advance(30_000);
+    for (const child of children) assert.equal((await n2.run(() => PaxosKV.get(child))).ok, false);
+  }));

@@ -40,7 +40,7 @@ test('a Hello that waited for the connection is said again when things have chan
   const [step, other] = [createNode('n1'), createNode('n2')];
   const early = hellosTo('n2', step({ kind: 'tick' }))[0];
   assert.equal(early?.hello.buckets['b'], undefined);
-  step({ kind: 'bucketUp', bucket: 'b', partitions: 1, boot: null });
+  step({ kind: 'bucketUp', bucket: 'b', boot: null });
   assert.ok(early);
   const answer = hellosTo('n1', other({ kind: 'message', from: 'n1', message: { kind: 'hello', ...early } }))[0];
   assert.ok(answer);
@@ -113,7 +113,7 @@ test('while a new member merges, one that stops does not make the configuration 
   const second = nextConfig(first, { kind: 'replace', member: { ...memberOf('n3'), boot: 2 } });
   const voting = (name: string, isStopping: boolean): ClusterState => {
     const record = { ...createRecord(name, name), buckets: { b: { configs: [first, second], vote: NO_VOTE } } };
-    const here = { boot: 1, partitions: 1, isKept: false, activeIn: 2, votesIn: [2], merged: [100], troubles: [] };
+    const here = { boot: 1, isKept: false, activeIn: 2, merged: 100, trouble: null };
     return { ...createCluster({ ...OPTIONS, record, running: new Map([['b', here]]) }), isStopping };
   };
   const completeWith = (isStopping: boolean): number => {

@@ -280,7 +280,7 @@ for (const chain of ['$c', BUCKET]) {
     const boot = world.sites.get('n5')?.acceptor.me.boot ?? 0;
     for (let merged = 1; merged <= 40; merged++) {
       world.run(200);
-      world.input('n5', { kind: 'bucketActive', bucket: BUCKET, boot, partition: 0, epoch: 0, merged });
+      world.input('n5', { kind: 'bucketActive', bucket: BUCKET, boot, epoch: 0, merged });
     }
     if (chain === BUCKET)
       assert.equal(world.sites.get('n5')?.acceptor.me.boot, boot, 'a merge that goes on is not given up');

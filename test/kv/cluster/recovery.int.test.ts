@@ -9,14 +9,13 @@ import { Supervisor } from '../../../supervisors/index.ts';
 import { eventually, settled, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 import { assertAnswer } from '../../kit/answers.ts';
 import { badarg } from '../../kit/errors.ts';
-import { reasonMessages } from '../../kit/log.ts';
 
 const NO_QUORUM = { ok: false, error: 'no_quorum' };
 const KEYS = Array.from({ length: 120 }, (_, i) => `key ${i}`);
 
-async function startBucket({ node }: Quorate, bucket: string, partitions = 1): Promise<Pid> {
+async function startBucket({ node }: Quorate, bucket: string): Promise<Pid> {
   return node.run(async (self) => {
-    const pid = await Bucket.startLink({ bucket, partitions }, { self });
+    const pid = await Bucket.startLink({ bucket }, { self });
     self.unlink(pid);
     return pid;
   });
@@ -44,43 +43,41 @@ async function startedThree(cluster: InsideCluster): Promise<[Quorate, Quorate, 
   return (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
 }
 
-for (const partitions of [1, 3]) {
-  test(`a bucket of ${partitions} partitions stopped on one node gives up its seat, and started again merges before it votes`, async () => {
-    await withInside(async (cluster) => {
-      const nodes = await startedThree(cluster);
-      const [a, b, c] = nodes;
-      const pids = await Promise.all(nodes.map((node) => startBucket(node, 'Mine', partitions)));
-      await settled(a, b, c);
-      await PaxosKV.waitForBucket('Mine', { timeoutMs: 5000 });
-      await stopBucket(c, pids[2] as Pid);
-      await eventually(() => bucketOf(a, 'Mine')?.members.length === 2);
-      await settled(a, b);
-      await putAll(a, 'Mine');
-      await startBucket(c, 'Mine', partitions);
-      await settled(a, b, c);
-      await stopBucket(b, pids[1] as Pid);
-      await settled(a, c);
-      await expectAll(c, 'Mine');
-      assertAnswer(await PaxosKV.put('of another bucket', 1), { ok: true, value: 1 });
-    });
-  });
-}
-
-test('a bucket killed on one node, all its partitions at once, is back as a new boot with everything', async () => {
+test('a bucket stopped on one node gives up its seat, and started again merges before it votes', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedThree(cluster);
     const [a, b, c] = nodes;
-    await Promise.all(nodes.map((node) => startBucket(node, 'Mine', 3)));
+    const pids = await Promise.all(nodes.map((node) => startBucket(node, 'Mine')));
+    await settled(a, b, c);
+    await PaxosKV.waitForBucket('Mine', { timeoutMs: 5000 });
+    await stopBucket(c, pids[2] as Pid);
+    await eventually(() => bucketOf(a, 'Mine')?.members.length === 2);
+    await settled(a, b);
+    await putAll(a, 'Mine');
+    await startBucket(c, 'Mine');
+    await settled(a, b, c);
+    await stopBucket(b, pids[1] as Pid);
+    await settled(a, c);
+    await expectAll(c, 'Mine');
+    assertAnswer(await PaxosKV.put('of another bucket', 1), { ok: true, value: 1 });
+  });
+});
+
+test('a bucket killed on one node is back as a new boot with everything', async () => {
+  await withInside(async (cluster) => {
+    const nodes = await startedThree(cluster);
+    const [a, b, c] = nodes;
+    await Promise.all(nodes.map((node) => startBucket(node, 'Mine')));
     await settled(a, b, c);
     await putAll(a, 'Mine');
     const before = bucketOf(b, 'Mine')?.epoch ?? 0;
-    const acceptor = c.node.whereis('Mine.Acceptor.1');
+    const acceptor = c.node.whereis('Mine.Acceptor');
     assert.ok(isPid(acceptor));
     const pid = c.node.whereis('Mine');
     assert.ok(isPid(pid));
     await c.node.run((self) => self.exit(pid, Exit.kill));
     await eventually(() => c.node.whereis('Mine') === undefined);
-    await startBucket(c, 'Mine', 3);
+    await startBucket(c, 'Mine');
     await eventually(() => (bucketOf(b, 'Mine')?.epoch ?? 0) > before);
     await settled(a, b, c);
     await a.stop();
@@ -166,15 +163,6 @@ test('a member that runs with a new data directory is not asked to be started', 
     await eventually(() => /n2@\S+ and n3@\S+ came back .* give them the folders .*dataDir: null/.test(waits()));
     assert.doesNotMatch(waits(), /start n/);
     await assert.rejects(a.ready({ timeoutMs: 100 }), { code: 'timeout', message: /give them the folders/ });
-  }));
-
-test('founders that run a bucket with different partitions say so, and that there is no quorum', () =>
-  withInside(async (cluster) => {
-    const start = (partitions: number): Promise<Quorate> =>
-      cluster.start(partitions, { buckets: [{ bucket: 'PaxosKV', partitions }] });
-    const [a] = await Promise.all([start(1), start(2)]);
-    await eventually(() => /partitions is 1 here, 2 on n2/.test(reasonMessages(a)));
-    await eventually(() => cluster.log.findLast((line) => line.includes('[quorum:'))?.includes('quorum:no') === true);
   }));
 
 test('a bucket that too few of those who are left run is no quorum:yes', () =>

@@ -45,7 +45,7 @@ test('so does one of the same name with a new folder, whose bucket starts two se
   world.crash('n1');
   world.start('n1');
   world.run(2000);
-  world.input('n1', { kind: 'bucketUp', bucket: 'jobs', partitions: 1, boot: null });
+  world.input('n1', { kind: 'bucketUp', bucket: 'jobs', boot: null });
   world.run(5000);
   assert.deepEqual([world.config('n2', 'jobs')?.epoch, world.config('n2', 'jobs')?.members.length], [before + 1, 3]);
 });

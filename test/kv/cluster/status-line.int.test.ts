@@ -4,7 +4,7 @@ import { StatusLog, type Sight } from '../../../kv/cluster/status-line.ts';
 import { STARTUP_MS } from '../../../kv/cluster/words/wait-log.ts';
 import { isAnswered } from '../../../kv/cluster/status.ts';
 import { Cluster, createMemoryStorage } from '../../../kv/index.ts';
-import type { BucketStatus, ClusterStatus, MemberStatus, Quorate } from '../../../kv/index.ts';
+import type { ClusterStatus, MemberStatus, Quorate } from '../../../kv/index.ts';
 import { eventually, PATIENT, settled, withInside } from '../kit/cluster-inside.ts';
 
 /** As n1 sees a cluster of three with these others, and these clients. */
@@ -148,15 +148,6 @@ test('a store that waits for good does not log quorum:yes, nor does one that can
       assert.doesNotMatch(told, /quorum:yes/);
     });
 });
-
-test('nor does a node that runs a bucket with other partitions than its founders', () =>
-  withInside(async (cluster) => {
-    const odd = await cluster.start(3, { buckets: [{ bucket: 'PaxosKV', partitions: 2 }] });
-    for (const node of await Promise.all([cluster.start(1), cluster.start(2)])) await node.ready();
-    const votes = ({ members }: BucketStatus): boolean => members.filter(({ state }) => state === 'active').length > 1;
-    await eventually(() => odd.status?.buckets.filter(votes).length === 2);
-    assert.doesNotMatch(cluster.log.join('\n'), /^3: .*quorum:yes/m);
-  }));
 
 for (const [clusterSize, code, fields] of [
   [3, 'cluster_size_differs', { configuredSize: 3, clusterSize: 4 }],

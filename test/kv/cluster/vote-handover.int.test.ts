@@ -213,17 +213,17 @@ test('two that stop as the third comes back do not take each other for heirs', a
   }
 });
 
-test('a watch outlasts the restart of all partitions on a node that loses its seat', () =>
-  simulate({ nodes: 4, clusterSize: 3, buckets: [{ bucket: 'parts', partitions: 4 }] }, async (cluster) => {
+test('a watch outlasts the restart of the acceptor on a node that loses its seat', () =>
+  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
     const [old, heir] = [cluster.node('n1'), cluster.node('n4')];
-    const watch = await old.run(() => PaxosKV.watch('key', { bucket: 'parts' }));
+    const watch = await old.run(() => PaxosKV.watch('key'));
     const seen = old.run(async () => {
       for await (const event of watch) if (event.kind === 'value') return event.value;
       return 'it ended';
     });
     await heir.run(() => Cluster.replaceMember(old.quorate.node.name, heir.quorate.node.name));
     await cluster.advance(2000);
-    await heir.run(() => Register.set('key', 1, { bucket: 'parts' }));
+    await heir.run(() => Register.set('key', 1));
     assert.equal(await seen, 1);
   }));
 

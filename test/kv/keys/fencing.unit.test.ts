@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { CASPaxos, PaxosKV, Paxtor, Register, type Hold, type StoreError } from '../../../kv/index.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
-import type { Partition } from '../../../kv/bucket/partition.ts';
+import type { BucketContext } from '../../../kv/bucket/context.ts';
 import { LOCK_BUCKET, LOCK_SERVER } from '../../../kv/locks/messages.ts';
 import { isForgettable } from '../../../kv/paxos/change.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
@@ -39,7 +39,7 @@ function steal<T>(number: number, lock: unknown, fn: (hold: Hold) => Promise<T>)
 async function whilePaused<T>(next: (hold: Hold) => Promise<unknown>, late: (hold: Hold) => Promise<T>): Promise<T> {
   const lock = newKey();
   const work = async (hold: Hold): Promise<T> => {
-    const member = localBucket(cluster.nodes[0].node.scheduler, LOCK_BUCKET) as Partition;
+    const member = localBucket(cluster.nodes[0].node.scheduler, LOCK_BUCKET) as BucketContext;
     const { locks } = member;
     await suspend(LOCK_SERVER);
     Object.assign(member, { locks: null }); // the member on this node would tell it

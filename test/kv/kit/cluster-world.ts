@@ -91,7 +91,7 @@ export class World {
       proposer: Math.floor(this.random() * 2 ** 53),
     });
     this.input(name, { kind: 'tick' });
-    if (bucket !== undefined) this.input(name, { kind: 'bucketUp', bucket, partitions: 1, boot: null });
+    if (bucket !== undefined) this.input(name, { kind: 'bucketUp', bucket, boot: null });
   }
 
   crash(name: NodeName): void {
@@ -182,8 +182,7 @@ export class World {
       const config = this.config(name, bucket);
       if (config === null || activeIn === config.epoch) continue;
       const isListed = config.members.some((m) => m.name === name && m.id === state?.record.id && m.boot === boot);
-      if (isListed)
-        this.input(name, { kind: 'bucketActive', bucket, boot, partition: 0, epoch: config.epoch, merged: 100 });
+      if (isListed) this.input(name, { kind: 'bucketActive', bucket, boot, epoch: config.epoch, merged: 100 });
     }
   }
 

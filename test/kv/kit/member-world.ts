@@ -62,7 +62,7 @@ export class MemberWorld extends World {
     this.sites.delete(name);
     this.start(name);
     const boot = this.#leftOut === 'new boot' ? before : null;
-    this.input(name, { kind: 'bucketUp', bucket: BUCKET, partitions: 1, boot });
+    this.input(name, { kind: 'bucketUp', bucket: BUCKET, boot });
     this.#createSite(name);
     const site = this.sites.get(name);
     const config = this.config(name, BUCKET);
@@ -153,7 +153,7 @@ export class MemberWorld extends World {
       !sameIncarnation(view.me, acceptor.me);
     if (!isGivenUp) for (const config of view.configs) this.#adopt(site, config);
     if (isGivenUp || acceptor.epoch < (view.configs.at(-1)?.epoch ?? 0)) {
-      this.input(name, { kind: 'bucketUp', bucket: BUCKET, partitions: 1, boot: null });
+      this.input(name, { kind: 'bucketUp', bucket: BUCKET, boot: null });
       this.#createSite(name);
       return;
     }
@@ -164,7 +164,6 @@ export class MemberWorld extends World {
         kind: 'bucketActive',
         bucket: BUCKET,
         boot: acceptor.me.boot,
-        partition: 0,
         epoch: e,
         merged: 100,
       });

@@ -41,7 +41,6 @@ export interface Command {
     | 'told'
     | 'stop'
     | 'killThread'
-    | 'threadOf'
     | 'openAll'
     | 'closeAll'
     | 'startBucket'
@@ -141,10 +140,6 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
     case 'killThread':
       quorate.node.killThread((key as number | undefined) ?? quorate.node.systemThread);
       return true;
-    case 'threadOf': {
-      const pid = quorate.node.whereis(String(key));
-      return pid === undefined ? -1 : pid.serial & 1023;
-    }
     case 'openAll':
       return openAll();
     case 'closeAll':

@@ -74,7 +74,7 @@ function startBeating(self: Self, t: TestContext) {
     onDoubtful: () => undefined,
     onOverdue: () => Infinity,
   };
-  const shared = { bucket: 'b', partition: 0, env: realEnv, acceptor: null };
+  const shared = { bucket: 'b', env: realEnv, acceptor: null };
   const heartbeat = new Heartbeat(shared, sending, { ...LOCK_TIMES, beatMs: 1 }, beaters);
   const config = configOf(1);
   heartbeat.onView({ bucket: 'b', me: null, configs: [config], present: config.members } as unknown as BucketView);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TicketWatch } from '../../../kv/bucket/acceptor/ticket-watch.ts';
-import type { Needs } from '../../../kv/bucket/partition.ts';
+import type { Needs } from '../../../kv/bucket/context.ts';
 import { createAcceptor, stepAcceptor } from '../../../kv/paxos/acceptor.ts';
 import { makeCell } from '../../../kv/paxos/change.ts';
 import { countObservations } from '../../../kv/paxos/decide.ts';

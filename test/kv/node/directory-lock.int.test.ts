@@ -24,21 +24,19 @@ async function start(t: TestContext, options: QuorateOptions = {}): Promise<[Quo
   return [quorate, () => readdirSync(dataDir).filter((name) => name.startsWith('lock-')), dataDir];
 }
 
-for (const partitions of [1, 4]) {
-  test(`a bucket of the application outlives the system thread, and so does the lock: ${partitions}`, async (t) => {
-    const [quorate, locks] = await start(t);
-    await Bucket.startLink({ bucket, partitions, storage: 'disk' });
-    await waitForBucket(bucket);
-    await quorate.kv.put('key', 'first', { bucket });
-    const before = locks();
-    quorate.node.killThread(1);
-    await until(() => !quorate.health().live);
-    await quorate.ready();
-    await waitForBucket(bucket, { timeoutMs: 15_000 });
-    assert.deepEqual(await quorate.kv.put('key', 'second', { bucket }), { ok: true, value: 'first' });
-    assert.deepEqual(locks(), before);
-  });
-}
+test('a bucket of the application outlives the system thread, and so does the lock', async (t) => {
+  const [quorate, locks] = await start(t);
+  await Bucket.startLink({ bucket, storage: 'disk' });
+  await waitForBucket(bucket);
+  await quorate.kv.put('key', 'first', { bucket });
+  const before = locks();
+  quorate.node.killThread(1);
+  await until(() => !quorate.health().live);
+  await quorate.ready();
+  await waitForBucket(bucket, { timeoutMs: 15_000 });
+  assert.deepEqual(await quorate.kv.put('key', 'second', { bucket }), { ok: true, value: 'first' });
+  assert.deepEqual(locks(), before);
+});
 
 test('a stop gives the folder up when the files of such a bucket are closed', async (t) => {
   const [quorate, locks] = await start(t);
@@ -53,24 +51,22 @@ test('a stop gives the folder up when the files of such a bucket are closed', as
   assert.deepEqual([held, locks()], [1, []]);
 });
 
-for (const thread of [1, 2]) {
-  test(`thread ${thread} dies while the folder is away: no value is given up, and none begun elsewhere`, async (t) => {
-    const lines: string[] = [];
-    const buckets = [{ bucket, partitions: 4, storage: 'disk' }] as const;
-    const [quorate, , dataDir] = await start(t, { threads: 2, buckets, logger: (_, text) => lines.push(text) });
-    const keys = [1, 2, 3, 4, 5, 6, 7, 8];
-    const putAll = (value: string) => Promise.all(keys.map((key) => quorate.kv.put(key, value, { bucket })));
-    const first = await putAll('first');
-    renameSync(dataDir, `${dataDir}-away`);
-    quorate.node.killThread(thread);
-    await until(() => lines.some((line) => /cannot (read the boot record|start bucket B): .* is gone/.test(line)));
-    renameSync(`${dataDir}-away`, dataDir);
-    await quorate.ready({ timeoutMs: 20_000 });
-    assert.deepEqual(await putAll('second'), first);
-    await quorate.stop();
-    assert.ok(!reasonCodes(quorate).includes('bucket_restarting'));
-  });
-}
+test('the system thread dies while the folder is away: no value is given up, and none begun elsewhere', async (t) => {
+  const lines: string[] = [];
+  const buckets = [{ bucket, storage: 'disk' }] as const;
+  const [quorate, , dataDir] = await start(t, { threads: 2, buckets, logger: (_, text) => lines.push(text) });
+  const keys = [1, 2, 3, 4, 5, 6, 7, 8];
+  const putAll = (value: string) => Promise.all(keys.map((key) => quorate.kv.put(key, value, { bucket })));
+  const first = await putAll('first');
+  renameSync(dataDir, `${dataDir}-away`);
+  quorate.node.killThread(1);
+  await until(() => lines.some((line) => /cannot (read the boot record|start bucket B): .* is gone/.test(line)));
+  renameSync(`${dataDir}-away`, dataDir);
+  await quorate.ready({ timeoutMs: 20_000 });
+  assert.deepEqual(await putAll('second'), first);
+  await quorate.stop();
+  assert.ok(!reasonCodes(quorate).includes('bucket_restarting'));
+});
 
 test('a folder that goes away when its files have been read is not taken for one without files', async (t) => {
   const [quorate, , dataDir] = await start(t, { threads: 0 });
@@ -94,10 +90,11 @@ test('a folder that goes away when its files have been read is not taken for one
 const SHORT_OF_HANDLES = `
   import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
   import { startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
+  import { Exit } from '${new URL('../../../runtime/index.js', import.meta.url).href}';
   const dataDir = mkdtempSync('${join(tmpdir(), 'quorate-held-')}');
   let logger;
   const said = new Promise((resolve) => (logger = (_, text, { code }) => code === 'child_start_failed' && text.includes('EMFILE') && resolve()));
-  const buckets = [{ bucket: 'B', partitions: 2, storage: 'disk' }];
+  const buckets = [{ bucket: 'B', storage: 'disk' }];
   const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, dataDir, threads: 2, buckets, logger });
   await quorate.ready();
   await quorate.kv.put('key', 'kept');
@@ -105,19 +102,19 @@ const SHORT_OF_HANDLES = `
   const takeAll = () => { try { for (;;) handles.push(openSync('/dev/null')); } catch {} };
   const taking = setInterval(takeAll, 1);
   takeAll();
-  quorate.node.killThread(2);
+  await quorate.node.run((self) => self.exit(self.whereis('B.Acceptor'), Exit.kill));
   await said;
-  const { live, ready, waits } = quorate.health();
+  const { live } = quorate.health();
   clearInterval(taking);
   handles.forEach((handle) => closeSync(handle));
   await quorate.ready({ timeoutMs: 20_000 });
-  console.log(live, ready, waits.some(({ code, bucket }) => code === 'bucket_restarting' && bucket === 'B'), (await quorate.kv.get('key')).value);
+  console.log(live, (await quorate.kv.get('key')).value);
   await quorate.stop();
   rmSync(dataDir, { recursive: true });
 `;
 
-test('a bucket that cannot restart for want of file handles ends no other, and the node is not ready', async (t) => {
-  assert.equal(await runWithFewHandles(t, SHORT_OF_HANDLES), 'true false true kept\n');
+test('a bucket that cannot restart for want of file handles ends no other', async (t) => {
+  assert.equal(await runWithFewHandles(t, SHORT_OF_HANDLES), 'true kept\n');
 });
 
 test('while the folder is away nothing is written in its place, where no start would find it, nor destroyed', async (t) => {

@@ -9,6 +9,8 @@ import { PaxosKV, startQuorate, type Quorate } from '../../../kv/index.ts';
 import { metricsText } from '../../../kv/node/metric-families.ts';
 import { servingUntil, STARTING } from '../../../kv/node/health.ts';
 import { serveHealth } from '../../../kv/node/health-server.ts';
+import { Exit, type Pid } from '../../../runtime/index.ts';
+import { resume, suspend } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
@@ -16,7 +18,7 @@ import { assertAnswer } from '../../kit/answers.ts';
 import { settled, withInside } from '../kit/cluster-inside.ts';
 import { World } from '../kit/cluster-world.ts';
 import { withDisks } from '../kit/disks.ts';
-import { reasonMessages } from '../../kit/log.ts';
+import { reasonCodes, reasonMessages } from '../../kit/log.ts';
 
 test('a node without a quorum is live and not ready; with one it is ready, and was started from then on', () =>
   withInside(async (cluster) => {
@@ -31,6 +33,21 @@ test('a node without a quorum is live and not ready; with one it is ready, and w
     await until(() => !first.health().ready);
     const { live, started } = first.health();
     assert.deepEqual({ live, started }, { live: true, started: true });
+  }));
+
+test('a node is not ready while the proposer of one of its buckets restarts', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, { clusterSize: 1 });
+    await quorate.ready();
+    const pidOf = (name: string): Pid => quorate.node.whereis(name) ?? assert.fail(name);
+    await quorate.node.run(async (self) => {
+      await suspend(pidOf('PaxosKV'));
+      self.exit(pidOf('PaxosKV.Proposer'), Exit.kill);
+      await until(() => !quorate.health().ready);
+      assert.deepEqual(reasonCodes(quorate), ['bucket_restarting']);
+      await resume(pidOf('PaxosKV'));
+    });
+    await until(() => quorate.health().ready);
   }));
 
 test('a node for which a seat is free is not ready before it votes', () =>
@@ -231,9 +248,9 @@ test('probes and scrapes are answered over HTTP', () =>
     const text = await (await ask('/metrics')).text();
     assert.match(text, /^quorate_quorum 1$/m);
     assert.match(text, /^quorate_members\{bucket="PaxosKV",state="active"\} 1$/m);
-    const count = /^quorate_operation_seconds_count\{bucket="PaxosKV",partition="0",kind="put",outcome="ok"\} (\d+)$/m;
+    const count = /^quorate_operation_seconds_count\{bucket="PaxosKV",kind="put",outcome="ok"\} (\d+)$/m;
     assert.equal(Number(count.exec(text)?.[1]), 6);
-    assert.match(text, /^quorate_keys\{bucket="Paxtor",partition="0"\} \d+$/m);
+    assert.match(text, /^quorate_keys\{bucket="Paxtor"\} \d+$/m);
     // every line is a sample of a family that was declared, and a class of durations holds the ones below it
     const families = new Set(Array.from(text.matchAll(/^# TYPE (\w+)/gm), (match) => match[1]));
     for (const line of text

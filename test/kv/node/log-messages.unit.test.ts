@@ -166,7 +166,6 @@ const HEALTH: Samples<HealthReasonFields> = {
   store_restarting: [{ waits: [] }, { waits: ['<wait>'] }],
   store_thread_down: [detail],
   store_thread_blocked: [{ thread: 1, blockedBy: null }],
-  bucket_thread_blocked: [{ bucket: 'jobs', ...blocked }],
   bucket_restarting: [{ bucket: 'jobs' }],
   redis_unavailable: [null, '<wait>'].map((waitsFor) => ({ bucket: 'sessions', waitsFor })),
   cluster_waiting: [detail],

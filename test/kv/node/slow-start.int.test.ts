@@ -45,7 +45,7 @@ test(
       logger: (_, _text, { code, step }) => log.push(`${code} ${step}`),
     });
     await quorate.ready();
-    const open = layPipe(join(options.dataDir, 'buckets', 'jobs', '0', 'checkpoint-99'));
+    const open = layPipe(join(options.dataDir, 'buckets', 'jobs', 'checkpoint-99'));
     try {
       quorate.node.killThread(1);
       await until(() => !quorate.health().ready, 'the loss', PATIENCE_MS);

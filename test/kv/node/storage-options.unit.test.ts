@@ -32,11 +32,7 @@ test('it holds for a bucket that is started later, unless that names another sto
   for (const life of [1, 2]) {
     const quorate = await startQuorate({ ...options, storage: 'disk', logger: false, implicitSelf: life === 1 });
     try {
-      for (const late of [
-        { bucket: 'a' },
-        { bucket: 'b', partitions: 2 },
-        { bucket: 'c', storage: 'memory' },
-      ] as const) {
+      for (const late of [{ bucket: 'a' }, { bucket: 'c', storage: 'memory' }] as const) {
         await Bucket.startLink(late);
         await waitForBucket(late.bucket);
         const answer = await PaxosKV.put('key', life, { bucket: late.bucket });
@@ -46,5 +42,5 @@ test('it holds for a bucket that is started later, unless that names another sto
       await quorate.stop();
     }
   }
-  assert.deepEqual(found.slice(3), [1, 1, 2]);
+  assert.deepEqual(found.slice(2), [1, 2]);
 });

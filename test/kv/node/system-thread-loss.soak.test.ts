@@ -236,10 +236,10 @@ test('a thread that dies again while it dials leaves one store, and its peers ar
 });
 
 for (const first of [1, 2]) {
-  test(`a thread dies while thread ${first} comes back: they find each other, and so do the parts of a bucket`, async (t) => {
+  test(`a thread dies while thread ${first} comes back: they find each other, and the store answers`, async (t) => {
     // a thread that takes long to load hears of the other's end meanwhile
     const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 400))')];
-    const a = await start(t, { threads: 3, preload, buckets: [{ bucket: 'PaxosKV', partitions: 3 }] });
+    const a = await start(t, { threads: 3, preload });
     let back = 0;
     a.node.on('thread', (thread, what) => {
       if (what !== 'lost') back += 1;

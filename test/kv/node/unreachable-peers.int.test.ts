@@ -143,7 +143,7 @@ test('one without a quorum does not say that a bucket of which it has not heard 
   for (const name of ['n1', 'n2', 'n3']) world.start(name);
   world.run(10_000);
   for (const name of ['n1', 'n2']) world.cut(name, 'n3', true);
-  world.input('n3', { kind: 'bucketUp', bucket: 'jobs', partitions: 1, boot: null });
+  world.input('n3', { kind: 'bucketUp', bucket: 'jobs', boot: null });
   world.run(10_000);
   assert.match(statusOf(world.nodes.get('n3')?.state ?? assert.fail()).waits.join(), /jobs is not known here yet/);
 });

@@ -22,25 +22,11 @@ import { GenServer, resume, Supervisor, suspend } from '../../../supervisors/ind
 import { freePort } from '../../kit/ports.ts';
 import { eventually, PATIENT, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 
-async function alone(cluster: InsideCluster, partitions = 1): Promise<Quorate> {
-  const quorate = await cluster.start(1, { ...PATIENT, clusterSize: 1, buckets: [{ bucket: 'PaxosKV', partitions }] });
+async function alone(cluster: InsideCluster): Promise<Quorate> {
+  const quorate = await cluster.start(1, { ...PATIENT, clusterSize: 1 });
   await quorate.ready();
   return quorate;
 }
-
-test('a bucket of which a partition is away is not taken for one without partitions', () =>
-  withInside(async (cluster) => {
-    const { node } = await alone(cluster, 4);
-    await node.run(async (self) => {
-      for (let key = 0; key < 40; key++) await Register.set(key, key);
-      const name = proposerName('PaxosKV', 2);
-      const proposer = self.whereis(name) ?? assert.fail();
-      node.scheduler.unregister(name);
-      const listed = await PaxosKV.keys({ strict: true });
-      node.scheduler.register(name, proposer);
-      assert.equal(listed.ok, false);
-    });
-  }));
 
 /** How often it was answered before the event loop had a turn. */
 async function answersInTurn(ask: () => Promise<unknown>): Promise<number> {
@@ -94,12 +80,11 @@ test('timeouts and signals hold while the thread of the store stands still', asy
   const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'still', epmd, ...own });
   t.after(() => quorate.stop());
   await quorate.node.run(async (self) => {
-    // not yet asked from this thread, which has to learn the number of partitions first
     const proposer = self.whereis(proposerName('PaxosKV')) ?? assert.fail();
     await suspend(proposer);
     const signal = AbortSignal.timeout(50);
     const all = Promise.all([
-      PaxosKV.put('k', 1, { timeoutMs: 50 }).then((result) => assert.equal(!result.ok && result.error, 'timeout')),
+      PaxosKV.put('k', 1, { timeoutMs: 50 }).then((result) => assert.equal(!result.ok && result.error, 'unknown')),
       assert.rejects(waitForBucket('PaxosKV', { timeoutMs: 50 }), /stands still/),
       assert.rejects(waitForBucket('PaxosKV', { signal }), { code: 'aborted' }),
       assert.rejects(PaxosKV.scan({ signal }).next(), { code: 'aborted' }),

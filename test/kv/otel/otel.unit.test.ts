@@ -47,7 +47,7 @@ test('the SDK of OpenTelemetry collects what the text for Prometheus says, until
     const samples = (await first.metricsText()).split('\n').filter((line) => /^\w.* [\d.e-]+$/.test(line));
     const seen = await reader.read();
     assert.equal(seen.get('quorate_quorum {}'), 1);
-    const of = { bucket: 'PaxosKV', partition: 0, kind: 'put', outcome: 'ok' };
+    const of = { bucket: 'PaxosKV', kind: 'put', outcome: 'ok' };
     assert.equal(seen.get(`quorate_operation_seconds_count ${JSON.stringify(of)}`), 1);
     assert.equal(seen.get(`quorate_operation_seconds_bucket ${JSON.stringify({ ...of, le: '+Inf' })}`), 1);
     // more when something happened for the first time since

@@ -9,7 +9,7 @@ import { stepConfig, stepConnected } from '../../../kv/paxos/proposer.ts';
 import { createAcceptor } from '../../../kv/paxos/acceptor.ts';
 import { adopt } from '../../../kv/paxos/transfer.ts';
 import { resultOf, SmallCluster } from './small-cluster.ts';
-import type { Needs } from '../../../kv/bucket/partition.ts';
+import type { Needs } from '../../../kv/bucket/context.ts';
 import type { Acceptor } from '../../../kv/paxos/acceptor.ts';
 import type { Change } from '../../../kv/paxos/change.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';

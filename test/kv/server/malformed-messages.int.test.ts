@@ -62,8 +62,6 @@ function wrongTerms(self: Self, to: ProcessState): unknown[] {
     tuple(a('$outcomes'), [1, 'ok', 1, 5]),
     tuple(a('$learned'), 1, 5),
     tuple(a('$taken'), self.pid, 1, -1),
-    tuple(a('$keyAsk'), self.pid, 'key', 5),
-    tuple(a('$keyGone'), 'key', [1]),
     ...['request', 'reply', 'snapshotAsk', 'snapshot', 'hello', 'vote'].flatMap((kind) => [
       tuple(PROTOCOL_VERSION, a(kind)),
       tuple(PROTOCOL_VERSION, a(kind), self.pid, 1, 1, 1, [1, 2]),

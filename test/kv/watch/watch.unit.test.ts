@@ -343,7 +343,7 @@ test('what cannot be watched is refused at the first next, and a bucket that is 
   });
 });
 
-test('with partitions, and from another thread than the bucket', async () => {
+test('a watch works on the thread of its bucket and on another thread', async () => {
   const quorate = await startQuorate({
     name: `watch${process.pid}n1@127.0.0.1`,
     cookie: 'watch',
@@ -355,11 +355,11 @@ test('with partitions, and from another thread than the bucket', async () => {
   try {
     await PaxosKV.waitForBucket();
     const pid: Pid = await quorate.node.run((self) =>
-      Bucket.startLink({ bucket: 'Parts', partitions: 3 }, { self }).then((pid_) => (self.unlink(pid_), pid_)),
+      Bucket.startLink({ bucket: 'Local' }, { self }).then((pid_) => (self.unlink(pid_), pid_)),
     );
     assert.ok(isPid(pid));
-    await PaxosKV.waitForBucket('Parts', { timeoutMs: 5000 });
-    for (const bucket of ['PaxosKV', 'Parts']) {
+    await PaxosKV.waitForBucket('Local', { timeoutMs: 5000 });
+    for (const bucket of ['PaxosKV', 'Local']) {
       const watching = PaxosKV.watch({ prefix: 'k' }, { bucket });
       const first = told(watching);
       const puts = Array.from({ length: 12 }, (_, i) => `k${i}`);

@@ -63,10 +63,9 @@ import { Registry, Task, TaskSupervisor } from 'quorate/supervisors';
 export class Tasks extends TaskSupervisor { static module = import.meta.url; }
 export const place = () => (isMainThread ? 'main' : 'worker');
 if (isMainThread) {
-  const buckets = [{ bucket: 'Wide', partitions: 2 }];
-  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: process.argv[2], threads: 2, buckets, logger: false });
+  const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: process.argv[2], threads: 2, logger: false });
   await quorate.ready();
-  console.log('partitions', (await PaxosKV.put('apple', 1, { bucket: 'Wide' })).ok);
+  console.log('store', (await PaxosKV.put('apple', 1)).ok);
   await quorate.node.run(async () => {
     const start = { module: import.meta.url, exported: 'place' };
     console.log('task', await Task.await(await Task.asyncPlaced(start, { thread: 2 })));
@@ -110,7 +109,7 @@ async function start(t: TestContext, ...args: readonly string[]): Promise<Progra
 
 test('node app.js, with all that the library starts on other threads', async (t) => {
   application.write('module/places.js', PLACES);
-  const done = /^partitions true\ntask worker\nsupervised task worker\nstopped$/m;
+  const done = /^store true\ntask worker\nsupervised task worker\nstopped$/m;
   await (await start(t, 'module/places.js')).printed(done, PATIENCE_MS);
 });
 

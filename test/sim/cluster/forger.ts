@@ -5,7 +5,7 @@
  */
 import { fieldsOf } from '../../../kv/bucket/fields.ts';
 import type { RegisterReply } from '../../../kv/paxos/messages.ts';
-import type { Partition } from './system.ts';
+import type { BucketContext } from './system.ts';
 import type { Site, World } from './world.ts';
 
 const AGAIN_MS = 0.3;
@@ -34,7 +34,7 @@ export class Forger {
     this.counts.forged += 1;
   }
 
-  #forged({ config, running }: NonNullable<Partition['proposer']>['core']): unknown[] {
+  #forged({ config, running }: NonNullable<BucketContext['proposer']>['core']): unknown[] {
     const { pushReply, replyTerm } = this.#world.system;
     if (config === null) return [];
     return config.members.map((_, place) => {

@@ -24,7 +24,7 @@ export type { Config, Entry, Key } from '../../../kv/paxos/messages.ts';
 export type { Env, TimerHandle } from '../../../runtime/env.ts';
 export type { Pid } from '../../../runtime/term/pid.ts';
 export type { Self } from '../../../runtime/process/self.ts';
-export type { Partition } from '../../../kv/bucket/partition.ts';
+export type { BucketContext } from '../../../kv/bucket/context.ts';
 export type {
   Address,
   CloseReason,

@@ -6,7 +6,7 @@ import type { Machine } from '../../../kv/testing/life.ts';
 import { SimulatedWorld, type Site } from '../../../kv/testing/world.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
-import type { Partition, QuorateOptions, System } from './system.ts';
+import type { BucketContext, QuorateOptions, System } from './system.ts';
 
 export type { Site } from '../../../kv/testing/world.ts';
 
@@ -41,7 +41,7 @@ export class World extends SimulatedWorld {
   }
 
   /** The tables of a bucket on a machine, when it runs there. */
-  bucketOf(site: Site, bucket: string = this.system.DEFAULT_BUCKET): Partition | undefined {
+  bucketOf(site: Site, bucket: string = this.system.DEFAULT_BUCKET): BucketContext | undefined {
     return site.quorate === null ? undefined : this.system.localBucket(site.quorate.node.scheduler, bucket);
   }
 

@@ -67,7 +67,7 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'true',
   ]),
   control('same-members', 'a proposer that restarts speaks with the Redis servers anew', 'restarts', 60, [
-    'partition-tree',
+    'tree',
     'env, createMembers())',
     'env, (createMembers.made ??= createMembers()))',
   ]),

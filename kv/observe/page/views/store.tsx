@@ -30,11 +30,9 @@ export function StoreView(): JSX.Element {
 function Buckets({ status, chosen }: { readonly status: StoreStatus | null; readonly chosen: string }): JSX.Element {
   const { cluster } = useSeen();
   const rows = (status?.buckets ?? []).filter(({ bucket }) => bucket !== LOCK_BUCKET);
-  const figures = (
-    bucket: string,
-  ): readonly { readonly keys: number; readonly tombstones: number; readonly partitions: number }[] =>
+  const figures = (bucket: string): readonly { readonly keys: number; readonly tombstones: number }[] =>
     cluster.nodes.flatMap(({ figures: own }) => own?.buckets.filter((one) => one.bucket === bucket) ?? []);
-  const most = (bucket: string, of: 'keys' | 'tombstones' | 'partitions'): number =>
+  const most = (bucket: string, of: 'keys' | 'tombstones'): number =>
     Math.max(0, ...figures(bucket).map((one) => one[of]));
   return (
     <Card title="Buckets" note={`${rows.length}`}>
@@ -50,7 +48,6 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
             { title: 'Have to agree', look: 'right wide', cell: ({ quorum, seats }) => `${quorum} of ${seats}` },
             { title: 'Keys', look: 'right', cell: ({ bucket }) => count(most(bucket, 'keys')) },
             { title: 'To be forgotten', look: 'right wide', cell: ({ bucket }) => count(most(bucket, 'tombstones')) },
-            { title: 'Partitions', look: 'right wide', cell: ({ bucket }) => most(bucket, 'partitions') || '–' },
           ]}
         />
       )}

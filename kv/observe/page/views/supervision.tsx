@@ -14,7 +14,7 @@ const ALIKE_MAX = 3;
 /** More nodes are folded up. */
 const OPEN_MAX = 3;
 /** Supervisors of quorate itself: there when somebody wants them. */
-const OF_STORE = /^(?:Cluster|Bucket|Partition|Paxtor|Quorate|\$)/;
+const OF_STORE = /^(?:Cluster|Bucket|Paxtor|Quorate|\$)/;
 
 export function SupervisionView(): JSX.Element {
   const { cluster, chosen, short } = useSeen();

@@ -7,7 +7,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { localBucket } from '../../../../kv/bucket/local.ts';
-import type { Partition } from '../../../../kv/bucket/partition.ts';
+import type { BucketContext } from '../../../../kv/bucket/context.ts';
 import { Register } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
 import { GenServer } from '../../../../supervisors/index.ts';
@@ -25,7 +25,7 @@ async function mostAtOnce(count: number, bytes: number): Promise<number> {
     cluster.crash(n3);
     await n1.run(() => Promise.all(Array.from({ length: count }, (_, i) => Register.set(i, 'x'.repeat(bytes)))));
     await cluster.restart(n3);
-    const { proposer, table } = localBucket(n3.quorate.node.scheduler, 'PaxosKV') as Partition;
+    const { proposer, table } = localBucket(n3.quorate.node.scheduler, 'PaxosKV') as BucketContext;
     await cluster.until(() => {
       most = Math.max(most, proposer?.core.running.size ?? 0);
       return table.core?.keys.size === count;

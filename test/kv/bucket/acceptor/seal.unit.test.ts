@@ -21,20 +21,19 @@ import { nameAtom } from '../../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../../runtime/term/tuple.ts';
 import { withInside } from '../../kit/cluster-inside.ts';
 
-test('a member refuses what was meant for another cluster, another boot or another partition of the same name', async () => {
+test('a member refuses what was meant for another cluster, another boot or another bucket', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await cluster.startSettled(1, 2, 3);
     assert.ok(a && b);
     const acceptor = localBucket(a.node.scheduler, 'PaxosKV')?.acceptor?.core;
     const config = acceptor?.config as Config;
     const me = acceptor?.me as Incarnation;
-    const place = { bucket: 'PaxosKV', partition: 0 };
+    const bucket = 'PaxosKV';
     const strange = [
-      sealOf('another', place, me),
-      sealOf(config.cluster, { ...place, partition: 1 }, me),
-      sealOf(config.cluster, { ...place, bucket: 'Other' }, me),
-      sealOf(config.cluster, place, { ...me, boot: me.boot + 1 }),
-      sealOf(config.cluster, place, { ...me, id: 'other' }),
+      sealOf('another', bucket, me),
+      sealOf(config.cluster, 'Other', me),
+      sealOf(config.cluster, bucket, { ...me, boot: me.boot + 1 }),
+      sealOf(config.cluster, bucket, { ...me, id: 'other' }),
     ];
     const put = async (seal: number, name: string, r: number): Promise<RegisterReply> => {
       const key = canonicalKey(name, true);
@@ -69,7 +68,7 @@ test('a member refuses what was meant for another cluster, another boot or anoth
       assert.deepEqual({ kind, from }, { kind: 'inactive', from: -1 });
       assert.equal(acceptor?.keys.has(canonicalKey(`strange${i}`, true)), false);
     }
-    const { kind, from } = await put(sealOf(config.cluster, place, me), 'ours', 1005);
+    const { kind, from } = await put(sealOf(config.cluster, bucket, me), 'ours', 1005);
     assert.deepEqual({ kind, from }, { kind: 'taken', from: acceptor?.place });
   });
 });

@@ -11,7 +11,6 @@ import {
   Snapshots,
   type SnapshotPage,
 } from '../../../../kv/bucket/acceptor/snapshots.ts';
-import { createPartition } from '../../../../kv/bucket/partition.ts';
 import type { BucketView } from '../../../../kv/cluster/messages/view.ts';
 import { foundConfig, nextConfig } from '../../../../kv/cluster/config.ts';
 import { createAcceptor, stepAcceptor, type Acceptor } from '../../../../kv/paxos/acceptor.ts';
@@ -83,15 +82,7 @@ class Transfer {
       },
       demonitor: () => true,
     };
-    const options = {
-      bucket: 'B',
-      partitions: 1,
-      partition: 0,
-      boot: null,
-      ownerPid: null,
-      storage: 'memory' as const,
-    };
-    this.joining = new Joining(createPartition(options, this.#env), self as unknown as Self, next, first, 1);
+    this.joining = new Joining({ bucket: 'B', env: this.#env }, self as unknown as Self, next, first, 1);
   }
 
   /** As at every look of the acceptor. */

@@ -3,8 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { learnedTerm, readLearned } from '../../../../kv/bucket/learner/feed-terms.ts';
-import { probeKeys } from '../../../../kv/bucket/routes.ts';
-import { assertStorable } from '../../../../kv/bucket/storable.ts';
+import { assertStorable, PROBE_KEY } from '../../../../kv/bucket/storable.ts';
 import { decodeValue, encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../../../kv/key.ts';
 import { tokenOf, ZERO } from '../../../../kv/paxos/ballot.ts';
 import { fieldsOf, readAll, readCell, writeCell } from '../../../../kv/bucket/fields.ts';
@@ -74,12 +73,11 @@ test('keys that are no canonical encoding, and what is over a limit, are refused
 });
 
 test('the key of a probe gets no value, also once it is in the table, and guards none', () => {
-  for (const key of probeKeys(7)) {
-    assert.ok(isTaken(key, { live: false, value: null }));
-    const accept = { kind: 'accept', epoch: 1, key, ballot: b, cell, next: null } as const;
-    assert.throws(() => assertStorable(accept, new Set([key])), { code: 'bad_frame' });
-    assert.ok(!isTaken(TEXT, { guard: { lock: key, token: tokenOf(b) } }));
-  }
+  const key = PROBE_KEY;
+  assert.ok(isTaken(key, { live: false, value: null }));
+  const accept = { kind: 'accept', epoch: 1, key, ballot: b, cell, next: null } as const;
+  assert.throws(() => assertStorable(accept, new Set([key])), { code: 'bad_frame' });
+  assert.ok(!isTaken(TEXT, { guard: { lock: key, token: tokenOf(b) } }));
 });
 
 test('a cell with a longer history than any has is not even read', () => {

@@ -35,61 +35,42 @@ function filesOf(folder: string, kind: string): string[] {
   return paths.sort((a, b) => statSync(b).size - statSync(a).size);
 }
 
-for (const partitions of [1, 2]) {
-  const buckets = [{ bucket: 'PaxosKV', partitions }];
+test('a member with a damaged log is no quorum with one that has missed the values', async (t) => {
+  const cluster = await clusterOf(t);
+  const nodes = await startReady(cluster, 1, 2, 3);
+  await nodes[2]?.kill();
+  await fill(nodes[0]);
+  for (const node of nodes.slice(0, 2)) await node.stop();
+  const [log = ''] = filesOf(join(cluster.folder, '1/buckets/PaxosKV'), 'log-');
+  const bytes = readFileSync(log);
+  writeFileSync(log, bytes.fill(0xff, 30, 34));
+  const behind = await cluster.start(3);
+  const starting = cluster.start(1);
+  await assert.rejects(behind.ask('ready', 4000, 'PaxosKV'), { code: 'timeout' });
+  const [damaged] = await Promise.all([starting, cluster.start(2)]);
+  await damaged.ask('wholeReady', PATIENCE_MS);
+  assert.deepEqual(await damaged.ask('missing', 'k', KEYS), NONE_MISSING);
+});
 
-  test(`a member with a damaged log is no quorum with one that has missed the values: ${partitions}`, async (t) => {
-    const cluster = await clusterOf(t, { buckets });
-    const nodes = await startReady(cluster, 1, 2, 3);
-    await nodes[2]?.kill();
-    await fill(nodes[0]);
-    for (const node of nodes.slice(0, 2)) await node.stop();
-    const [log = ''] = filesOf(join(cluster.folder, '1/buckets/PaxosKV/0'), 'log-');
-    const bytes = readFileSync(log);
-    writeFileSync(log, bytes.fill(0xff, 30, 34));
-    const behind = await cluster.start(3);
-    const starting = cluster.start(1);
-    await assert.rejects(behind.ask('ready', 4000, 'PaxosKV'), { code: 'timeout' });
-    const [damaged] = await Promise.all([starting, cluster.start(2)]);
-    await damaged.ask('wholeReady', PATIENCE_MS);
-    assert.deepEqual(await damaged.ask('missing', 'k', KEYS), NONE_MISSING);
-  });
-
-  test(`a member does not start without its record, or with another: ${partitions}`, async (t) => {
-    const cluster = await clusterOf(t, { buckets });
-    let nodes = await startReady(cluster, 1, 2, 3);
-    await fill(nodes[0]);
-    await Promise.all(nodes.map((node) => node.kill()));
-    const [dataDir, backup] = [join(cluster.folder, '1'), join(cluster.folder, 'backup')];
-    const record = join(dataDir, 'record.json');
-    renameSync(dataDir, backup);
-    cpSync(join(backup, 'buckets'), join(dataDir, 'buckets'), { recursive: true });
-    await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /has values, but no boot record/ });
-    assert.equal(await removeRecord(dataDir), true);
-    // another life, whose boots have the same numbers
-    await (await cluster.start(1)).kill();
-    cpSync(join(backup, 'record.json'), record);
-    await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /is of another boot record/ });
-    rmSync(join(dataDir, 'buckets'), { recursive: true });
-    renameSync(join(backup, 'buckets'), join(dataDir, 'buckets'));
-    nodes = await startReady(cluster, 1, 2);
-    assert.deepEqual(await nodes[0]?.ask('missing', 'k', KEYS), NONE_MISSING);
-  });
-}
-
-test('a start that is refused for its number of partitions, or for one that is missing, costs no value', async (t) => {
-  const split = (partitions: number): object => ({ buckets: [{ bucket: 'PaxosKV', partitions }] });
-  const cluster = await clusterOf(t, { ...ALONE, ...split(2) });
-  const [node] = await startReady(cluster, 1);
-  await fill(node);
-  await node?.stop();
-  for (const other of [1, 4]) await assert.rejects(cluster.start(1, split(other)), { code: 'partitions_differ' });
-  const [folder, away] = [join(cluster.folder, '1/buckets/PaxosKV/1'), join(cluster.folder, 'away')];
-  renameSync(folder, away);
-  await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /PaxosKV\/1 is missing/ });
-  renameSync(away, folder);
-  const [again] = await startReady(cluster, 1);
-  assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
+test('a member does not start without its record, or with another', async (t) => {
+  const cluster = await clusterOf(t);
+  let nodes = await startReady(cluster, 1, 2, 3);
+  await fill(nodes[0]);
+  await Promise.all(nodes.map((node) => node.kill()));
+  const [dataDir, backup] = [join(cluster.folder, '1'), join(cluster.folder, 'backup')];
+  const record = join(dataDir, 'record.json');
+  renameSync(dataDir, backup);
+  cpSync(join(backup, 'buckets'), join(dataDir, 'buckets'), { recursive: true });
+  await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /has values, but no boot record/ });
+  assert.equal(await removeRecord(dataDir), true);
+  // another life, whose boots have the same numbers
+  await (await cluster.start(1)).kill();
+  cpSync(join(backup, 'record.json'), record);
+  await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /is of another boot record/ });
+  rmSync(join(dataDir, 'buckets'), { recursive: true });
+  renameSync(join(backup, 'buckets'), join(dataDir, 'buckets'));
+  nodes = await startReady(cluster, 1, 2);
+  assert.deepEqual(await nodes[0]?.ask('missing', 'k', KEYS), NONE_MISSING);
 });
 
 test('a node that is alone does not start with the folder of another bucket, be that empty', async (t) => {
@@ -107,7 +88,7 @@ test('a record and a checkpoint that are removed under a running node are writte
   const cluster = await clusterOf(t, ALONE);
   const [node] = (await startReady(cluster, 1)) as [NodeProgram];
   await fill(node);
-  const folder = join(cluster.folder, '1/buckets/PaxosKV/0');
+  const folder = join(cluster.folder, '1/buckets/PaxosKV');
   for (const path of [join(cluster.folder, '1/record.json'), ...filesOf(folder, 'checkpoint-')]) rmSync(path);
   await node.ask('put', 'one more', 1);
   await until(() => /has no checkpoint any more: all values are written anew/.test(node.stderr));
@@ -138,10 +119,7 @@ test('a relative dataDir stays where it was at the start', () => {
 
 for (const numbers of [[1], [1, 2, 3]])
   test(`a backup that comes after the bucket began empty is not deleted, and counts with its record: ${numbers.length}`, async (t) => {
-    const cluster = await clusterOf(
-      t,
-      numbers.length === 1 ? { ...ALONE, buckets: [{ bucket: 'PaxosKV', partitions: 2 }] } : {},
-    );
+    const cluster = await clusterOf(t, numbers.length === 1 ? ALONE : {});
     const run = async (work: (node: NodeProgram) => Promise<unknown>): Promise<void> => {
       const nodes = await startReady(cluster, ...numbers);
       await work(nodes[0] as NodeProgram);
@@ -157,7 +135,7 @@ for (const numbers of [[1], [1, 2, 3]])
       rmSync(join(cluster.folder, `${n}/buckets/PaxosKV`), { recursive: true });
     }
     await run((node) => node.ask('put', 'since', 1));
-    copy('backup1/buckets/PaxosKV/0', '1/buckets/PaxosKV/0');
+    copy('backup1/buckets/PaxosKV', '1/buckets/PaxosKV');
     await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /from before this node ran without it/ });
     for (const n of numbers) copy(`backup${n}`, `${n}`);
     await run(async (node) => assert.deepEqual(await node.ask('missing', 'k', KEYS), NONE_MISSING));
@@ -171,8 +149,8 @@ test('a bucket whose storage is undefined has that of its node', () => {
   );
 });
 
-test('nor is one deleted that a member lacked while there was no quorum; what an interrupted start has left is', async (t) => {
-  const cluster = await clusterOf(t, { buckets: [{ bucket: 'PaxosKV', partitions: 2 }] });
+test('nor is one deleted that a member lacked while there was no quorum', async (t) => {
+  const cluster = await clusterOf(t);
   const nodes = await startReady(cluster, 1, 2, 3);
   await fill(nodes[0]);
   await Promise.all(nodes.map((node) => node.stop()));
@@ -182,25 +160,23 @@ test('nor is one deleted that a member lacked while there was no quorum; what an
   rmSync(folder, { recursive: true });
   renameSync(backup, folder);
   await assert.rejects(cluster.start(1), { code: 'state_damaged', message: /before this node ran without it/ });
-  rmSync(join(folder, '1'), { recursive: true });
+  rmSync(folder, { recursive: true });
   const [again] = await startReady(cluster, 1, 2, 3);
   assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
 });
 
 test('after a faulty copy of all members none deletes what it has, and one is left to take over from the others', async (t) => {
-  const cluster = await clusterOf(t, { buckets: [{ bucket: 'PaxosKV', partitions: 2 }] });
+  const cluster = await clusterOf(t);
   const nodes = await startReady(cluster, 1, 2, 3);
   await fill(nodes[0]);
   await Promise.all(nodes.map((node) => node.stop()));
-  const folderOf = (n: number): string => join(cluster.folder, `${n}/buckets/PaxosKV/1`);
-  const [first = '', third = ''] = [1, 3].map((n) => filesOf(folderOf(n), 'checkpoint-')[0]);
-  const [whole, away] = [readFileSync(first), join(cluster.folder, 'away')];
-  for (const path of [first, third]) writeFileSync(path, readFileSync(path).subarray(0, -1));
-  renameSync(folderOf(2), away);
+  const folderOf = (n: number): string => join(cluster.folder, `${n}/buckets/PaxosKV`);
+  const paths = [1, 2, 3].map((n) => filesOf(folderOf(n), 'checkpoint-')[0] ?? assert.fail());
+  const originals = paths.map((path) => [path, readFileSync(path)] as const);
+  for (const [path, bytes] of originals) writeFileSync(path, bytes.subarray(0, -1));
   const refusal = { code: 'state_damaged', message: /its folder is kept: .* when the bucket runs on n\d@\S+, n\d@/ };
   await Promise.all([1, 2, 3].map((n) => assert.rejects(cluster.start(n), refusal)));
-  writeFileSync(first, whole);
-  renameSync(away, folderOf(2));
+  for (const [path, bytes] of originals.slice(0, 2)) writeFileSync(path, bytes);
   const [again] = await startReady(cluster, 3, 2, 1);
   assert.deepEqual(await again?.ask('missing', 'k', KEYS), NONE_MISSING);
 });
@@ -209,7 +185,7 @@ test('two members with damage in different buckets do not wait for each other, h
   const cluster = await clusterOf(t, { buckets: ['b1', 'b2'] });
   await Promise.all((await startReady(cluster, 1, 2, 3)).map((node) => node.stop()));
   for (const n of [1, 2])
-    for (const path of filesOf(join(cluster.folder, `${n}/buckets/b${n}/0`), 'checkpoint-')) writeFileSync(path, 'x');
+    for (const path of filesOf(join(cluster.folder, `${n}/buckets/b${n}`), 'checkpoint-')) writeFileSync(path, 'x');
   const nodes = await Promise.all([cluster.start(1), cluster.start(2, { buckets: ['b2', 'b1'] }), cluster.start(3)]);
   await Promise.all(nodes.map((node) => node.ask('wholeReady', PATIENCE_MS)));
 });

@@ -69,7 +69,7 @@ test(
   { skip: skipWithoutDrives() },
   async (t) => {
     const drive = mountDrive('128m');
-    const options = { storage: 'disk', threads: 2, buckets: [{ bucket: 'PaxosKV', partitions: 3 }] };
+    const options = { storage: 'disk', threads: 2 };
     const cluster = await ClusterProgram.create(options, {}, drive.folder);
     t.after(() => cluster.end().finally(() => drive.remove()));
     const logs = NAMES.map((number) => join(cluster.folder, `${number}`, 'buckets', '$log'));
@@ -79,7 +79,7 @@ test(
       all.push(...(await putUntilKilled(nodes, `${round}`, 200)));
       drive.losePower();
       const shared = readFileSync(longest(logs[0] as string, 'shared-'), 'latin1');
-      assert.equal(new Set(shared.match(/PaxosKV\/\d/g)).size, 3, 'partitions on all threads share one log');
+      assert.match(shared, /PaxosKV/);
       if (round === 1) break;
       nodes = await startAll(cluster);
       assert.deepEqual(await lostOf(all, nodes), []);
@@ -217,11 +217,11 @@ test('a node that is alone gives nothing up: it does not start with damaged valu
   copy(dataDir, backup);
   const damages: readonly (readonly [() => void, RegExp])[] = [
     [
-      () => flipBit(longest(join(folder, '0'), 'log-'), 10),
-      /0\/log-\d+ is damaged.*put a backup of .*PaxosKV back .*, or remove/,
+      () => flipBit(longest(folder, 'log-'), 10),
+      /PaxosKV\/log-\d+ is damaged.*put a backup of .*PaxosKV back .*, or remove/,
     ],
-    [() => flipBit(longest(join(folder, '0'), 'checkpoint-'), 20), /0\/checkpoint-\d+ is damaged/],
-    [() => rmSync(longest(join(folder, '0'), 'checkpoint-')), /has no checkpoint any more/],
+    [() => flipBit(longest(folder, 'checkpoint-'), 20), /PaxosKV\/checkpoint-\d+ is damaged/],
+    [() => rmSync(longest(folder, 'checkpoint-')), /has no checkpoint any more/],
     [() => rmSync(join(dataDir, 'record.json')), /has values, but no boot record: put the former record.json back/],
   ];
   for (const [damage, message] of damages) {
@@ -233,16 +233,16 @@ test('a node that is alone gives nothing up: it does not start with damaged valu
     await node.kill();
     copy(backup, dataDir);
   }
-  flipBit(longest(join(folder, '0'), 'log-'), 10);
+  flipBit(longest(folder, 'log-'), 10);
   rmSync(folder, { recursive: true });
   node = await ready();
   assert.equal(await isOk(node, 'get', 'k1'), false);
 });
 
 const damages: readonly (readonly [what: string, folder: string, file: string, at: number, said: RegExp | null])[] = [
-  ['own log', 'PaxosKV/0', 'log-', 10, /log-\d+ is damaged: what this node kept is given up/],
+  ['own log', 'PaxosKV', 'log-', 10, /log-\d+ is damaged: what this node kept is given up/],
   ['shared log', '$log', 'shared-', 100, /the log of this node was damaged.*what this node kept is given up/],
-  ['own log, where the shared one has the same,', 'PaxosKV/0', 'log-', 1000, null],
+  ['own log, where the shared one has the same,', 'PaxosKV', 'log-', 1000, null],
 ];
 for (const [what, folder, file, at, said] of damages) {
   test(`a member whose ${what} is damaged ${said ? 'says so, and takes over what the others have' : 'mends it'}`, async (t) => {
@@ -306,7 +306,7 @@ test(
     await node.ask('load', 'k', 2000, 10);
     await node.kill();
     const buckets = join(cluster.folder, '1', 'buckets');
-    truncateSync(longest(join(buckets, 'PaxosKV', '0'), 'log-'), 1000);
+    truncateSync(longest(join(buckets, 'PaxosKV'), 'log-'), 1000);
     const filler = join(disk.folder, 'filler');
     assert.throws(() => writeFileSync(filler, Buffer.alloc(2 ** 22)), { code: 'ENOSPC' });
     node = await cluster.start(1);

@@ -105,16 +105,16 @@ async function startOnDisk(t: TestContext, more: object = {}): Promise<{ quorate
 }
 
 test('the buckets of a node write to its one log, of which a stop leaves nothing', async (t) => {
-  const buckets = [{ bucket: 'PaxosKV' }, { bucket: 'spread', partitions: 4 }];
+  const buckets = [{ bucket: 'PaxosKV' }, { bucket: 'other' }];
   const { quorate, dataDir } = await startOnDisk(t, { buckets });
   const log = join(dataDir, 'buckets', '$log');
   const put = async (): Promise<string> => {
     for (const { bucket } of buckets) for (let i = 0; i < 40; i++) await quorate.kv.put(keys++, i, { bucket });
     const files = await Promise.all((await readdir(log)).map((name) => readFile(join(log, name), 'latin1')));
-    return [...new Set(files.join().match(/(PaxosKV|spread)\/\d/g))].sort().join();
+    return [...new Set(files.join().match(/PaxosKV|other/g))].sort().join();
   };
   let keys = 0;
-  const all = 'PaxosKV/0,spread/0,spread/1,spread/2,spread/3';
+  const all = 'PaxosKV,other';
   assert.equal(await put(), all);
   // without its process no vote is lost, and the next one goes on
   await quorate.node.run((self) => self.exit(self.whereis('$log') ?? assert.fail(), Exit.kill));
@@ -156,7 +156,7 @@ test('a bucket is destroyed also where its folder is a link', async (t) => {
   await symlink(elsewhere, join(dataDir, 'buckets', bucket));
   await quorate.node.run(async () => {
     await Supervisor.stop(await Bucket.startLink({ bucket, storage: 'disk' }));
-    assert.deepEqual(await readdir(elsewhere), ['0']);
+    assert.match((await readdir(elsewhere)).join(), /checkpoint-/);
     await rename(elsewhere, `${elsewhere}-unmounted`);
     await assert.rejects(Bucket.destroy(bucket), /is a link to .*nothing is given up/);
     await rename(`${elsewhere}-unmounted`, elsewhere);
@@ -208,7 +208,7 @@ test('a destroy deletes nothing more when its node has stopped', async (t) => {
   });
   await assert.rejects(quorate.node.run(() => Bucket.destroy('jobs')));
   await stopped;
-  const list = (): Promise<string[]> => readdir(join(dataDir, 'buckets', 'jobs', '0'));
+  const list = (): Promise<string[]> => readdir(join(dataDir, 'buckets', 'jobs'));
   const left = await list();
   for (const { result } of slow.mock.calls) await result?.catch(() => undefined);
   assert.deepEqual(await list(), left);
@@ -269,7 +269,7 @@ test('a member whose folder is removed stops to vote, and says why', async (t) =
 
 test('one whose files are removed writes all that it holds anew', async (t) => {
   const { quorate, dataDir } = await startOnDisk(t);
-  const folder = openFolder(join(dataDir, 'buckets', 'PaxosKV', '0'), Date.now);
+  const folder = openFolder(join(dataDir, 'buckets', 'PaxosKV'), Date.now);
   for (const name of await folder.list()) if (!name.startsWith('synced')) await folder.remove(name);
   let keys = 1;
   await until(async () => {

@@ -1,7 +1,7 @@
 /** Files that are whole, and cannot be read just then: that costs a start, and no value. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { chmodSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { until } from '../../../kit/wait.ts';
@@ -39,21 +39,18 @@ async function assertRefused(cluster: ClusterProgram, number: number, path: stri
   }
 }
 
-for (const partitions of [1, 2]) {
-  test(`no member may read its files of ${partitions} partitions: none starts, and later all is there`, async (t) => {
-    const numbers = [1, 2, 3];
-    const buckets = [{ bucket: 'PaxosKV', partitions }];
-    const cluster = await ClusterProgram.create({ storage: 'disk', buckets, threads: 0 }, MERE_USER);
-    t.after(() => cluster.end());
-    const nodes = await startAll(cluster, numbers);
-    for (let i = 0; i < 20; i++) await nodes[0]?.ask('put', `k${i}`, i);
-    await Promise.all(nodes.map((node) => node.kill()));
-    for (const start of ['buckets', 'buckets/PaxosKV/0/checkpoint-', `buckets/PaxosKV/${partitions - 1}/log-`])
-      await Promise.all(numbers.map((n) => assertRefused(cluster, n, find(join(cluster.folder, `${n}`), start))));
-    const [node] = await startAll(cluster, numbers);
-    assert.deepEqual(await node?.ask('missing', 'k', 20), { missing: 0, example: null });
-  });
-}
+test('no member may read its files: none starts, and later all is there', async (t) => {
+  const numbers = [1, 2, 3];
+  const cluster = await ClusterProgram.create({ storage: 'disk', threads: 0 }, MERE_USER);
+  t.after(() => cluster.end());
+  const nodes = await startAll(cluster, numbers);
+  for (let i = 0; i < 20; i++) await nodes[0]?.ask('put', `k${i}`, i);
+  await Promise.all(nodes.map((node) => node.kill()));
+  for (const start of ['buckets', 'buckets/PaxosKV/checkpoint-', 'buckets/PaxosKV/log-'])
+    await Promise.all(numbers.map((n) => assertRefused(cluster, n, find(join(cluster.folder, `${n}`), start))));
+  const [node] = await startAll(cluster, numbers);
+  assert.deepEqual(await node?.ask('missing', 'k', 20), { missing: 0, example: null });
+});
 
 test('a node that is alone is not told that they are damaged, nor to remove them', async (t) => {
   const cluster = await ClusterProgram.create({ ...ALONE, storage: 'disk' }, MERE_USER);
@@ -62,10 +59,10 @@ test('a node that is alone is not told that they are damaged, nor to remove them
   const [first] = await startAll(cluster, [1]);
   await first?.ask('put', 'k', 1);
   await first?.kill();
-  for (const start of ['record.json', 'buckets/PaxosKV/0/log-']) await assertRefused(cluster, 1, find(dataDir, start));
+  for (const start of ['record.json', 'buckets/PaxosKV/log-']) await assertRefused(cluster, 1, find(dataDir, start));
   // what was left half written cannot be removed
-  writeFileSync(join(dataDir, 'buckets/PaxosKV/0/checkpoint-9.new'), '');
-  await assertRefused(cluster, 1, find(dataDir, 'buckets/PaxosKV/0'), 0o500);
+  writeFileSync(join(dataDir, 'buckets/PaxosKV/checkpoint-9.new'), '');
+  await assertRefused(cluster, 1, find(dataDir, 'buckets/PaxosKV'), 0o500);
   const [node] = await startAll(cluster, [1]);
   assert.deepEqual(await node?.ask('get', 'k'), { ok: true, value: 1 });
 });
@@ -99,20 +96,9 @@ test('a bucket that is started without a free file handle says so, and has its v
   assert.deepEqual(await node.ask('get', 'k', { bucket }), { ok: true, value: 1 });
 });
 
-test('no partition votes before all can write: a first start that fails at one is made again', async (t) => {
-  const buckets = [{ bucket: 'PaxosKV', partitions: 2 }];
-  const cluster = await ClusterProgram.create({ ...ALONE, storage: 'disk', buckets }, MERE_USER);
-  t.after(() => cluster.end());
-  const folder = join(cluster.folder, '1', 'buckets/PaxosKV/1');
-  mkdirSync(folder, { recursive: true });
-  await assertRefused(cluster, 1, folder, 0o500);
-  const [node] = await startAll(cluster, [1]);
-  assert.deepEqual(await node?.ask('put', 'k', 1), { ok: true, value: 1 });
-});
-
 test('a folder in which no checkpoint can be made is named before its logs have filled the disk', async (t) => {
   const cluster = await ClusterProgram.create({ ...ALONE, storage: 'disk' }, MERE_USER);
-  const folder = join(cluster.folder, '1', 'buckets/PaxosKV/0');
+  const folder = join(cluster.folder, '1', 'buckets/PaxosKV');
   t.after(() => (chmodSync(folder, 0o700), cluster.end()));
   const [node] = (await startAll(cluster, [1])) as [NodeProgram];
   chmodSync(folder, 0o500);

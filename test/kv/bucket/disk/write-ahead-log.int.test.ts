@@ -47,8 +47,8 @@ class Machine {
     const ofMembers = this.members.map((member) => member.open());
     return (path) => {
       if (path === '$log') return own;
-      const folder = ofMembers[BUCKETS.indexOf(path.replace(/\/0$/, ''))] ?? own;
-      if (!path.includes('/')) return { ...own, list: () => Promise.resolve(path === '' ? BUCKETS : ['0']) };
+      if (path === '') return { ...own, list: () => Promise.resolve(BUCKETS) };
+      const folder = ofMembers[BUCKETS.indexOf(path)] ?? own;
       return this.#control === 'removesUnsettled' ? { ...folder, patch: () => Promise.resolve() } : folder;
     };
   }
@@ -68,10 +68,10 @@ class Machine {
     await this.settle(fileBytes);
     const { log } = this;
     for (const [i, member] of this.members.entries()) {
-      const pieces = this.left.filter(({ folder }) => folder === `${BUCKETS[i]}/0`);
+      const pieces = this.left.filter(({ folder }) => folder === BUCKETS[i]);
       const share: Share = async (file, patch) => {
         const told = new Promise<boolean>((resolve) =>
-          log.append({ folder: `${BUCKETS[i]}/0`, file, ...patch }, resolve),
+          log.append({ folder: BUCKETS[i] as string, file, ...patch }, resolve),
         );
         const isSafe = this.#control === 'repliesEarly' || (await told);
         this[isSafe ? 'shared' : 'refused'] += 1;
@@ -212,7 +212,7 @@ test('a bucket whose disk fails is named, keeps only its own pieces in the log, 
   machine.disk.rot('shared-1', machine.disk.sizeOf('shared-1') >> 1);
   failing.disk.failure = 1;
   await machine.settle();
-  assert.deepEqual([...new Set(machine.left.map(({ folder }) => folder))], ['a/0']);
+  assert.deepEqual([...new Set(machine.left.map(({ folder }) => folder))], ['a']);
   assert.match(machine.said.join(), /^cannot write to disk \(input.output error\): its last values stay in/);
   await other.startEmpty();
   await other.write('k', 'v');
@@ -246,7 +246,7 @@ test('damage of what this run has written harms nobody', async () => {
 test('a log that is closed promises nothing more, not even what it is writing', async () => {
   const machine = new Machine(4);
   await machine.settle();
-  const piece = { folder: 'a/0', file: 'log-1', position: 0, bytes: Buffer.from('vote') };
+  const piece = { folder: 'a', file: 'log-1', position: 0, bytes: Buffer.from('vote') };
   const append = (): Promise<boolean> => new Promise((resolve) => machine.log.append(piece, resolve));
   assert.equal(await append(), true);
   const underWay = append();
@@ -257,9 +257,15 @@ test('a log that is closed promises nothing more, not even what it is writing', 
 });
 
 test('a piece names the log of a bucket, and nothing else', () => {
-  const piece = { folder: '%2E./0', file: 'log-1', position: 0, bytes: new Uint8Array(1) };
+  const piece = { folder: '%2E.', file: 'log-1', position: 0, bytes: new Uint8Array(1) };
   assert.ok(isPiece(piece));
-  const others = [{ folder: '../0' }, { folder: 'a/../../0' }, { file: '../../record.json' }, { position: -1 }];
+  const others = [
+    { folder: '..' },
+    { folder: 'a/../..' },
+    { folder: '$log' },
+    { file: '../../record.json' },
+    { position: -1 },
+  ];
   for (const other of others) assert.ok(!isPiece({ ...piece, ...other }), JSON.stringify(other));
 });
 
@@ -269,7 +275,7 @@ test('a log whose process was killed leaves the files of its successor alone', a
   const killed = machine.log;
   killed.abandon();
   await machine.settle();
-  const piece = { folder: 'a/0', file: 'log-1', position: 0, bytes: Buffer.from('vote') };
+  const piece = { folder: 'a', file: 'log-1', position: 0, bytes: Buffer.from('vote') };
   assert.equal(await new Promise((resolve) => machine.log.append(piece, resolve)), true);
   await killed.settle().catch(() => undefined);
   assert.deepEqual(machine.disk.names(), ['shared-1']);

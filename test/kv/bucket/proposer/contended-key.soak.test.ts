@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { localOf } from '../../../../kv/bucket/local.ts';
+import { localBucket } from '../../../../kv/bucket/local.ts';
 import { outcomeOf } from '../../../../kv/bucket/redis/upkeep.ts';
 import { locks, PaxosKV, Paxtor, Register, Versions, type StoreError } from '../../../../kv/index.ts';
 import { LOCK_BUCKET } from '../../../../kv/locks/messages.ts';
@@ -122,7 +122,7 @@ test('a node does not collect a key while it changes it', () =>
   simulate(NEAR, ({ nodes: [node] }) =>
     node.run(async (self) => {
       const key = canonicalKey('key');
-      const proposer = localOf(innerOf(self).scheduler, 'PaxosKV', key)?.proposer ?? assert.fail();
+      const proposer = localBucket(innerOf(self).scheduler, 'PaxosKV')?.proposer ?? assert.fail();
       await Register.set('key', 1);
       const deleted = Register.delete('key');
       await sleep(1);
@@ -277,7 +277,7 @@ test('without a quorum who does not wait is refused behind a crowd too, and leav
       await refused();
       await sleep(30_000);
       for (let i = 0; i < 20; i++) await refused();
-      assert.equal(localOf(innerOf(self).scheduler, LOCK_BUCKET, '')?.locks?.size, 150);
+      assert.equal(localBucket(innerOf(self).scheduler, LOCK_BUCKET)?.locks?.size, 150);
     });
   }));
 

@@ -96,7 +96,7 @@ test('a member that is a quorum by itself does not answer the burst of another t
     const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
     assert.ok(member);
     await member.registers.set('large', 'x'.repeat(500_000));
-    const proposer = localBucket(member.node.scheduler, 'PaxosKV', 0)?.proposer;
+    const proposer = localBucket(member.node.scheduler, 'PaxosKV')?.proposer;
     const request = { kind: 'get', key: canonicalKey('large'), timeoutMs: 60_000 } as const;
     let answered = 0;
     for (const _ of KEYS) proposer?.run(createOperationOf(request, realEnv, realEnv.now(), () => answered++));

@@ -290,12 +290,7 @@ test('clients that cannot be are refused', async () => {
   const resending = { call: () => Promise.resolve(null) };
   assert.throws(() => redis([client, client, resending]), /autoResendUnfulfilledCommands: false/);
   const storage = redis([client, client, client]);
-  assert.throws(() => Bucket.childSpec({ bucket, storage, partitions: 2 }), /there are no partitions/);
   const name = 'n1@127.0.0.1';
-  await assert.rejects(
-    startQuorate({ name, buckets: [{ bucket, storage, partitions: 2 }] }),
-    /there are no partitions/,
-  );
   const all = startQuorate({ name, storage: storage as unknown as 'disk' });
   await assert.rejects(all, badarg({ condition: 'redis_as_node_storage' }));
 });

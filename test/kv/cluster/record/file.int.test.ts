@@ -108,12 +108,12 @@ test('a save that was given up does not count when the disk goes on', () =>
 
 test('a reset that was broken off is finished by the next', () =>
   inFolder(async (folder) => {
-    const partition = join(folder, 'buckets', 'jobs', '0');
+    const bucket = join(folder, 'buckets', 'jobs');
     // a folder is not deleted as a file is
-    await mkdir(join(partition, 'log-1'), { recursive: true });
-    for (const name of ['checkpoint-1', 'log-2']) await writeFile(join(partition, name), 'values');
+    await mkdir(join(bucket, 'log-1'), { recursive: true });
+    for (const name of ['checkpoint-1', 'log-2']) await writeFile(join(bucket, name), 'values');
     await assert.rejects(removeRecord(folder), /cannot remove all/);
-    await rm(join(partition, 'log-1'), { recursive: true });
+    await rm(join(bucket, 'log-1'), { recursive: true });
     assert.equal(await removeRecord(folder), true);
     assert.deepEqual(await readdir(folder), []);
   }));

@@ -32,7 +32,7 @@ function member(number: number, boot = 0): Incarnation {
 }
 
 function bucketConfig(members: readonly Incarnation[]): Config {
-  return foundConfig({ cluster: 'c', clusterSize: 3, members, bucket: 'B', partitions: 1 });
+  return foundConfig({ cluster: 'c', clusterSize: 3, members, bucket: 'B' });
 }
 
 function ballot(e: number, r: number, p = 1): Ballot {
@@ -120,7 +120,6 @@ test('a bucket may have a name that every object knows', () => {
       clusterSize: 3,
       members: [member(1, 1), member(2, 1)],
       bucket: name,
-      partitions: 1,
     });
     const { buckets } = recordDecided(recordDecided(blank, CLUSTER_CHAIN, c1), name, config);
     const joined = recordDecided(createRecord('n3', 'id3'), CLUSTER_CHAIN, c1);
@@ -169,7 +168,7 @@ test('a bucket that runs on but was not announced yet is not taken for one that 
   assert.equal(ownHello(state).buckets['B'], undefined);
   assert.deepEqual(stateHolders(state, c1, 'B'), ['n1', 'n2']);
   const context = { now: 0, random: () => 0, newId: () => 'x' };
-  stepCluster(state, { kind: 'bucketUp', bucket: 'B', partitions: 1, boot: 1 }, context);
+  stepCluster(state, { kind: 'bucketUp', bucket: 'B', boot: 1 }, context);
   assert.deepEqual([ownHello(state).buckets['B']?.boot, ownHello(state).buckets['B']?.running], [1, true]);
   assert.deepEqual(stateHolders(state, c1, 'B'), ['n1', 'n2']);
 });
@@ -264,7 +263,7 @@ test('a forced configuration is recorded wherever a record stands, and stays in 
 });
 
 test('of what another node says of a bucket only the chain is kept', () => {
-  const said = { configs: [b1], complete: 1, boot: 7, running: true, active: false, leaving: false, partitions: 1 };
+  const said = { configs: [b1], complete: 1, boot: 7, running: true, active: false, leaving: false };
   const { B } = recordChain(recordDecided(blank, CLUSTER_CHAIN, c1), 'B', {
     ...said,
     configs: [nextConfig(b1, { kind: 'fill', member: member(3, 1) })],
@@ -303,7 +302,7 @@ test('a chain is not taken over when no step leads to one of its configurations'
   assert.equal(taken(b3), true);
   const b4 = nextConfig(b3, { kind: 'replace', member: member(2, 3) });
   const b5 = nextConfig(b4, { kind: 'replace', member: member(2, 4) });
-  const fresh = { ...nextConfig(b4, { kind: 'fresh', members: b4.members }), partitions: 7 };
+  const fresh = { ...nextConfig(b4, { kind: 'fresh', members: b4.members }), bucket: 'other' };
   for (const configs of [[b3, b5], [b5, b3], [fresh]]) assert.equal(recordChain(own, 'B', { configs }), own);
   assert.equal(recordChain(own, 'B', { configs: [b3], complete: 9 }), own);
   for (const prev of [null, b1, { ...b2, mergeSize: 0 }, { ...b2, members: [] }])

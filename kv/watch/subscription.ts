@@ -1,13 +1,12 @@
-/** Who feeds a watch: a learner for each partition that may have one of its keys. */
+/** A watch's subscription to a learner: the one on this node if it votes, and otherwise that of another member. */
 import { innerOf, nameAtom, refuseNextTurn, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { isDown, isTuple, type Pid, type Ref, type RemoteName, type Self } from '../../runtime/index.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { isLearnedTerm } from '../bucket/learner/feed-terms.ts';
 import { LearnerServer, type Feeding } from '../bucket/learner/learner-server.ts';
-import { partitionOf } from '../cluster/partitions.ts';
 import { ProposerServer } from '../bucket/proposer/proposer-server.ts';
-import { layoutOf } from '../bucket/routes.ts';
+import { readiness } from '../bucket/readiness.ts';
 import type { Selector } from '../bucket/selector.ts';
 import { learnerName, proposerName } from '../cluster/messages/view.ts';
 import { noBucket } from '../errors.ts';
@@ -25,7 +24,6 @@ export interface WatchPlan {
 
 interface Feeder {
   readonly id: number;
-  readonly partition: number;
   /** The learner's and its node's. */
   readonly name: string;
   readonly to: Pid | RemoteName;
@@ -36,8 +34,8 @@ interface Feeder {
 /** When another node's learner has last fed any watch of the thread: its answers may wait behind much of that. */
 const fedAtMs: WeakMap<Scheduler, Map<string, number>> = new WeakMap();
 
-export class Feeders {
-  all: readonly Feeder[] = [];
+export class Subscription {
+  feeder: Feeder | null = null;
   /** No member feeds it. */
   isAlone = false;
   readonly #at: Scheduler;
@@ -55,65 +53,59 @@ export class Feeders {
     markInternal(self);
     // The time is noted on arrival, because the watcher does not read its mailbox while it waits in `ask`.
     innerOf(self).onRemoteMessage = (message) => {
-      const feeder = isLearnedTerm(message) ? this.withId(message[1]) : undefined;
-      if (feeder !== undefined) this.#fedAtMs.set(feeder.name, at.env.now());
+      const feeder = isLearnedTerm(message) ? this.withId(message[1]) : null;
+      if (feeder !== null) this.#fedAtMs.set(feeder.name, at.env.now());
     };
   }
 
-  /** Undefined: it was given up. */
-  withId(id: number): Feeder | undefined {
-    return this.all.find((one) => one.id === id);
+  /** Returns null for the id of an abandoned feeder. */
+  withId(id: number): Feeder | null {
+    return this.feeder?.id === id ? this.feeder : null;
   }
 
-  /** Gives up those that it has, and asks to be fed anew. False: some are missing. */
-  async find(): Promise<boolean> {
-    const { bucket, selector } = this.#plan;
-    for (const { monitor } of this.all) this.#self.demonitor(monitor, { flush: true });
-    this.all = [];
-    if (!isBucketHere(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
-    const layout = await layoutOf(this.#at, bucket);
-    if (layout === null) return false;
-    const { partitions, isForeign = false } = layout;
-    // nobody there says what was chosen
-    this.isAlone = isForeign;
-    if (isForeign) return true;
-    const wanted = selector.kind === 'key' ? [partitionOf(selector.key, partitions)] : [...Array(partitions).keys()];
-    const found: (Feeder | null)[] = [];
-    for (const partition of wanted) found.push(await this.#feederOf(partition));
-    this.all = found.filter((feeder) => feeder !== null);
-    return this.all.length === wanted.length;
-  }
-
-  /** This node's learner if its acceptor votes, else that of a member; this node's all the same when there is none. */
-  async #feederOf(partition: number): Promise<Feeder | null> {
+  /** Abandons the current feeder and subscribes again. Resolves to false if no learner answered. */
+  async renew(): Promise<boolean> {
     const { bucket } = this.#plan;
-    const name = nameAtom(learnerName(bucket, partition));
-    const own = this.#self.whereis(name);
-    if (own === undefined) return null;
-    if (await this.#isActive(own)) return this.#watchAt(own, partition);
-    const member = await this.#activeMember(partition);
-    if (member === null) this.isAlone = true;
-    return this.#watchAt(member ?? own, partition);
+    if (this.feeder !== null) this.#self.demonitor(this.feeder.monitor, { flush: true });
+    this.feeder = null;
+    if (!isBucketHere(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
+    const state = await readiness(this.#at, bucket);
+    if (state === null) return false;
+    // Redis servers have no learner, so the watch only polls.
+    this.isAlone = state.isForeign === true;
+    if (this.isAlone) return true;
+    this.feeder = await this.#findFeeder();
+    return this.feeder !== null;
   }
 
-  async #activeMember(partition: number): Promise<RemoteName | null> {
-    const name = nameAtom(learnerName(this.#plan.bucket, partition));
-    for (const node of await this.#members(partition)) {
+  /** Prefers this node's learner if its acceptor votes, and falls back to it if no other member votes. */
+  async #findFeeder(): Promise<Feeder | null> {
+    const own = this.#self.whereis(nameAtom(learnerName(this.#plan.bucket)));
+    if (own === undefined) return null;
+    if (await this.#isActive(own)) return this.#watchAt(own);
+    const member = await this.#activeMember();
+    if (member === null) this.isAlone = true;
+    return this.#watchAt(member ?? own);
+  }
+
+  async #activeMember(): Promise<RemoteName | null> {
+    const name = nameAtom(learnerName(this.#plan.bucket));
+    for (const node of await this.#members()) {
       const there = tuple2(name, nameAtom(node));
       if (await this.#isActive(there)) return there;
     }
     return null;
   }
 
-  async #watchAt(to: Pid | RemoteName, partition: number): Promise<Feeder | null> {
+  async #watchAt(to: Pid | RemoteName): Promise<Feeder | null> {
     const { bucket, selector, eventsMax } = this.#plan;
     const id = ++this.#ids;
     const monitor = this.#self.monitor(to);
     const { pid } = this.#self;
     const request = { kind: 'watch', pid, id, selector, entriesMax: eventsMax } as const;
     const answer = await orNull(LearnerServer.call(to, request, { self: this.#self, timeoutMs: CALL_MS }));
-    const name = `${learnerName(bucket, partition)} of ${isTuple(to) ? to[1].name : to.node}`;
-    if (answer !== null) return { id, partition, name, to, monitor, isEnd: isDown(monitor) };
+    const name = `${learnerName(bucket)} of ${isTuple(to) ? to[1].name : to.node}`;
+    if (answer !== null) return { id, name, to, monitor, isEnd: isDown(monitor) };
     this.#self.demonitor(monitor, { flush: true });
     return null;
   }
@@ -126,24 +118,24 @@ export class Feeders {
     return (await this.#feedingOf(to))?.isActive === true;
   }
 
-  /** Do all feeders still hear of what is chosen? Alone it looks for one that does. `busy`: a look would overtake. */
+  /**
+   * Checks the feeder. It is `lost` if it no longer learns what is chosen and should be replaced, and `busy` if it has
+   * undelivered events that a poll would overtake.
+   */
   async ask(): Promise<'calm' | 'busy' | 'lost'> {
-    let isBusy = false;
-    for (const { to, partition, name } of this.all) {
-      const askedAtMs = this.#at.env.now();
-      const feeding = await this.#feedingOf(to);
-      const isSlow = feeding === null && (this.#fedAtMs.get(name) ?? -Infinity) > askedAtMs;
-      isBusy ||= isSlow || feeding?.hasMore === true;
-      if (isSlow || feeding?.isActive === true) continue;
-      // a member that is connected may not vote yet: asking it anew each time would tell a gap each time
-      if (!this.isAlone || (await this.#activeMember(partition)) !== null) return 'lost';
-    }
-    return isBusy ? 'busy' : 'calm';
+    if (this.feeder === null) return 'calm';
+    const { to, name } = this.feeder;
+    const askedAtMs = this.#at.env.now();
+    const feeding = await this.#feedingOf(to);
+    if (feeding === null && (this.#fedAtMs.get(name) ?? -Infinity) > askedAtMs) return 'busy';
+    // Each new subscription reports a gap, so a watch without a voting feeder keeps it until some member votes.
+    if (feeding?.isActive !== true && (!this.isAlone || (await this.#activeMember()) !== null)) return 'lost';
+    return feeding?.hasMore === true ? 'busy' : 'calm';
   }
 
   /** The other members that are connected, in any order. */
-  async #members(partition: number): Promise<string[]> {
-    const proposer = nameAtom(proposerName(this.#plan.bucket, partition));
+  async #members(): Promise<string[]> {
+    const proposer = nameAtom(proposerName(this.#plan.bucket));
     const view = await orNull(ProposerServer.call(proposer, { kind: 'view' }, { self: this.#self }));
     const members = view?.configs.at(-1)?.members ?? [];
     const present = members.filter((m) => view?.present.some((p) => sameIncarnation(p, m)) === true);

@@ -1,8 +1,8 @@
 /**
- * What the parts of one partition of a bucket know of each other; they are on one thread. Each server puts its own part
- * in when it starts, and it is gone with its process; the others say which they need, and may find none.
+ * The state that the processes of a bucket share. They run on one thread and call each other directly. Each process
+ * registers its part when it starts, and the part is null again after the process has exited.
  */
-import type { Env, Pid } from '../../runtime/index.ts';
+import type { Env } from '../../runtime/index.ts';
 import type { BucketView } from '../cluster/messages/view.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Cell, Key, RecordId, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
@@ -107,17 +107,8 @@ interface Parts {
   locks: LockDesk | null;
 }
 
-export interface PartitionOptions {
+interface ContextOptions {
   readonly bucket: string;
-  readonly partitions: number;
-  readonly partition: number;
-  /**
-   * With several partitions: the boot that all of them have, taken by the bucket's supervisor. Null: the acceptor asks
-   * for its own.
-   */
-  readonly boot: number | null;
-  /** The bucket's supervisor: while it lives, the bucket runs. Null: the one that holds the table. */
-  readonly ownerPid: Pid | null;
   readonly sweepTimes?: SweepTimes | undefined;
   readonly storage: BucketStorage;
 }
@@ -125,7 +116,7 @@ export interface PartitionOptions {
 /** What survives: with `memory` the end of some of the members, with `disk` that of all. */
 export type BucketStorage = 'memory' | 'disk';
 
-export interface Partition extends Readonly<Parts>, PartitionOptions {
+export interface BucketContext extends Readonly<Parts>, ContextOptions {
   readonly sweepTimes: SweepTimes;
   /** Null: its members are nodes, this one among them. */
   readonly foreign: ForeignMembers | null;
@@ -133,16 +124,20 @@ export interface Partition extends Readonly<Parts>, PartitionOptions {
   readonly table: Table;
 }
 
-/** Some of it, to look at. */
-export type Needs<K extends keyof Partition> = Pick<Partition, K>;
+/** The members of the context that a component reads. */
+export type Needs<K extends keyof BucketContext> = Pick<BucketContext, K>;
 
-export function createPartition(options: PartitionOptions, env: Env, foreign: ForeignMembers | null = null): Partition {
+export function createBucketContext(
+  options: ContextOptions,
+  env: Env,
+  foreign: ForeignMembers | null = null,
+): BucketContext {
   const parts: Parts = { acceptor: null, proposer: null, learner: null, locks: null };
   const { sweepTimes = SWEEP_TIMES } = options;
   return { ...options, ...parts, sweepTimes, foreign, env, table: createTable() };
 }
 
-/** The only way in which a partition changes: the others find the part until the signal of its process aborts. */
+/** Registers a part until `signal`, the signal of its process, aborts. Nothing else modifies a context. */
 export function takePart<K extends keyof Parts>(
   shared: Parts,
   name: K,
