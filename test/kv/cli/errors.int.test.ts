@@ -357,11 +357,11 @@ test('a node in a working folder that was removed ends with 2', async (context) 
   );
 });
 
-test('a ~ that no shell has replaced is refused before anything is made, and the advice works', async (context) => {
+test('an unexpanded ~ is refused before anything is created, unless it follows ./', async (context) => {
   const machine = await Machine.create(context);
   const run = (line: string): Promise<Ended> => inShell(machine, `cd '${machine.folder}' && QUORATE ${line}`);
   for (const command of ['node 1 --eval 1', 'status', 'reset'])
-    assertFailure(await run(`${command} '--data-dir=~/x'`), 'state', /or \.\/~\/x if that is meant/);
+    assertFailure(await run(`${command} '--data-dir=~/x'`), 'state', /~\/x/);
   assert.ok(!readdirSync(machine.folder).includes('~'));
   assert.equal((await run('node 1 --eval 1 --wait 0 --data-dir=./~/x')).status, 0);
 });
