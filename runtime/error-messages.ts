@@ -94,6 +94,7 @@ export const RUNTIME_ERRORS = {
     'thread_ended',
     'Thread <thread> was not ready within <timeoutMs> ms and was terminated. Check that these modules finish loading: <modules>',
   ],
+  io_thread_failed: ['thread_ended', 'The I/O thread has ended or could not start: <why>'],
   offload_thread_ended: ['thread_ended', 'offload of <module> <exported>: its thread ended: <why>'],
   offload_aborted: ['aborted', 'offload of <module> <exported> was aborted.'],
   start_in_worker: [

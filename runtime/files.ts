@@ -1,12 +1,16 @@
 /**
  * Folders whose files must survive a loss of power, as an `Env` gives them. The real ones are here; simulations have
  * some that forget what was not synced, tear what was half written, and fill up.
+ *
+ * Real folders use the I/O thread, which runs one call at a time. Only file contents are read on libuv's pool, so that
+ * loading a large checkpoint does not delay a log sync.
  */
 import { constants } from 'node:fs';
-import { mkdir, open, readdir, readlink, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
+import { open, type FileHandle } from 'node:fs/promises';
 import { constants as system } from 'node:os';
 import { dirname, join } from 'node:path';
 import { hasCode } from './errors.ts';
+import { io, type IoFile } from './io/io.ts';
 
 export interface WritableFile {
   /** Appends; what was written is there after a loss of power only when `sync` has resolved. */
@@ -49,14 +53,6 @@ export interface Folder {
   sync(): Promise<void>;
 }
 
-const ANEW = constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC;
-/**
- * A log is synced with each write: one trip to Node's pool instead of two, a third less. On macOS only a call of its
- * own empties the cache of the drive.
- */
-const SYNCS_BY_ITSELF = process.platform === 'linux';
-const LOG_FLAGS = SYNCS_BY_ITSELF ? ANEW | constants.O_DSYNC : ANEW;
-
 /** `now`: a clock, in milliseconds. */
 export function openFolder(place: string, now: () => number): Folder {
   // one that is removed later has taken with it what new files would need
@@ -65,7 +61,7 @@ export function openFolder(place: string, now: () => number): Folder {
     place,
     async list() {
       try {
-        return await readdir(place);
+        return await io.readdir(place);
       } catch (error) {
         if (!hasCode(error, 'ENOENT')) throw error;
         await assertNoDeadLink(place);
@@ -75,22 +71,26 @@ export function openFolder(place: string, now: () => number): Folder {
     async create(name, isLog = false) {
       if (!isMade) await makeFolder(place);
       isMade = true;
-      return writing(await open(join(place, name), isLog ? LOG_FLAGS : ANEW, 0o600), isLog, now);
+      return writing(await io.open(join(place, name), 'w', 0o600), isLog, now);
     },
-    open: async (name) => reading(await open(join(place, name), 'r')),
+    async open(name) {
+      // This waits for a write that a killed thread may still have in progress on the I/O thread.
+      await io.access(join(place, name));
+      return reading(await open(join(place, name), 'r'));
+    },
     async patch(name, patches) {
-      const file = await open(join(place, name), 'r+');
+      const file = await io.open(join(place, name), 'r+');
       try {
-        for (const patch of patches) await writeAt(file, patch);
+        for (const { bytes, position } of patches) await file.write(bytes, position);
         await file.datasync();
       } finally {
         await file.close();
       }
     },
-    rename: (from, to) => rename(join(place, from), join(place, to)),
-    remove: (name) => rm(join(place, name), { force: true }),
+    rename: (from, to) => io.rename(join(place, from), join(place, to)),
+    remove: (name) => io.remove(join(place, name)),
     freeBytes: () =>
-      statfs(place).then(
+      io.statfs(place).then(
         ({ bavail, bsize }) => bavail * bsize,
         () => Infinity,
       ),
@@ -106,35 +106,37 @@ const AHEAD_BYTES = 256 * 1024;
 const SMALL_BYTES = 32 * 1024;
 /** A file that was removed takes writes as before: so often it is asked whether it still has a name. */
 const LOOK_MS = 100;
+/** A large file is synced in steps of this size. One sync at its end would delay the log for too long. */
+const UNSYNCED_BYTES_MAX = 4 * 1024 * 1024;
 
-function writing(file: FileHandle, isLog: boolean, now: () => number): WritableFile {
+function writing(file: IoFile, isLog: boolean, now: () => number): WritableFile {
   let end = 0;
   let size = 0;
+  let syncedEnd = 0;
   let lookAtMs = 0;
+  const assertLinked = async (): Promise<void> => {
+    if (now() < lookAtMs) return;
+    if ((await file.stat()).nlink === 0)
+      throw Object.assign(new Error('ENOENT: its files were removed'), { code: 'ENOENT' });
+    lookAtMs = now() + LOOK_MS;
+  };
   return {
     async write(bytes) {
-      await writeAt(file, { position: end, bytes });
+      // A log is synced with each write, so that an append takes one round trip to the I/O thread.
+      const sync = isLog || end + bytes.length - syncedEnd >= UNSYNCED_BYTES_MAX;
+      await Promise.all([file.write(bytes, end, { sync }), assertLinked()]);
       end += bytes.length;
-      if (now() >= lookAtMs) {
-        if ((await file.stat()).nlink === 0)
-          throw Object.assign(new Error('ENOENT: its files were removed'), { code: 'ENOENT' });
-        lookAtMs = now() + LOOK_MS;
-      }
+      if (sync) syncedEnd = end;
       if (!isLog || end <= size || end < SMALL_BYTES || bytes.length > SMALL_BYTES) return;
       const zeros = Buffer.alloc(Math.min(end, AHEAD_BYTES));
       size = end + zeros.length;
-      await file.write(zeros, 0, zeros.length, end).catch((error: unknown) => {
+      await file.write(zeros, end, { sync: true }).catch((error: unknown) => {
         if (!isFull(error)) throw error;
       });
     },
-    sync: () => (isLog && SYNCS_BY_ITSELF ? Promise.resolve() : file.datasync()),
+    sync: () => (isLog ? Promise.resolve() : file.datasync()),
     close: () => file.close(),
   };
-}
-
-async function writeAt(file: FileHandle, { position, bytes }: Patch): Promise<void> {
-  for (let at = 0; at < bytes.length;)
-    at += (await file.write(bytes, at, bytes.length - at, position + at)).bytesWritten;
 }
 
 async function reading(file: FileHandle): Promise<ReadableFile> {
@@ -170,7 +172,7 @@ export async function makeFolder(path: string): Promise<void> {
   if ((await isFolder(path)) && !unsynced.has(path)) return;
   if (dirname(path) !== path) await makeFolder(dirname(path));
   try {
-    await mkdir(path, { mode: 0o700 });
+    await io.mkdir(path, 0o700);
   } catch (error) {
     await assertNoDeadLink(path);
     // somebody else was quicker
@@ -187,7 +189,7 @@ export async function makeFolder(path: string): Promise<void> {
 /** What a link leads to may come later, as a volume does: it is not known to be empty. */
 export async function assertNoDeadLink(path: string): Promise<void> {
   if (dirname(path) === path || (await isFolder(path))) return;
-  const target = await readlink(path).catch(() => null);
+  const target = await io.readlink(path).catch(() => null);
   if (target !== null)
     throw new Error(
       `${path} is a link to ${target}, where there is no folder: bring that back, or remove the link if it is gone for good`,
@@ -197,7 +199,7 @@ export async function assertNoDeadLink(path: string): Promise<void> {
 
 async function isFolder(path: string): Promise<boolean> {
   try {
-    return (await stat(path)).isDirectory();
+    return ((await io.stat(path)).mode & constants.S_IFMT) === constants.S_IFDIR;
   } catch (error) {
     if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return false;
     throw error;
@@ -208,7 +210,7 @@ async function isFolder(path: string): Promise<boolean> {
 export async function syncFolder(path: string): Promise<void> {
   let directory;
   try {
-    directory = await open(path, 'r');
+    directory = await io.open(path, 'r');
     await directory.sync();
   } catch (error) {
     // some systems do not open or sync directories; there the rename is as durable as it gets

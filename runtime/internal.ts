@@ -21,6 +21,7 @@ export {
 } from './errors.ts';
 export { Fifo, Line } from './fifo.ts';
 export { assertNoDeadLink, isFull, isOverQuota, makeFolder, openFolder, syncFolder, type Patch } from './files.ts';
+export { io } from './io/io.ts';
 export { importHttp } from './imports.ts';
 export { invalidArgument, invalidType } from './invalid-argument.ts';
 export { knownEvent, tellListeners } from './listeners.ts';

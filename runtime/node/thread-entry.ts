@@ -10,6 +10,7 @@ import { once } from 'node:events';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { realEnv } from '../env.ts';
 import { runtimeError, stringOf, toPlainError, type PlainError } from '../errors.ts';
+import { shareIoThread } from '../io/io-thread.ts';
 import { RUNTIME_LOG } from '../log-messages.ts';
 import { logLine, stderrLogger, writeLog } from '../log.ts';
 import type { Scheduler } from '../process/scheduler.ts';
@@ -21,10 +22,12 @@ import {
   catchingUp,
   ENDED_IN_ORDER,
   exposeControl,
+  moved,
   wrapControl,
   type NodeControl,
   type ThreadControl,
   type ThreadTask,
+  type WorkerControl,
 } from '../thread/control.ts';
 import { NodeThread } from '../thread/node-thread.ts';
 import { forwardReports } from '../thread/reports.ts';
@@ -63,7 +66,8 @@ export function createThreadEntry({ modules = {} }: ThreadEntryOptions = {}): (t
 }
 
 async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof ENDED_IN_ORDER> {
-  const nodeControl = wrapControl<NodeControl & { exits(): void }>(task.control);
+  const nodeControl = wrapControl<WorkerControl>(task.control);
+  shareIoThread((port) => nodeControl.connectIo(moved(port)));
   const { creation, systemThread, implicitSelf, tables, names, workers, placement, vitals, beatMs, isolated } = task;
   const thread = new NodeThread({
     nodeName: nameAtom(task.nodeName),

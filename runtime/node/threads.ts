@@ -9,6 +9,7 @@ import { reportOnNode } from '../channels.ts';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { isDoneWithin, realEnv, sleep } from '../env.ts';
 import { fromPlainError, messageOf, runtimeError } from '../errors.ts';
+import { IoAccess } from '../io/io-thread.ts';
 import { warnOrLose } from '../log.ts';
 import type { Placement, ProcessInfo } from '../process/self.ts';
 import { clearSharedTable, createSharedTable, findRunning } from '../process/table.ts';
@@ -25,6 +26,7 @@ import {
   type Remote,
   type ThreadControl,
   type ThreadStats,
+  type WorkerControl,
 } from '../thread/control.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
 import { ThreadPool, type OpenWorkers } from '../thread/pool.ts';
@@ -97,6 +99,7 @@ export class Threads {
   readonly #freeNumbers: number[] = [];
   readonly #controls = new Map<number, Remote<ThreadControl>>();
   readonly #controlPorts = new Map<number, MessagePort>();
+  readonly #ioAccess = new Map<number, IoAccess>();
   readonly #beatMs: number;
   #watcher: ThreadWatcher | null = null;
   #own: NodeThread | null = null;
@@ -188,6 +191,7 @@ export class Threads {
     const destroyed = [this.#pool, ...this.#pools.values()].map((pool) => pool.destroy());
     await awaitThreadEnd(this.#options.nodeName.name, Promise.all(destroyed));
     for (const port of this.#controlPorts.values()) port.close();
+    for (const access of this.#ioAccess.values()) access.revoke();
   }
 
   // Isolated processes
@@ -285,7 +289,10 @@ export class Threads {
       joins.push([other, port2]);
     }
     const exits = (): void => void (this.#controlPorts.get(thread) === nearPort && pool.onEnding(thread));
-    exposeControl({ ...this.#options.control, exits }, nearPort);
+    const ioAccess = new IoAccess();
+    const connectIo = (port: MessagePort): void => ioAccess.connect(port);
+    exposeControl({ ...this.#options.control, exits, connectIo } satisfies WorkerControl, nearPort);
+    this.#ioAccess.set(thread, ioAccess);
     this.#controls.set(thread, wrapControl<ThreadControl>(nearPort));
     this.#controlPorts.set(thread, nearPort);
     nearPort.once('close', exits);
@@ -325,6 +332,7 @@ export class Threads {
 
   /** Resolves when every link and monitor to the thread's processes has fired. */
   #tellLoss(thread: number, reason: unknown): Promise<unknown> {
+    this.#ioAccess.get(thread)?.revoke();
     this.#watcher?.remove(thread);
     this.#controls.delete(thread);
     this.#controlPorts.get(thread)?.close();

@@ -79,6 +79,14 @@ export interface NodeControl {
   report(kind: ReportKind, report: Uint8Array): void;
 }
 
+/** What the thread that started the node offers to one particular worker thread. */
+export interface WorkerControl extends NodeControl {
+  /** The worker thread is about to exit. */
+  exits(): void;
+  /** Passes the port on to the I/O thread. */
+  connectIo(port: MessagePort): void;
+}
+
 export interface StartedPort {
   /** The port that the node listens on. */
   readonly port: number;

@@ -33,7 +33,7 @@ function forbid(name: string, pattern: RegExp, applies: (path: string) => boolea
 
 /** The folders of a floor from below: each may know those before it. */
 const FLOORS: Readonly<Record<string, string>> = {
-  runtime: 'term codec transport dist process thread node',
+  runtime: 'io term codec transport dist process thread node',
   supervisors: 'start server registry state-machine supervisor task application',
   kv: 'paxos server cluster bucket operations watch roles locks keys leader schedule singletons observe node backup otel testing paxtor.ts index.ts cli cli.ts',
 };

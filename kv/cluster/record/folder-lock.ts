@@ -8,11 +8,11 @@
  * sees the other. A socket gets its visible name when it listens already, and no name comes twice: one that does not
  * answer is dead for ever, and is removed.
  */
-import { access, mkdtemp, open, readdir, realpath, rename, rm, symlink } from 'node:fs/promises';
+import { mkdtemp, open, realpath, rm, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { hasCode, realEnv } from '../../../runtime/index.ts';
-import { sleep } from '../../../runtime/internal.ts';
+import { io, sleep } from '../../../runtime/internal.ts';
 import { randomId } from '../random-id.ts';
 
 const SHOWN = 'lock-';
@@ -68,7 +68,7 @@ async function showSocket(folder: string): Promise<FolderLock> {
   const server = createServer((socket) => socket.on('error', () => undefined).destroy());
   await atAddress(folder, `new-${id}`, (address) => listen(server, address));
   try {
-    await rename(join(folder, `new-${id}`), join(folder, name));
+    await io.rename(join(folder, `new-${id}`), join(folder, name));
   } catch (error) {
     server.close();
     throw error;
@@ -76,6 +76,7 @@ async function showSocket(folder: string): Promise<FolderLock> {
   return {
     name,
     async release() {
+      // The removal runs on the I/O thread, so a write that is in progress there ends before the lock is free.
       await remove(join(folder, name));
       await new Promise((resolve) => server.close(resolve));
     },
@@ -84,7 +85,7 @@ async function showSocket(folder: string): Promise<FolderLock> {
 
 /** False when the folder was removed, or another one is in its place: a disk that is not mounted any more. */
 export function isLockThere(folder: string, name: string): Promise<boolean> {
-  return access(join(folder, name)).then(
+  return io.access(join(folder, name)).then(
     () => true,
     (error: unknown) => !hasCode(error, 'ENOENT') && !hasCode(error, 'ENOTDIR'),
   );
@@ -92,7 +93,7 @@ export function isLockThere(folder: string, name: string): Promise<boolean> {
 
 /** One that stays, as in a folder that is read-only now, does not answer. */
 function remove(socket: string): Promise<void> {
-  return rm(socket, { force: true }).catch(() => undefined);
+  return io.remove(socket).catch(() => undefined);
 }
 
 function listen(server: Server, path: string): Promise<void> {
@@ -107,7 +108,7 @@ function listen(server: Server, path: string): Promise<void> {
 
 /** The name of another's socket that answers. */
 async function findOther(folder: string, own: string | null): Promise<string | null> {
-  for (const name of await readdir(folder)) {
+  for (const name of await io.readdir(folder)) {
     if (!SHOWN_NAME.test(name) || name === own) continue;
     try {
       if (await atAddress(folder, name, answers)) return name;

@@ -3,7 +3,6 @@
  * process's at a time: two nodes with one record would vote twice.
  */
 import { createHash } from 'node:crypto';
-import { link, open, readdir, readFile, rename, rm, rmdir, unlink, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasCode, realEnv } from '../../../runtime/index.ts';
 import { StateError } from '../../errors.ts';
@@ -11,7 +10,7 @@ import { FolderInUse, isLockThere, lockFolder, type FolderLock } from './folder-
 import { endsInTime, HANGS, LOOKS_MAX } from './hang.ts';
 import type { BootRecord } from './record.ts';
 import { createTurns, inTurns, type RecordStorage } from './record-storage.ts';
-import { assertNoDeadLink, isOverQuota, makeFolder, syncFolder } from '../../../runtime/internal.ts';
+import { assertNoDeadLink, io, isOverQuota, makeFolder, syncFolder } from '../../../runtime/internal.ts';
 
 const RECORD_FILE = 'record.json';
 /** Beside it: what this node keeps of buckets that are on disk. */
@@ -70,7 +69,7 @@ export async function openRecordFile(dataDir: string, lockName?: string): Promis
 /** It is written to once beside this thread: the socket of the lock is made on it, and would hang it with the disk. */
 async function prepareFolder(dataDir: string): Promise<void> {
   const now = new Date(realEnv.systemTime());
-  const prepared = makeFolder(dataDir).then(() => utimes(dataDir, now, now).catch(() => undefined));
+  const prepared = makeFolder(dataDir).then(() => io.utimes(dataDir, now, now).catch(() => undefined));
   if (!(await endsInTime(prepared, realEnv))) throw new Error(HANGS);
   return prepared;
 }
@@ -107,7 +106,7 @@ export async function removeRecord(dataDir: string): Promise<boolean> {
   try {
     const buckets = join(dataDir, BUCKETS_FOLDER);
     const removeValues = await prepareRemoval(await pathsIn(buckets, BUCKET));
-    for (const file of [`${path}.former`, path]) await rm(file, { force: true });
+    for (const file of [`${path}.former`, path]) await io.remove(file);
     await syncFolder(dataDir);
     await removeValues();
     await removeIfEmpty(buckets);
@@ -150,23 +149,18 @@ export async function prepareRemoval(buckets: readonly string[]): Promise<(signa
   return async (signal) => {
     for (const path of [...files, ...buckets]) {
       signal?.throwIfAborted();
-      await (files.includes(path) ? removeFile(path) : removeIfEmpty(path));
+      await (files.includes(path) ? io.remove(path) : removeIfEmpty(path));
     }
   };
 }
 
-const removeIfEmpty = (folder: string): Promise<void> => rmdir(folder).catch(() => undefined);
-
-/** Not by `rm`, which says of a file that may not be deleted that it is no folder. */
-function removeFile(path: string): Promise<void> {
-  return unlink(path).catch((error: Error) => (hasCode(error, 'ENOENT') ? undefined : Promise.reject(error)));
-}
+const removeIfEmpty = (folder: string): Promise<void> => io.rmdir(folder).catch(() => undefined);
 
 /** Rejects with `state_unusable`: a folder that cannot be read is not empty. */
 async function pathsIn(folder: string, named: RegExp): Promise<string[]> {
   try {
     await assertNoDeadLink(folder);
-    return (await readdir(folder)).filter((name) => named.test(name)).map((name) => join(folder, name));
+    return (await io.readdir(folder)).filter((name) => named.test(name)).map((name) => join(folder, name));
   } catch (error) {
     if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return [];
     const why = `cannot see whether ${folder} has values (${(error as Error).message})`;
@@ -248,17 +242,17 @@ async function saveRecord(dataDir: string, record: BootRecord, signal?: AbortSig
   let isInPlace = false;
   try {
     await writeNew(beside, `${checksum(body)}\n${body}`);
-    await removeFile(former);
+    await io.remove(former);
     // what was refused must not count at the next start, and a rename back needs neither room nor a file handle
-    await link(path, former).catch(() => undefined);
+    await io.link(path, former).catch(() => undefined);
     signal?.throwIfAborted();
-    await rename(beside, path);
+    await io.rename(beside, path);
     isInPlace = true;
     await syncFolder(dataDir);
     signal?.throwIfAborted();
   } catch (error) {
     if (isInPlace)
-      await rename(former, path).then(
+      await io.rename(former, path).then(
         () => (isInPlace = false),
         () => undefined,
       );
@@ -268,16 +262,16 @@ async function saveRecord(dataDir: string, record: BootRecord, signal?: AbortSig
     throw new StateError('state_unusable', message, { cause: error });
   } finally {
     // they take the room that the next attempt needs
-    for (const file of [beside, former]) await removeFile(file).catch(() => undefined);
+    for (const file of [beside, former]) await io.remove(file).catch(() => undefined);
   }
 }
 
 /** A new file each time: after a failed sync nobody knows what the old one holds. */
 async function writeNew(path: string, text: string): Promise<void> {
-  await rm(path, { force: true });
-  const file = await open(path, 'wx', 0o600);
+  await io.remove(path);
+  const file = await io.open(path, 'wx', 0o600);
   try {
-    await file.writeFile(text);
+    await file.write(Buffer.from(text), 0);
     await file.sync();
   } finally {
     await file.close();
@@ -309,7 +303,7 @@ function checksum(body: string): string {
 /** Rejects with `state_unusable`: a record that cannot be read is neither missing nor damaged. */
 async function readIfThere(path: string): Promise<string | null> {
   try {
-    return await readFile(path, 'utf8');
+    return await io.readText(path);
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return null;
     const why = `cannot read the boot record ${path} (${(error as Error).message})`;

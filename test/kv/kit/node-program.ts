@@ -3,10 +3,12 @@
  * does what it is told over IPC and answers each command.
  */
 import { closeSync, openSync } from 'node:fs';
+import { access, open } from 'node:fs/promises';
 import {
   Bucket,
   Cluster,
   PaxosKV,
+  Paxtor,
   Register,
   startQuorate,
   type Quorate,
@@ -43,6 +45,10 @@ export interface Command {
     | 'killThread'
     | 'openAll'
     | 'closeAll'
+    | 'fillPool'
+    | 'isPoolFull'
+    | 'lock'
+    | 'isLockLost'
     | 'startBucket'
     | 'stopBucket'
     | 'destroyBucket'
@@ -145,6 +151,15 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
     case 'closeAll':
       for (const file of opened.splice(0)) closeSync(file);
       return true;
+    case 'fillPool':
+      return fillPool(String(key));
+    case 'isPoolFull':
+      return isPoolFull;
+    case 'lock':
+      lockSignal = await holdLock(key);
+      return true;
+    case 'isLockLost':
+      return lockSignal?.aborted;
     case 'stop':
       await quorate.stop();
       return true;
@@ -164,6 +179,24 @@ function openAll(): number {
       throw error;
     }
   }
+}
+
+let isPoolFull = false;
+
+/** Blocks every thread of libuv's pool without using CPU: opening a FIFO waits for a writer. */
+function fillPool(fifo: string): void {
+  for (let i = 0; i < Number(process.env['UV_THREADPOOL_SIZE'] ?? 4); i++) void open(fifo, 'r');
+  isPoolFull = true;
+  void access(fifo).then(() => (isPoolFull = false));
+}
+
+let lockSignal: AbortSignal | undefined;
+
+/** Takes a lock and never releases it. Resolves with the signal that aborts if the lock is lost. */
+function holdLock(key: unknown): Promise<AbortSignal> {
+  return new Promise((resolve, reject) => {
+    Paxtor.withLock(key, ({ signal }) => new Promise(() => resolve(signal))).catch(reject);
+  });
 }
 
 let isTold = false;

@@ -1,19 +1,7 @@
 /** What real files do, and simulated ones do not. */
 import assert from 'node:assert/strict';
-import { constants, existsSync } from 'node:fs';
-import files, {
-  mkdir,
-  mkdtemp,
-  open,
-  readdir,
-  readFile,
-  rename,
-  rm,
-  symlink,
-  writeFile,
-  type FileHandle,
-} from 'node:fs/promises';
-import { syncBuiltinESMExports } from 'node:module';
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -24,6 +12,7 @@ import { lockFolder } from '../../../../kv/cluster/record/folder-lock.ts';
 import { Bucket, PaxosKV, type Quorate } from '../../../../kv/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { makeFolder, openFolder, type Folder } from '../../../../runtime/files.ts';
+import { io, IoFile } from '../../../../runtime/io/io.ts';
 import { Exit } from '../../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../../runtime/term/pid.ts';
 import { Supervisor } from '../../../../supervisors/index.ts';
@@ -68,25 +57,24 @@ test('values that look like batches are read as they were, and do not make a tor
   assert.deepEqual(await read(log.fill(0, 0, 100)), ['damaged', []]);
 });
 
-test('what is written to a log or another file is synced, by the system or by a call', async (t) => {
-  const place = await mkdtemp(join(tmpdir(), 'quorate-sync-'));
-  t.after(() => rm(place, { recursive: true }));
-  const any = await open(place);
-  const prototype = Object.getPrototypeOf(any) as FileHandle;
-  await any.close();
-  const [writes, syncs] = [t.mock.method(prototype, 'write').mock, t.mock.method(prototype, 'datasync').mock];
-  for (const isLog of [true, false]) {
-    syncs.resetCalls();
-    const file = await openFolder(place, Date.now).create('file', isLog);
-    await file.write(Buffer.from('vote'));
-    await file.sync();
-    const fd = (writes.calls.at(-1)?.this as FileHandle | undefined)?.fd;
-    const told = await readFile(`/proc/self/fdinfo/${fd}`, 'utf8').catch(() => 'flags: 0');
-    const bySystem = (parseInt(/flags:\s*(\d+)/.exec(told)?.[1] ?? '', 8) & constants.O_DSYNC) !== 0;
-    await file.close();
-    assert.equal(syncs.callCount(), bySystem ? 0 : 1);
-  }
-});
+test(
+  'a log is synced by each write, and another file on request and every few megabytes',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const place = await mkdtemp(join(tmpdir(), 'quorate-sync-'));
+    t.after(() => rm(place, { recursive: true }));
+    // This device accepts every write and fails every sync, which shows when a sync happens.
+    await symlink('/dev/null', join(place, 'file'));
+    const folder = openFolder(place, Date.now);
+    const [log, other] = [await folder.create('file', true), await folder.create('file')];
+    const synced = { syscall: 'fdatasync' };
+    await assert.rejects(log.write(Buffer.from('vote')), synced);
+    await other.write(Buffer.alloc(3 << 20));
+    await assert.rejects(other.sync(), synced);
+    await assert.rejects(other.write(Buffer.alloc(3 << 20)), synced);
+    await Promise.all([log.close(), other.close()]);
+  },
+);
 
 async function startOnDisk(t: TestContext, more: object = {}): Promise<{ quorate: Quorate; dataDir: string }> {
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-removed-'));
@@ -170,18 +158,14 @@ test('a start waits for a destroy that is under way, and keeps its values', asyn
   const options = { bucket: 'jobs', storage: 'disk' } as const;
   await quorate.node.run(async (self) => {
     await Supervisor.stop(await Bucket.startLink(options));
-    const { unlink } = files;
+    const { remove } = io;
     let starting: Promise<Pid> | undefined;
-    const slow = t.mock.method(files, 'unlink', async (path: string) => {
+    const slow = t.mock.method(io, 'remove', async (path: string) => {
       // long enough for a start that does not wait
       if (path.includes('jobs')) await Promise.race([(starting ??= Bucket.startLink(options, { self })), delay(300)]);
-      return unlink(path);
+      return remove(path);
     });
-    syncBuiltinESMExports();
-    await Bucket.destroy('jobs').finally(() => {
-      slow.mock.restore();
-      syncBuiltinESMExports();
-    });
+    await Bucket.destroy('jobs').finally(() => slow.mock.restore());
     const pid = await (starting ?? assert.fail());
     await PaxosKV.waitForBucket('jobs');
     await PaxosKV.put('key', 1, { bucket: 'jobs' });
@@ -194,17 +178,12 @@ test('a start waits for a destroy that is under way, and keeps its values', asyn
 test('a destroy deletes nothing more when its node has stopped', async (t) => {
   const { quorate, dataDir } = await startOnDisk(t);
   await quorate.node.run(async () => Supervisor.stop(await Bucket.startLink({ bucket: 'jobs', storage: 'disk' })));
-  const { unlink } = files;
+  const { remove } = io;
   let stopped: Promise<void> | undefined;
-  const slow = t.mock.method(files, 'unlink', async (path: string) => {
+  const slow = t.mock.method(io, 'remove', async (path: string) => {
     // long enough for a stop that does not wait
     if (path.includes('jobs')) await Promise.race([(stopped ??= quorate.stop()), delay(2000)]);
-    return unlink(path);
-  });
-  syncBuiltinESMExports();
-  t.after(() => {
-    slow.mock.restore();
-    syncBuiltinESMExports();
+    return remove(path);
   });
   await assert.rejects(quorate.node.run(() => Bucket.destroy('jobs')));
   await stopped;
@@ -295,9 +274,7 @@ test('a folder is given free also when its lock cannot be removed', async (t) =>
 test('the name of each folder that is made is synced, also after that has failed once', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-made-'));
   t.after(() => rm(folder, { recursive: true }));
-  const handle = await open(folder);
-  const sync = t.mock.method(Object.getPrototypeOf(handle) as FileHandle, 'sync');
-  await handle.close();
+  const sync = t.mock.method(IoFile.prototype, 'sync');
   await makeFolder(join(folder, 'buckets', 'one'));
   assert.equal(sync.mock.callCount(), 2);
   sync.mock.mockImplementationOnce(() => Promise.reject(new Error('EIO')));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, execSync } from 'node:child_process';
 import { once } from 'node:events';
-import files, { mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
@@ -10,11 +10,13 @@ import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { realEnv, type Env, type TimerHandle } from '../../../../runtime/env.ts';
 import { hasCode } from '../../../../runtime/errors.ts';
+import { io } from '../../../../runtime/io/io.ts';
 import { createRecord, takeBoot } from '../../../../kv/cluster/record/record.ts';
 import { hasValues, openRecordFile, removeRecord, resetCommandFor } from '../../../../kv/cluster/record/record-file.ts';
 import { RecordKeeper } from '../../../../kv/cluster/record/record-keeper.ts';
 import { defaultDataDir } from '../../../../kv/cluster/record/data-directory.ts';
 import { startQuorate } from '../../../../kv/index.ts';
+import { createFifo } from '../../../kit/fifo.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { failAfterRename } from '../../kit/failing-save.ts';
 import {
@@ -67,15 +69,12 @@ test('a save that fails at its last step leaves the record before it', (t) =>
     const storage = await openRecordFile(folder);
     const record = createRecord('n1@127.0.0.1', 'a1');
     await storage.save(record);
-    const { open } = files;
-    const opening = t.mock.method(files, 'open', (path: string, flags: string, mode?: number) =>
+    const { open } = io;
+    const opening = t.mock.method(io, 'open', (path: string, flags: string, mode?: number) =>
       path === folder ? Promise.reject(new Error('EMFILE')) : open(path, flags, mode),
     );
-    syncBuiltinESMExports();
-    await assert.rejects(storage.save(takeBoot(record)), /cannot save the boot record .*EMFILE/).finally(() => {
-      opening.mock.restore();
-      syncBuiltinESMExports();
-    });
+    await assert.rejects(storage.save(takeBoot(record)), /cannot save the boot record .*EMFILE/);
+    opening.mock.restore();
     assert.deepEqual(await storage.load(), record);
     await storage.release();
     assert.deepEqual(await readdir(folder), ['record.json']);
@@ -190,6 +189,17 @@ test('the folder of a process that was killed is free', async (t) => {
     await (await openRecordFile(folder)).release();
   });
 });
+
+test('the directory stays locked until a call that is in progress on the I/O thread has ended', (t) =>
+  inFolder(async (folder) => {
+    const storage = await openRecordFile(folder);
+    const fifo = createFifo(t);
+    const blocked = io.readText(fifo.path);
+    const released = storage.release();
+    await assert.rejects(holdElsewhere(t, folder), /state_in_use/).finally(fifo.unblock);
+    await Promise.all([blocked, released]);
+    await holdElsewhere(t, folder);
+  }));
 
 test('a process that ends while it is asked has the folder no more', async (t) => {
   await inFolder(async (folder) => {
