@@ -2,6 +2,9 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startQuorate, type Quorate } from 'quorate';
 
@@ -13,10 +16,13 @@ type Work = (quorate: Quorate, number: number) => Promise<void>;
  * nodes run, too.
  */
 export async function onThreeNodes(main: string, work: Work): Promise<void> {
-  const [, , number, cookie] = process.argv;
-  if (number !== undefined && cookie !== undefined) return runNode(Number(number), cookie, work);
+  const [, , number, cookie, dataDir] = process.argv;
+  if (number !== undefined && cookie !== undefined && dataDir !== undefined)
+    return runNode(Number(number), cookie, dataDir, work);
+  // A temporary directory, so that every run starts with an empty store.
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-example-'));
   const secret = randomUUID();
-  const nodes = ['1', '2', '3'].map((one) => fork(fileURLToPath(main), [one, secret]));
+  const nodes = ['1', '2', '3'].map((one) => fork(fileURLToPath(main), [one, secret, join(directory, one)]));
   const ended = Promise.all(nodes.map((node) => once(node, 'exit')));
   const done = nodes.map((node) => Promise.race([once(node, 'message'), ending(node)]));
   try {
@@ -25,22 +31,21 @@ export async function onThreeNodes(main: string, work: Work): Promise<void> {
     // not earlier: a node that stops would be missed by the others
     for (const node of nodes) if (node.connected) node.disconnect();
     await ended;
+    await rm(directory, { recursive: true });
   }
 }
 
-async function runNode(number: number, cookie: string, work: Work): Promise<void> {
+async function runNode(number: number, cookie: string, dataDir: string, work: Work): Promise<void> {
   const isOver = once(process, 'disconnect');
   const quorate = await startQuorate({
     name: `example${number}@127.0.0.1`,
     cookie,
+    dataDir,
     logger: false,
     // all on the main thread: three nodes start sooner so
     threads: 0,
     // three nodes on a busy machine stand still now and then: that shall not cost them their locks
     locks: { beatMs: 100, fenceMs: 8000, stopMs: 50, takeoverMs: 10_000 },
-    // nothing is to be remembered of this cluster
-    dataDir: null,
-    bootstrap: 'new',
   });
   await quorate.ready();
   await Promise.race([work(quorate, number).then(() => process.send?.('done')), isOver]);

@@ -49,4 +49,4 @@ spec:
           volumeMounts: [{ name: state, mountPath: /state }]
   volumeClaimTemplates:
     - metadata: { name: state }
-      spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 100Mi } } }
+      spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }

@@ -1,11 +1,13 @@
 /**
  * A bucket on this node: a supervisor with the children `<bucket>.Acceptor`, `.Proposer` and `.Learner`. It must run on
- * at least a quorum of the cluster's nodes, ideally on all. Stopped on all nodes at once, its keys are gone; stopped on
- * some, the others go on.
+ * at least a quorum of the cluster's nodes, ideally on all. An ephemeral bucket loses its keys when it has stopped on
+ * all nodes. A durable bucket keeps them on disk until `Bucket.destroy`.
  */
 import {
+  assertFlags,
   assertKnown,
   describeCopies,
+  describeValue,
   nameAtom,
   presentEnv,
   runProcess,
@@ -41,12 +43,13 @@ export interface BucketOptions {
    */
   readonly name?: string | null;
   /**
-   * Where the values are: in the memory of the members (`memory`), so that they are there as long as
-   * some of them run; or on their disks too (`disk`), below `dataDir`, so that they are there when all were stopped,
-   * or lost power; or in Redis or Valkey servers (`redis([...])`), and then this node is a client without a vote. The
-   * same on all nodes. Default: the `storage` of `startQuorate`, else memory.
+   * An ephemeral bucket is kept only in memory, and loses its keys when it has stopped on all nodes. Any other bucket
+   * is kept on disk, below `dataDir`. Default: false, unless the node's `storage` is `'memory'`. Use the same value on
+   * all nodes.
    */
-  readonly storage?: BucketStorage | RedisStorage;
+  readonly ephemeral?: boolean;
+  /** Keeps the bucket on Redis or Valkey servers instead of the nodes: `redis([...])`. */
+  readonly storage?: RedisStorage;
   /** @internal time and randomness, for tests */
   readonly env?: Env;
   /** @internal further children that share the bucket's context and start last */
@@ -65,7 +68,7 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
   override async init(given: CheckedBucketOptions, self: Self): Promise<SupervisorInit> {
     const options = checkBucketOptions(given);
     const { bucket, env = presentEnv() } = options;
-    const storage = options.storage ?? (await storageOfNode(self, bucket));
+    const storage = options.storage ?? (await localStorageOf(self, options));
     const { sweepTimes, more = () => [] } = options;
     if (storage instanceof RedisStorage)
       return foreignTree(bucket, () => new RedisMembers(bucket, storage.clients, env, sweepTimes), env);
@@ -76,6 +79,11 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
 
 export { BucketSupervisor };
 
+async function localStorageOf(self: Self, { bucket, ephemeral }: CheckedBucketOptions): Promise<BucketStorage> {
+  if (ephemeral === undefined) return storageOfNode(self, bucket);
+  return ephemeral ? 'memory' : 'disk';
+}
+
 /** @throws `badarg` */
 export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions {
   const bucket = isAtom(options.bucket) ? options.bucket.name : options.bucket;
@@ -84,17 +92,22 @@ export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions
   if (bucket.startsWith('$'))
     throw new BadArgumentError(`bucket ${bucket}: names that begin with $ are the cluster's own`);
   const { env: _env, more: _more, sweepTimes: _times, ...named } = options;
-  assertKnown(named, { bucket: true, name: true, storage: true }, `bucket ${bucket}`);
+  assertKnown(named, { bucket: true, name: true, ephemeral: true, storage: true }, `bucket ${bucket}`);
   nameAtom(acceptorName(bucket)); // throws if the name is too long for an atom
-  checkStorage(bucket, options.storage);
+  checkStorage(bucket, options);
   return { ...options, bucket };
 }
 
-function checkStorage(bucket: string, storage: BucketOptions['storage']): void {
-  if (storage === undefined || storage === 'memory' || storage === 'disk' || storage instanceof RedisStorage) return;
-  throw new BadArgumentError(
-    `bucket ${bucket}: storage must be 'memory', 'disk' or redis([...]), not ${String(storage)}${describeCopies()}`,
-  );
+function checkStorage(bucket: string, options: BucketOptions): void {
+  const { storage, ephemeral } = options;
+  assertFlags(options, ['ephemeral'], `bucket ${bucket}`);
+  if (storage === undefined) return;
+  if (!((storage as unknown) instanceof RedisStorage))
+    throw new BadArgumentError(
+      `bucket ${bucket}: storage must be redis([...]), not ${describeValue(storage)}; ` +
+        `use the option ephemeral to choose between memory and disk${describeCopies()}`,
+    );
+  if (ephemeral === true) throw new BadArgumentError(`bucket ${bucket}: a bucket in Redis cannot be ephemeral`);
 }
 
 function registeredAs(options: CheckedBucketOptions): { readonly name?: string } {
@@ -124,7 +137,7 @@ export const Bucket: {
    */
   childSpec(options: BucketOptions): ChildSpec;
   /**
-   * Deletes what this node keeps of a bucket with `storage: 'disk'`. Its keys are gone when that was done on all nodes.
+   * Deletes what this node keeps of a bucket on disk. Its keys are gone when that was done on all nodes.
    * Rejects with `bucket_runs` while the bucket runs here, and with `no_cluster`. A bucket in Redis is deleted there.
    * With `state_unusable` either nothing is deleted, as the boot record cannot be saved (that takes some kilobytes of
    * room), or files are left of values that are given up: it says which. A failed save may count all the same, if the

@@ -128,11 +128,17 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'data-dir',
     value: 'FOLDER',
-    help: 'where nodes remember their cluster',
+    help: 'where nodes keep their keys and cluster membership',
     commands: ['node', 'reset', ...ASK],
     check: filled,
   },
-  { name: 'disk', help: 'keep values on disk too: they are there when all nodes were stopped', commands: ['node'] },
+  {
+    name: 'storage',
+    value: 'KIND',
+    help: 'disk (default), or memory, which can lose keys when a majority restarts',
+    commands: ['node'],
+    check: (value) => (value === 'disk' || value === 'memory' ? undefined : 'must be disk or memory'),
+  },
   {
     name: 'wait',
     value: 'MS',
@@ -398,7 +404,7 @@ function parseNode(rest: readonly string[], values: Values): NodeCommand {
     port: Number(values['port'] ?? 0),
     hasEpmd: values['no-epmd'] !== true,
     dataDir: text(values, 'data-dir'),
-    storage: values['disk'] === true ? 'disk' : 'memory',
+    storage: values['storage'] === 'memory' ? 'memory' : 'disk',
     waitMs: Number(values['wait'] ?? 5000),
     json: values['json'] === true,
   };

@@ -28,11 +28,11 @@ export async function runTourCommand(
   }
 }
 
-/** Two nodes were killed; what a person plays with should work again. The store is in memory, so it begins empty. */
+/** The tour ends with two nodes killed, so the REPL needs a restarted cluster. */
 async function playground(tour: Tour): Promise<void> {
-  process.stdout.write('\nAll three nodes start again; every value was in memory, so the store begins empty.\n');
+  process.stdout.write('\nAll three nodes start again, with the keys that they stored on disk.\n');
   await tour.stopNodes();
   await Promise.all([tour.start(2), tour.start(3)]);
-  process.stdout.write("Try  await put('apple', 1)  or  await keys()  - and .exit to leave.\n");
+  process.stdout.write("Try  await get('apple')  or  await put('plum', 1)  - and .exit to leave.\n");
   await tour.startOnTerminal(1);
 }

@@ -17,7 +17,7 @@ const COMMANDS: readonly (readonly [form: string, help: string])[] = [
   ['quorate backup FILE', 'saves the keys of a running cluster to FILE'],
   ['quorate restore FILE', 'writes the keys in FILE to a new, empty cluster'],
   ['quorate force-reset', 'the last resort: goes on with what the named nodes hold; values may be lost'],
-  ['quorate reset', 'stopped nodes forget their cluster; values too in --data-dir or QUORATE_DATA_DIR'],
+  ['quorate reset', 'deletes the data of stopped nodes; to delete keys, name the --data-dir'],
 ];
 
 const LOCK: readonly string[] = [

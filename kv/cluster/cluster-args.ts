@@ -12,7 +12,7 @@ export interface ClusterArgs {
   readonly silenceMs?: Settings['silenceMs'];
   /** Those that are started after this process, whenever it is. */
   readonly buckets?: readonly string[];
-  /** The values of a bucket that names no storage are on the disk. */
+  /** Whether a bucket without the `ephemeral` option is kept on disk. */
   readonly keepsByDefault?: boolean | undefined;
   readonly storage: RecordStorage;
   readonly env: Env;

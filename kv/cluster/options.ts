@@ -24,8 +24,8 @@ export interface ClusterOptions {
    */
   readonly join?: readonly NodeName[];
   /**
-   * Folder of the boot record; default `~/.local/state/quorate/<node>`. null: keep it in memory, which is only right
-   * with the true word for `bootstrap`.
+   * The directory for the node's keys and cluster membership; default `~/.local/state/quorate/<node>`. With null the
+   * node keeps both in memory, and `bootstrap` is required.
    */
   readonly dataDir?: string | null;
   /**

@@ -53,12 +53,12 @@ const LOG_MS = 5000;
 /** How much longer the root is waited for. */
 const ROOT_MS = 15_000;
 
-export type BucketSpec = Pick<CheckedBucketOptions, 'bucket'> & { readonly storage?: BucketStorage };
+export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
 export interface TreeOptions {
   readonly options: CheckedClusterOptions;
   readonly buckets: readonly BucketSpec[];
-  /** Of buckets that are started later, and name none. */
+  /** The default for buckets that are started later. */
   readonly storage?: BucketStorage | undefined;
   /** Null: this node keeps no locks. */
   readonly locks: LockTimes | null;

@@ -249,6 +249,7 @@ export const Cluster: {
   status(): Promise<ClusterStatus>;
   /**
    * The service as a child of a supervisor, for nodes that were not started by `startQuorate`. Exactly one per node.
+   * The node's buckets are on disk, unless they are `ephemeral` or `dataDir` is null.
    *
    * ```ts
    * await Supervisor.startLink({ children: [Cluster.childSpec({ clusterSize: 3 })] });
@@ -294,7 +295,8 @@ export const Cluster: {
         const log: Log = (event) => writeLog(stderrLogger(), logLine(NODE_LOG, self.node, event));
         // a process does not see the options of its node: the longer of the defaults
         const silenceMs = silenceMsOf({ threads: 0 });
-        const { start } = clusterChild({ options: checked, silenceMs, storage, env: realEnv, log, ...kept });
+        const args = { options: checked, silenceMs, storage, env: realEnv, log, ...kept };
+        const { start } = clusterChild({ ...args, keepsByDefault: storage.folder !== null });
         if (typeof start !== 'function') throw invalidType('Cluster.childSpec', 'start', 'a function', start);
         return start(self, ...extra);
       },

@@ -72,7 +72,7 @@ function quorumText(f: QuorumFields): string {
 }
 
 function startedText({ node, memory, disk, redis }: NodeLogFields['node_started']): string {
-  const risk = "Data in memory is lost if a majority of the members stops; set storage: 'disk' to persist it.";
+  const risk = 'Data in memory is lost if a majority of the members stops.';
   return [
     `${node} has started.`,
     ...labelled('In memory', memory),

@@ -24,7 +24,7 @@ import type { HealthListen } from './health-server.ts';
 import type { BucketsByStorage } from './log-messages.ts';
 
 /** `storage: redis([...])`: its members are those servers, and this node is a client of them. */
-export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'storage'>;
+export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral' | 'storage'>;
 
 /**
  * `name` (`name@host`) and `cookie` are needed. What is not given comes from the environment: `QUORATE_NAME`,
@@ -58,8 +58,9 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOption
   /** Where log lines and crash reports go: a function, or a logger as pino's; default stderr. False: nowhere. */
   readonly logger?: Logger | false;
   /**
-   * Where values are, unless a bucket says otherwise: in the `memory` of the members, the default, or on their disks
-   * too (`disk`, below `dataDir`), which survives that all are stopped or lose power. The same on all nodes.
+   * Where the node keeps its keys and locks. `'disk'`, the default, syncs each write below `dataDir`, so the data
+   * survives a restart of all nodes. With `'memory'`, a restart of a majority can lose acknowledged writes. A node
+   * without a data directory (`dataDir: null`) defaults to `'memory'`. Use the same value on all nodes.
    */
   readonly storage?: BucketStorage;
   /** Where the boot record is kept instead of a file; only with `threads: 0`. */
@@ -91,7 +92,7 @@ export function assertQuorateOptions(options: QuorateOptions): asserts options i
   const { name } = options;
   if (name === undefined) throw nodeError('missing_name', {});
   if (!isNodeName(name)) throw invalidArgument('startQuorate', 'name', 'a node name such as n1@127.0.0.1', name);
-  const { buckets, health, storage = 'memory' } = options;
+  const { buckets, health, storage = 'disk' } = options;
   if ((storage as unknown) instanceof RedisStorage) throw nodeError('redis_as_node_storage', {});
   if (!['memory', 'disk'].includes(storage))
     throw (typeof storage === 'string' ? invalidArgument : invalidType)(
@@ -133,18 +134,21 @@ export interface NodeBuckets {
 }
 
 /** @throws `badarg` */
-export function nodeBuckets(
-  given: readonly (string | Atom | NodeBucket)[],
-  storage: BucketStorage = 'memory',
-): NodeBuckets {
-  const named = given.map((one) => (typeof one === 'string' || isAtom(one) ? { bucket: one, storage } : one));
-  const all = named.map((one) => checkBucketOptions({ ...one, storage: one.storage ?? storage }));
+export function nodeBuckets(given: readonly (string | Atom | NodeBucket)[], storage: BucketStorage): NodeBuckets {
+  const all = given.map((one) => checkBucketOptions(typeof one === 'string' || isAtom(one) ? { bucket: one } : one));
   const twice = all.find(({ bucket }, i) => all.findIndex((other) => other.bucket === bucket) !== i);
   if (twice?.bucket === LOCK_BUCKET) throw nodeError('reserved_bucket', { bucket: LOCK_BUCKET });
   if (twice !== undefined) throw nodeError('duplicate_bucket', { bucket: twice.bucket });
-  if (!all.some(({ bucket }) => bucket === DEFAULT_BUCKET)) all.unshift({ bucket: DEFAULT_BUCKET, storage });
-  const isOwn = (one: NodeBucket): one is BucketSpec => !(one.storage instanceof RedisStorage);
-  return { own: all.filter(isOwn), foreign: all.filter((one) => !isOwn(one)) };
+  if (!all.some(({ bucket }) => bucket === DEFAULT_BUCKET)) all.unshift({ bucket: DEFAULT_BUCKET });
+  const isOwn = (one: NodeBucket): boolean => one.storage === undefined;
+  const own = all.filter(isOwn).map((one) => ({ ...one, ephemeral: one.ephemeral ?? storage === 'memory' }));
+  return { own, foreign: all.filter((one) => !isOwn(one)) };
+}
+
+/** The `storage` option with its default: a node that has a data directory uses it. */
+export function nodeStorage({ storage, dataDir, recordStorage }: QuorateOptions): BucketStorage {
+  const directory = recordStorage === undefined ? dataDir : recordStorage.folder;
+  return storage ?? (directory === null ? 'memory' : 'disk');
 }
 
 export function loggerOf({ logger, env }: NamedOptions): Logger | false {
@@ -152,8 +156,8 @@ export function loggerOf({ logger, env }: NamedOptions): Logger | false {
 }
 
 export function bucketsByStorage(buckets: readonly NodeBucket[]): BucketsByStorage {
-  const storageOf = ({ storage = 'memory' }: NodeBucket): string =>
-    storage instanceof RedisStorage ? 'redis' : storage;
+  const storageOf = ({ storage, ephemeral }: NodeBucket): string =>
+    storage !== undefined ? 'redis' : ephemeral === true ? 'memory' : 'disk';
   const namesIn = (place: string): string[] =>
     buckets.filter((one) => storageOf(one) === place).map(({ bucket }) => bucket);
   return { memory: namesIn('memory'), disk: namesIn('disk'), redis: namesIn('redis') };

@@ -43,6 +43,7 @@ import {
   lockTimes,
   loggerOf,
   nodeBuckets,
+  nodeStorage,
   type NamedOptions,
   type NodeBucket,
   type QuorateOptions,
@@ -156,7 +157,8 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     stopOnSignals: isStoppedBySignals = true,
     ...more
   } = options;
-  const { storage, recordStorage, ...nodeOptions } = more;
+  const { storage: _storage, recordStorage, ...nodeOptions } = more;
+  const storage = nodeStorage(options);
   if (recordStorage !== undefined && options.threads !== 0)
     throw runtimeError('option_requires', {
       operation: 'startQuorate',

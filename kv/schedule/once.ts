@@ -39,8 +39,8 @@ interface Done<T> {
  * aborts when somebody else may begin, and when the node stops. **To return means done**: work that gives up throws, as
  * by `signal.throwIfAborted()`.
  *
- * The result, at most 1 MiB, is there as long as the cluster is: when all its nodes were stopped the next call runs
- * `fn` again, unless they have `storage: 'disk'`. A result that cannot be stored rejects with `invalid_value` and the
+ * The result, at most 1 MiB, is stored permanently. With `storage: 'memory'`, the next call after a restart of all
+ * nodes runs `fn` again. A result that cannot be stored rejects with `invalid_value` and the
  * outcome `applied`: the work counts as done, and others get null.
  *
  * Rejects as `Paxtor.withLock` does, with `timeout` and `aborted` while it waits for others. Without a quorum it waits.

@@ -33,7 +33,7 @@ export interface ScheduleOptions {
   /**
    * A bucket of this node that outlives the cluster, as one in Redis does. What is agreed about the schedule is written
    * there too, before a job begins, and is found again when all nodes were stopped. While that bucket cannot be
-   * written, jobs wait. Not needed with `startQuorate({ storage: 'disk' })`.
+   * written, jobs wait. Only needed with `startQuorate({ storage: 'memory' })`.
    */
   readonly keptIn?: string;
   /** Ends this instance of the schedule, as `stop` does. */

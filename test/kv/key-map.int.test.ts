@@ -45,7 +45,7 @@ test('no Map or Set of the store has many of them, whatever is done with them', 
     });
   }
   const keys = Array.from({ length: 40 }, (_, i) => longKey(i));
-  await simulate({}, async (cluster) => {
+  await simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     const pid = await n3.run((self) => self.spawn((own) => own.receive()));
     const use = async (key: string): Promise<void> => {

@@ -13,7 +13,7 @@ async function isDeleted(node: NodeProgram, key: string): Promise<boolean> {
 }
 
 test('three OS processes keep acknowledged writes through kill -9 of one node, and then of all', async (t) => {
-  const cluster = await ClusterProgram.create({ storage: 'disk' });
+  const cluster = await ClusterProgram.create();
   t.after(() => cluster.end());
   const startAll = async (): Promise<[NodeProgram, NodeProgram, NodeProgram]> => {
     const nodes = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);

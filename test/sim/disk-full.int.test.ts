@@ -45,7 +45,7 @@ for (const way of ['comes back', 'is an heir'])
   test(`a member whose disk gets full while it ${way} halts a deploy, and is not said to merge`, async (t) => {
     let halted = 0;
     for (const afterMs of [10, 15, 20, 30]) {
-      const world = new SlowWorld(1, 2, 5, { clusterSize: 3 });
+      const world = new SlowWorld(1, 2, 5, { clusterSize: 3, storage: 'memory' });
       t.after(() => world.end());
       const [, , member, heir, late] = world.sites;
       assert.ok(member && heir && late);
@@ -72,7 +72,7 @@ for (const way of ['comes back', 'is an heir'])
   });
 
 test('the first client of a single node gets no lock before that has saved that it is not alone', async (t) => {
-  const world = new SlowWorld(1, 1, 2, { clusterSize: 1 });
+  const world = new SlowWorld(1, 1, 2, { clusterSize: 1, storage: 'memory' });
   t.after(() => world.end());
   const [member, client] = world.sites;
   assert.ok(member && client);

@@ -95,7 +95,7 @@ async function refuseKept(server: Pid, bucket: string, caller: Caller): Promise<
   const { dataDir } = await dataDirOf(server, bucket, caller);
   throw new QuorateError(
     'kept_on_disk',
-    `bucket ${bucket} keeps its values on this node's disk: start it with storage: 'disk' (--disk), or give them up: ` +
+    `bucket ${bucket} keeps its values on this node's disk: start it without ephemeral: true or storage: 'memory', or give them up: ` +
       `${resetCommandFor(dataDir)} makes this node forget all its values and its cluster; ` +
       'those of a bucket that is not built in are deleted by Bucket.destroy, on a node that runs without it',
   );

@@ -21,7 +21,7 @@ export function explainStorages(state: ClusterState): string[] {
     const when = inMemory.some(isMember) ? '' : ' once a seat has gone there';
     return (
       `bucket ${bucket} is on disk at ${list(onDisk)} and in memory at ${list(inMemory)}, so a stop of all nodes may lose values${when}: ` +
-      `start ${list(inMemory)} with storage: 'disk' (--disk) too${when === '' ? ', one node at a time' : ''}`
+      `keep it on disk at ${list(inMemory)} too${when === '' ? ', one node at a time' : ''}`
     );
   });
 }

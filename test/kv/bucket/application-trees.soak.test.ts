@@ -22,7 +22,7 @@ class Programs {
   }
 
   async startTree(name: string): Promise<void> {
-    const children = [Bucket.childSpec({ ...JOBS, storage: this.#storage })];
+    const children = [Bucket.childSpec({ ...JOBS, ephemeral: this.#storage === 'memory' })];
     const node = this.cluster.node(name);
     node.quorate.on('log', (_level, text) => void (this.log += `${text}\n`));
     await node.run(async (self) => self.unlink(await Supervisor.startLink({ children }, { name: 'tree' })));
@@ -145,8 +145,10 @@ test('a heir that does not start it is waited for a while, and named', () =>
 
 test('a restarted member is waited for once, however many buckets it drops, and not for those on disk', async () => {
   for (const storage of ['memory', 'disk'] as const)
-    await simulate({ seed: 1, locks: false }, async (cluster) => {
-      const children = ['a', 'b', 'c', 'd'].map((bucket) => Bucket.childSpec({ bucket, storage }));
+    await simulate({ seed: 1, locks: false, storage: 'memory' }, async (cluster) => {
+      const children = ['a', 'b', 'c', 'd'].map((bucket) =>
+        Bucket.childSpec({ bucket, ephemeral: storage === 'memory' }),
+      );
       for (const node of cluster.nodes)
         await node.run(async (self) => self.unlink(await Supervisor.startLink({ children }, { name: 'tree' })));
       await cluster.advance(5000);

@@ -64,7 +64,7 @@ for (const [what, fill] of Object.entries(MASSES)) {
 }
 
 test('all holders of a thread are told together that the quorum is silent, and that it is back', (t) =>
-  simulate({}, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     let holds: Hold[] = [];
     const { mock } = await n1.run((self) => {
@@ -95,7 +95,7 @@ test('a node that stops hands its singletons over some at a time, and more while
       [ending, ended] = [ending - 1, ended + 1];
     };
     const spec = { id: 'one', start: (self: Self) => self.spawnLink(live) };
-    await simulate({ nodes: 1, clusterSize: 1 }, async (cluster) => {
+    await simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
       const [n1] = cluster.nodes;
       await n1.run(() => Promise.all(KEYS.slice(0, 200).map((key) => Paxtor.whereis(Paxtor.name(key, spec)))));
       await cluster.stop(n1);
@@ -107,7 +107,7 @@ test('a node that stops hands its singletons over some at a time, and more while
 });
 
 test('it waits for as long as they go on ending, and says how many never did', () =>
-  simulate({ nodes: 1, clusterSize: 1 }, async (cluster) => {
+  simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     let ended = 0;
     for (const timeoutMs of [15_000, 30_000, 45_000, Infinity]) {
       const live = async (own: Self): Promise<void> => {
@@ -129,7 +129,7 @@ for (const [who, name] of [
   ['a node without a seat', 'n4'],
 ] as const)
   test(`many large values that ${who} reads at once all arrive`, () =>
-    simulate({ nodes: 4, clusterSize: 3, latencyMs: [20, 20] }, (cluster) =>
+    simulate({ nodes: 4, clusterSize: 3, latencyMs: [20, 20], storage: 'memory' }, (cluster) =>
       cluster.node(name).run(async () => {
         const keys = Array.from({ length: 60 }, (_, i) => i);
         for (const key of keys) await PaxosKV.put(key, 'x'.repeat(900_000));

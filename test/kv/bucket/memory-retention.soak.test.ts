@@ -95,7 +95,7 @@ test('for a new schedule that is being paused nothing of all the others', async 
 
 test('only so much for its disk; a write that finds no room is made again', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-swamped-'));
-  const { node, kv } = await start(t, { dataDir, buckets: [{ bucket: 'PaxosKV', storage: 'disk' }] });
+  const { node, kv } = await start(t, { dataDir, buckets: [{ bucket: 'PaxosKV' }] });
   t.after(() => rmSync(dataDir, { recursive: true }));
   await kv.put('large', 'x'.repeat(1e6));
   const { acceptor, table } = localBucket(node.scheduler, 'PaxosKV') ?? assert.fail();

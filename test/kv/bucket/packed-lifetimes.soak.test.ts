@@ -45,7 +45,7 @@ for (const [what, happen] of Object.entries(MEANWHILE)) {
 }
 
 test('times that are far off are kept to the tenth of a second, also when one was put off', () =>
-  simulate({ nodes: 1, clusterSize: 1, locks: false }, async (cluster) => {
+  simulate({ nodes: 1, clusterSize: 1, locks: false, storage: 'memory' }, async (cluster) => {
     const n1 = cluster.node('n1');
     const firstMs = cluster.now.getTime() + 1_500_000;
     await n1.run(() => Register.set('later', 0, { until: firstMs }));
@@ -67,7 +67,7 @@ async function restartInTurn(cluster: TestCluster): Promise<number> {
 }
 
 test('a member that merges does not take a key that has not come yet for gone', () =>
-  simulate({ locks: false }, async (cluster) => {
+  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
     await cluster.node('n1').run(async () => {
       await Promise.all(
         KEYS.slice(0, 500).map((key) => PaxosKV.put(key, 0).then(() => PaxosKV.put([key], 0, { key }))),
@@ -105,7 +105,7 @@ test('any number of keys that end together are kept with their lifetimes', () =>
 });
 
 test('a key ends with another whose end a member has missed, while the third is down', () =>
-  simulate({}, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const n2 = cluster.node('n2');
     const children = KEYS.slice(0, 8);
     await n2.run(async () => {

@@ -203,7 +203,7 @@ test('reset forgets stopped nodes, refuses running ones, and has nothing to do i
   rmSync(join(folder, 'record.json'));
   const done = await machine.run(['reset', '--data-dir', folder]);
   assert.equal(done.status, 0);
-  assert.match(done.stdout, /^n1@127\.0\.0\.1 is forgotten\n/);
+  assert.match(done.stdout, /^n1@127\.0\.0\.1 is forgotten, and its values are deleted\n/);
 });
 
 /** `QUORATE` in the line stands for the command. */
@@ -216,7 +216,7 @@ test("reset forgets a program's own folder, by the option or the variable, and n
   const folder = join(machine.folder, 'own');
   const own = nodeFolder(folder, 'n1@127.0.0.1');
   const start = (...more: string[]): Promise<Ended> =>
-    machine.run(['node', '1', '--eval', '1', '--wait', '0', ...more]);
+    machine.run(['node', '1', '--storage', 'memory', '--eval', '1', '--wait', '0', ...more]);
   await start();
   mkdirSync(join(machine.folder, 'state', 'quorate', '100%@'));
   for (const line of [`QUORATE reset --data-dir '${own}'`, `QUORATE_DATA_DIR='${own}' QUORATE reset`]) {
@@ -236,8 +236,7 @@ test("reset forgets a program's own folder, by the option or the variable, and n
 test('reset deletes values only where a folder is named, and the advice for a damaged record names one', async (context) => {
   const machine = await Machine.create(context);
   const own = nodeFolder(join(machine.folder, 'state', 'quorate'), 'n1@127.0.0.1');
-  const run = (code: string): Promise<Ended> =>
-    machine.run(['node', '1', '--cluster-size', '1', '--disk', '--eval', code]);
+  const run = (code: string): Promise<Ended> => machine.run(['node', '1', '--cluster-size', '1', '--eval', code]);
   await run('PaxosKV.put(1, "kept")');
   assertFailure(await machine.run(['reset']), 'state', /not forgotten, for the values on disk: n1@/);
   assert.match((await run('PaxosKV.get(1)')).stdout, /kept/);
@@ -335,12 +334,16 @@ test('a node that was on disk and is started without, or cannot read its record,
   const machine = await Machine.create(context);
   const folder = join(machine.folder, 'own');
   const node = ['node', '1', '--cluster-size', '1', '--data-dir', folder, '--eval', '1'];
-  assert.equal((await machine.run([...node, '--disk'])).status, 0);
-  assertFailure(await machine.run(node), 'state', /keeps its values on this node's disk.*--disk.*--data-dir \S*n1%40/);
+  assert.equal((await machine.run(node)).status, 0);
+  assertFailure(
+    await machine.run([...node, '--storage', 'memory']),
+    'state',
+    /keeps its values on this node's disk.*--data-dir \S*n1%40/,
+  );
   const record = join(nodeFolder(folder, 'n1@127.0.0.1'), 'record.json');
   rmSync(record);
   mkdirSync(record);
-  assertFailure(await machine.run([...node, '--disk']), 'state', /cannot read the boot record \S+record.json \(EISDIR/);
+  assertFailure(await machine.run(node), 'state', /cannot read the boot record \S+record.json \(EISDIR/);
 });
 
 test('a tour without a temporary folder ends with 6', async (context) => {

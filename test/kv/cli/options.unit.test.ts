@@ -27,12 +27,12 @@ test('a node takes its number and its options', () => {
     port: 4000,
     hasEpmd: true,
     dataDir: 'x y',
-    storage: 'memory',
+    storage: 'disk',
     waitMs: 0,
     json: true,
   });
-  const next = parseCommand(['node', '_', '--disk']);
-  assert.deepEqual(next.command === 'node' && [next.number, next.storage], ['next', 'disk']);
+  const next = parseCommand(['node', '_', '--storage', 'memory']);
+  assert.deepEqual(next.command === 'node' && [next.number, next.storage], ['next', 'memory']);
 });
 
 test('help and version win over whatever else is there', () => {

@@ -13,32 +13,38 @@ const CASES = [
 for (const { seats, old, latencyMs, gapMs, seeds } of CASES)
   test(`${old} nodes with ${seats} seats among them stop, and as many that stay have the seats and the values`, async () => {
     for (let seed = 1; seed <= seeds; seed++)
-      await simulate({ seed, nodes: old + seats, clusterSize: seats, latencyMs }, async (cluster) => {
-        const heir = cluster.node(`n${old + 1}`);
-        await heir.run(() => PaxosKV.put('key', 1));
-        const stops: Promise<void>[] = [];
-        for (const node of cluster.nodes.slice(0, old)) {
-          stops.push(cluster.stop(node));
-          await cluster.advance(cluster.random() * gapMs);
-        }
-        await Promise.all(stops);
-        await heir.run(() => heir.quorate.ready(), { withinMs: 60_000 });
-        assert.deepEqual(await heir.run(() => PaxosKV.get('key')), { ok: true, value: 1 });
-      });
+      await simulate(
+        { seed, nodes: old + seats, clusterSize: seats, latencyMs, storage: 'memory' },
+        async (cluster) => {
+          const heir = cluster.node(`n${old + 1}`);
+          await heir.run(() => PaxosKV.put('key', 1));
+          const stops: Promise<void>[] = [];
+          for (const node of cluster.nodes.slice(0, old)) {
+            stops.push(cluster.stop(node));
+            await cluster.advance(cluster.random() * gapMs);
+          }
+          await Promise.all(stops);
+          await heir.run(() => heir.quorate.ready(), { withinMs: 60_000 });
+          assert.deepEqual(await heir.run(() => PaxosKV.get('key')), { ok: true, value: 1 });
+        },
+      );
   });
 
 test('a seat that is handed on does not go to a node that does not answer', () =>
-  simulate({ seed: 1, nodes: 4, clusterSize: 1, latencyMs: [25, 25], locks: false }, async (cluster) => {
-    await cluster.node('n4').run(() => PaxosKV.put('key', 1));
-    cluster.cut('n3');
-    const first = cluster.stop('n1');
-    await cluster.advance(40);
-    await Promise.all([first, cluster.stop('n2')]);
-    assert.deepEqual(await cluster.node('n4').run(() => PaxosKV.get('key')), { ok: true, value: 1 });
-  }));
+  simulate(
+    { seed: 1, nodes: 4, clusterSize: 1, latencyMs: [25, 25], locks: false, storage: 'memory' },
+    async (cluster) => {
+      await cluster.node('n4').run(() => PaxosKV.put('key', 1));
+      cluster.cut('n3');
+      const first = cluster.stop('n1');
+      await cluster.advance(40);
+      await Promise.all([first, cluster.stop('n2')]);
+      assert.deepEqual(await cluster.node('n4').run(() => PaxosKV.get('key')), { ok: true, value: 1 });
+    },
+  ));
 
 test('a client that stops waits for a round trip, and not long for a member that is silent', () =>
-  simulate({ seed: 1, nodes: 5, clusterSize: 3, locks: false }, async (cluster) => {
+  simulate({ seed: 1, nodes: 5, clusterSize: 3, locks: false, storage: 'memory' }, async (cluster) => {
     const stopMs = async (name: string): Promise<number> => {
       const beganMs = cluster.now.getTime();
       await cluster.stop(name);

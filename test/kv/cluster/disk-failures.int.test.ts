@@ -57,7 +57,7 @@ test('a full disk', { skip: unlessSoak || skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('256k');
   t.after(() => disk.remove());
   const filler = join(disk.folder, 'filler');
-  const cluster = await ClusterProgram.create({}, {}, disk.folder);
+  const cluster = await ClusterProgram.create({ storage: 'memory' }, {}, disk.folder);
   await goThrough(t, cluster, {
     begin: () => assert.throws(() => writeFileSync(filler, Buffer.alloc(512 * 1024)), { code: 'ENOSPC' }),
     end: () => rmSync(filler),
@@ -68,7 +68,7 @@ test('a full disk', { skip: unlessSoak || skipWithoutMounts() }, async (t) => {
 test('a disk that can only be read', { skip: unlessSoak || skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('1m');
   t.after(() => disk.remove());
-  const cluster = await ClusterProgram.create({}, {}, disk.folder);
+  const cluster = await ClusterProgram.create({ storage: 'memory' }, {}, disk.folder);
   await goThrough(t, cluster, {
     begin: () => disk.remount('ro'),
     end: () => disk.remount('rw'),
@@ -78,7 +78,7 @@ test('a disk that can only be read', { skip: unlessSoak || skipWithoutMounts() }
 
 test('no file handles', { skip: unlessSoak || process.platform !== 'linux' }, async (t) => {
   const limited = { execPath: 'prlimit', execArgv: ['--nofile=300', process.execPath] };
-  const cluster = await ClusterProgram.create({}, limited);
+  const cluster = await ClusterProgram.create({ storage: 'memory' }, limited);
   await goThrough(t, cluster, {
     begin: (nodes) => Promise.all(nodes.map((node) => node.ask('openAll'))),
     end: (nodes) => Promise.all(nodes.map((node) => node.ask('closeAll'))),
@@ -172,7 +172,7 @@ test(
 test('a start on a full disk names it', { skip: unlessSoak || skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('1m');
   t.after(() => disk.remove());
-  const cluster = await ClusterProgram.create({ clusterSize: 1 }, {}, disk.folder);
+  const cluster = await ClusterProgram.create({ clusterSize: 1, storage: 'memory' }, {}, disk.folder);
   t.after(() => cluster.end());
   await (await cluster.start(1)).stop();
   assert.throws(() => writeFileSync(join(disk.folder, 'filler'), Buffer.alloc(2 ** 21)), { code: 'ENOSPC' });
@@ -183,16 +183,16 @@ test('a start on a full disk names it', { skip: unlessSoak || skipWithoutMounts(
 test('a disk without inodes is not said to lack 0 KB', { skip: skipWithoutMounts() }, async (t) => {
   const disk = mountDisk('1m,nr_inodes=64');
   t.after(() => disk.remove());
-  const cluster = await ClusterProgram.create({ clusterSize: 1 }, {}, disk.folder);
+  const cluster = await ClusterProgram.create({ clusterSize: 1, storage: 'memory' }, {}, disk.folder);
   t.after(() => cluster.end());
   const node = await cluster.start(1);
-  await node.ask('startBucket', 'kept', { storage: 'disk' });
+  await node.ask('startBucket', 'kept', { ephemeral: false });
   await node.ask('ready', PATIENCE_MS, 'kept');
   await node.ask('stopBucket', 'kept');
   assert.throws(() => {
     for (let i = 0; ; i++) writeFileSync(join(disk.folder, `filler ${i}`), '');
   }, /ENOSPC/);
-  await node.ask('startBucket', 'kept', { storage: 'disk' });
+  await node.ask('startBucket', 'kept', { ephemeral: false });
   await until(() => node.stderr.includes('ENOSPC'));
   assert.match(node.stderr, /it needs room for another file there/);
 });

@@ -12,7 +12,7 @@ function force(at: TestNode, ...names: readonly string[]): Promise<unknown> {
   return at.run(() => Cluster.forceReset({ cluster, members: names.map((name) => `${name}@127.0.0.1`) }));
 }
 
-const startJobs = (node: TestNode): Promise<unknown> => node.run(() => Bucket.startLink({ ...JOBS, storage: 'disk' }));
+const startJobs = (node: TestNode): Promise<unknown> => node.run(() => Bucket.startLink({ ...JOBS, ephemeral: false }));
 
 /** Only n1 has the bucket on its disk, and does not run it yet. */
 async function leaveOnDisk(cluster: TestCluster): Promise<void> {
@@ -25,7 +25,7 @@ async function leaveOnDisk(cluster: TestCluster): Promise<void> {
 }
 
 test('of two resets that knew nothing of each other one wins, in the buckets too', () =>
-  simulate({ nodes: 3, seeds: 3 }, async (cluster) => {
+  simulate({ nodes: 3, seeds: 3, storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     cluster.crash(n3);
     cluster.cut(n1, n2);

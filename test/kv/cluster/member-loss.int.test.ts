@@ -52,21 +52,24 @@ for (const [stopping, silent, afterMs] of [
   [['n2', 'n3'], 'n1', 300],
 ] as const)
   test(`${stopping.join(', ')} stop together, and hand over although ${silent} goes silent`, () =>
-    simulate({ nodes: 3 + stopping.length, clusterSize: 3, seed: 1, latencyMs: [40, 48] }, async (cluster) => {
-      await cluster.node('n5').run(() => PaxosKV.put('key', 'value'));
-      await cluster.advance(500);
-      const stopped = Promise.all(stopping.map((name) => cluster.stop(name)));
-      await cluster.advance(afterMs);
-      cluster.cut(silent);
-      await stopped;
-      await cluster.advance(5000);
-      const found = await cluster.node('n5').run(() => PaxosKV.get('key'));
-      assert.equal(found.ok ? found.value : found.error, 'value');
-    }));
+    simulate(
+      { nodes: 3 + stopping.length, clusterSize: 3, seed: 1, latencyMs: [40, 48], storage: 'memory' },
+      async (cluster) => {
+        await cluster.node('n5').run(() => PaxosKV.put('key', 'value'));
+        await cluster.advance(500);
+        const stopped = Promise.all(stopping.map((name) => cluster.stop(name)));
+        await cluster.advance(afterMs);
+        cluster.cut(silent);
+        await stopped;
+        await cluster.advance(5000);
+        const found = await cluster.node('n5').run(() => PaxosKV.get('key'));
+        assert.equal(found.ok ? found.value : found.error, 'value');
+      },
+    ));
 
 for (const unseen of ['n3', 'n4'])
   test(`a member that does not see ${unseen} does not have n3 drop its values before n4 has them`, (t) =>
-    simulate({ nodes: 4, clusterSize: 3, seeds: 1 }, async (cluster) => {
+    simulate({ nodes: 4, clusterSize: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
       cluster.cut('n2', unseen);
       await cluster.advance(25_000);
       await cluster.node(unseen).run(() => PaxosKV.put('key', 'value'));

@@ -10,6 +10,7 @@ import { unlessSoak } from '../../kit/soak.ts';
 
 const READY_MS = 300_000;
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
+const IN_MEMORY = { storage: 'memory' };
 const NO_QUORUM = { ok: false, error: 'no_quorum' };
 
 async function withCluster(fn: (cluster: ClusterProgram) => Promise<void>, options: object = {}): Promise<void> {
@@ -137,7 +138,7 @@ test('with one node killed the store answers, and keys bound to its processes go
 });
 
 test(
-  'a cluster that was stopped whole starts again empty when all are back, and not before',
+  'a cluster in memory that was stopped whole starts again empty when all are back, and not before',
   { skip: unlessSoak },
   async () => {
     await withCluster(async (cluster) => {
@@ -160,7 +161,7 @@ test(
       assertAnswer(await b.ask('get', 'apple'), NOT_FOUND);
       assertAnswer(await b.ask('put', 'apple', 2), { ok: true, value: 2 });
       assert.equal((await a.status()).cluster, before?.cluster, 'it is the same cluster');
-    });
+    }, IN_MEMORY);
   },
 );
 
@@ -204,7 +205,7 @@ test('a data directory in use refuses a second node, and a reset removes what a 
 });
 
 test(
-  'a node whose system thread is killed forgets its buckets, merges and votes again, and its callers are served',
+  'in memory, a node whose system thread is killed forgets its buckets, merges and votes again, and its callers are served',
   { skip: unlessSoak },
   async () => {
     await withCluster(async (cluster) => {
@@ -226,7 +227,7 @@ test(
       await b.kill();
       for (const node of [a, c]) assertAnswer(await node.ask('get', 'apple'), { ok: true, value: 1 });
       assertAnswer(await a.ask('put', 'pear', 2), { ok: true, value: 2 });
-    });
+    }, IN_MEMORY);
   },
 );
 

@@ -18,7 +18,7 @@ interface Roll {
 }
 
 async function roll({ signal, wait, keys }: Roll): Promise<void> {
-  const cluster = await ClusterProgram.create();
+  const cluster = await ClusterProgram.create({ storage: 'memory' });
   try {
     const nodes = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
     const founders = [1, 2, 3].map((n) => cluster.name(n));
@@ -67,7 +67,7 @@ test(
   'programs with new names take over one by one, each started before an old one stops, and lose nothing',
   { skip: unlessSoak },
   async () => {
-    const cluster = await ClusterProgram.create();
+    const cluster = await ClusterProgram.create({ storage: 'memory' });
     try {
       const founders = [1, 2, 3].map((n) => cluster.name(n));
       const old = await Promise.all([1, 2, 3].map((n) => cluster.start(n)));

@@ -13,7 +13,11 @@ for (const [nodes, saveMs] of [
 ] as const) {
   test(`${nodes} nodes whose saves take ${saveMs} ms found a cluster, and one that restarts votes again`, async (t) => {
     const log: string[] = [];
-    const world = new SlowWorld(1, saveMs, nodes, { clusterSize: nodes, logger: (_level, text) => log.push(text) });
+    const world = new SlowWorld(1, saveMs, nodes, {
+      clusterSize: nodes,
+      logger: (_level, text) => log.push(text),
+      storage: 'memory',
+    });
     t.after(() => world.end());
     for (const site of world.sites) world.start(site);
     assert.ok((await world.untilReady(120 * saveMs)) < Infinity, 'no cluster');
@@ -58,7 +62,7 @@ test('a start that goes on may take minutes, the first and the next, and says wh
 });
 
 test('the only member stays until its heir has the values, while each step takes seconds', async (t) => {
-  const world = new SlowWorld(1, 1, 2, { clusterSize: 1, founders: ['n1@127.0.0.1'] });
+  const world = new SlowWorld(1, 1, 2, { clusterSize: 1, founders: ['n1@127.0.0.1'], storage: 'memory' });
   t.after(() => world.end());
   await world.slowDownTo(7000);
   const [member, heir] = world.sites;

@@ -25,7 +25,7 @@ test('one that cannot save does not say that all seats are taken by others, and 
 
 // by way of a vacant seat the two that stay would merge all, and answer nothing meanwhile
 test('a node that starts some seconds after a member was stopped gets its seats in one step', () =>
-  simulate({ seeds: 3, nodes: 4, clusterSize: 3, latencyMs: [20, 30] }, async (cluster) => {
+  simulate({ seeds: 3, nodes: 4, clusterSize: 3, latencyMs: [20, 30], storage: 'memory' }, async (cluster) => {
     const epochs = (): number[] => cluster.node('n2').quorate.status?.buckets.map(({ epoch }) => epoch) ?? [];
     for (const name of ['n4', 'n1']) await cluster.stop(name);
     const before = epochs();
@@ -51,7 +51,7 @@ test('so does one of the same name with a new folder, whose bucket starts two se
 });
 
 test('one that comes and goes, and never starts a bucket, is waited for once', () =>
-  simulate({ seed: 1, nodes: 4, clusterSize: 3 }, async (cluster) => {
+  simulate({ seed: 1, nodes: 4, clusterSize: 3, storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     for (const node of [n1, n2, n3])
       await node.run(async (self) => self.unlink(await Bucket.startLink({ bucket: 'jobs' })));
@@ -67,6 +67,9 @@ test('one that comes and goes, and never starts a bucket, is waited for once', (
   }));
 
 test('a node gets ready over links on which no answer comes within half a second', () =>
-  simulate({ seed: 1, nodes: 4, clusterSize: 3, latencyMs: [400, 420], locks: false }, async (cluster) => {
-    assert.deepEqual(await cluster.node('n4').run(() => cluster.node('n4').quorate.ready()), { role: 'client' });
-  }));
+  simulate(
+    { seed: 1, nodes: 4, clusterSize: 3, latencyMs: [400, 420], locks: false, storage: 'memory' },
+    async (cluster) => {
+      assert.deepEqual(await cluster.node('n4').run(() => cluster.node('n4').quorate.ready()), { role: 'client' });
+    },
+  ));

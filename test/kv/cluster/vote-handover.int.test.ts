@@ -25,7 +25,7 @@ test('the seat goes to a node that runs the same buckets', () =>
   }));
 
 test('the seat does not go to a node that does not answer', () =>
-  simulate({ nodes: 3, clusterSize: 1 }, async (cluster) => {
+  simulate({ nodes: 3, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     await cluster.node('n1').run(() => Register.set('key', 1));
     cluster.cut('n2');
     await cluster.stop(cluster.node('n1'));
@@ -33,7 +33,7 @@ test('the seat does not go to a node that does not answer', () =>
   }));
 
 test('a node stays for as long as its heir gets on', () =>
-  simulate({ nodes: 2, clusterSize: 1, latencyMs: [220, 220], locks: false }, async (cluster) => {
+  simulate({ nodes: 2, clusterSize: 1, latencyMs: [220, 220], locks: false, storage: 'memory' }, async (cluster) => {
     const value = 'x'.repeat(500_000);
     for (let i = 0; i < 220; i++) await cluster.node('n1').run(() => Register.set(i, value));
     const beganMs = cluster.now.getTime();
@@ -44,13 +44,16 @@ test('a node stays for as long as its heir gets on', () =>
 
 /** Three members with values that take seconds to merge, and n4 without a seat; all that any says that it waits for. */
 function withHeir(body: (cluster: TestCluster, waits: Set<string>) => Promise<void>, nodes = 4): Promise<void> {
-  return simulate({ nodes, clusterSize: 3, latencyMs: [100, 120], locks: false }, async (cluster) => {
-    for (let key = 0; key < 60; key++) await cluster.node('n1').run(() => Register.set(key, 'x'.repeat(100_000)));
-    const waits = new Set<string>();
-    for (const { quorate } of cluster.nodes)
-      quorate.on('status', (status) => status.waits.forEach((one) => waits.add(one)));
-    await body(cluster, waits);
-  });
+  return simulate(
+    { nodes, clusterSize: 3, latencyMs: [100, 120], locks: false, storage: 'memory' },
+    async (cluster) => {
+      for (let key = 0; key < 60; key++) await cluster.node('n1').run(() => Register.set(key, 'x'.repeat(100_000)));
+      const waits = new Set<string>();
+      for (const { quorate } of cluster.nodes)
+        quorate.on('status', (status) => status.waits.forEach((one) => waits.add(one)));
+      await body(cluster, waits);
+    },
+  );
 }
 
 test('one of three stays until its heir votes, so that the next may be lost at once; nobody raises an alarm', () =>
@@ -186,7 +189,7 @@ test('members that all stop, while one of them merges, do not merge from each ot
   }, 3));
 
 test('but two that stop keep the values for a third that is just connecting', () =>
-  simulate({ seed: 1, latencyMs: [100, 120], locks: false }, async (cluster) => {
+  simulate({ seed: 1, latencyMs: [100, 120], locks: false, storage: 'memory' }, async (cluster) => {
     await cluster.node('n1').run(() => Register.set('key', 1));
     await cluster.stop('n3');
     await cluster.advance(500);
@@ -198,7 +201,7 @@ test('but two that stop keep the values for a third that is just connecting', ()
 
 test('two that stop as the third comes back do not take each other for heirs', async () => {
   for (const backMs of [30, 50, 80]) {
-    await simulate({ seed: 1, buckets: ['jobs'], locks: false }, async (cluster) => {
+    await simulate({ seed: 1, buckets: ['jobs'], locks: false, storage: 'memory' }, async (cluster) => {
       await cluster.node('n1').run(() => Register.set('key', 1, { bucket: 'jobs' }));
       cluster.crash('n3');
       await cluster.advance(500);
@@ -214,7 +217,7 @@ test('two that stop as the third comes back do not take each other for heirs', a
 });
 
 test('a watch outlasts the restart of the acceptor on a node that loses its seat', () =>
-  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
+  simulate({ nodes: 4, clusterSize: 3, storage: 'memory' }, async (cluster) => {
     const [old, heir] = [cluster.node('n1'), cluster.node('n4')];
     const watch = await old.run(() => PaxosKV.watch('key'));
     const seen = old.run(async () => {
@@ -283,7 +286,7 @@ test('a bucket that a deploy has left behind is no quorum in the log, and is bla
   }));
 
 test('a reset by force is refused that would delete the only values within reach', () =>
-  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
+  simulate({ nodes: 4, clusterSize: 3, storage: 'memory' }, async (cluster) => {
     const [member, client] = [cluster.node('n1'), cluster.node('n4')];
     await member.run(() => Register.set('key', 1));
     await cluster.advance(1000);

@@ -95,7 +95,7 @@ test('the keys under which versions are kept are not among the keys of the bucke
 });
 
 test('a version that was lost with most members hides none that is set afterwards', () =>
-  simulate({ nodes: 4, clusterSize: 3, seeds: 1 }, async (cluster) => {
+  simulate({ nodes: 4, clusterSize: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
     const client = cluster.node('n4');
     await client.run(() => Versions.append('log', 'kept'));
     cluster.cut('n1');

@@ -62,7 +62,11 @@ export interface Answer {
   readonly error?: { readonly code: unknown; readonly message: string };
 }
 
-const options = JSON.parse(process.argv[2] ?? '{}') as QuorateOptions;
+/** `routes` maps node names to ports on loopback, so that a test can put a proxy between two nodes. */
+type ProgramOptions = QuorateOptions & { readonly routes?: Readonly<Record<string, number>> };
+
+const { routes, ...options } = JSON.parse(process.argv[2] ?? '{}') as ProgramOptions;
+const resolve = (name: string) => ({ host: '127.0.0.1', port: routes?.[name] ?? 0 });
 const bound: Map<string, Pid> = new Map();
 
 async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknown> {
@@ -208,7 +212,7 @@ async function putAll(prefix: string): Promise<string[]> {
   for (let i = 0; !isTold; i++) {
     const result = await PaxosKV.put(`${prefix}${i}`, i).catch(() => null);
     if (result?.ok === true) acknowledged.push(`${prefix}${i}`);
-    await new Promise((resolve) => setTimeout(resolve, 2));
+    await new Promise((done) => setTimeout(done, 2));
   }
   return acknowledged;
 }
@@ -233,7 +237,7 @@ function describe(error: unknown): { readonly code: unknown; readonly message: s
 }
 
 try {
-  const quorate = await startQuorate(options);
+  const quorate = await startQuorate(routes === undefined ? options : { ...options, resolve });
   process.on('message', (command: Command) => {
     carryOut(quorate, command).then(
       (value) => process.send?.({ id: command.id, value } satisfies Answer),

@@ -10,7 +10,7 @@ const lock = (node: TestNode): Promise<Hold> => node.run((self) => Paxtor.lock('
 
 for (const clusterSize of [1, 3]) {
   test(`a holder that is cut off has stopped when ${clusterSize} members have begun anew and let the next one in`, () =>
-    simulate({ nodes: clusterSize + 1, clusterSize }, async (cluster) => {
+    simulate({ nodes: clusterSize + 1, clusterSize, storage: 'memory' }, async (cluster) => {
       const members = cluster.nodes.slice(0, clusterSize);
       const client = cluster.node(`n${clusterSize + 1}`);
       const first = await lock(client);
@@ -41,7 +41,7 @@ test('a holder with longer times than the members have stops when it hears that 
   }));
 
 test('a node that has always been alone waits for nobody, when it stops and when it begins anew', () =>
-  simulate({ nodes: 1, clusterSize: 1 }, async (cluster) => {
+  simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     const begunMs = cluster.now.getTime();
     await cluster.stop('n1');
     await cluster.restart('n1');
@@ -50,7 +50,7 @@ test('a node that has always been alone waits for nobody, when it stops and when
   }));
 
 test('nodes that stop together stay until they have given their locks back', () =>
-  simulate({ seeds: 4 }, async (cluster) => {
+  simulate({ seeds: 4, storage: 'memory' }, async (cluster) => {
     await lock(cluster.node('n1'));
     const begunMs = cluster.now.getTime();
     await Promise.all(cluster.nodes.map((node) => cluster.stop(node)));
@@ -58,7 +58,7 @@ test('nodes that stop together stay until they have given their locks back', () 
   }));
 
 test('who observes an election sees the leaders after the members have begun anew, too', () =>
-  simulate({ nodes: 2, clusterSize: 1 }, async (cluster) => {
+  simulate({ nodes: 2, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     const [member, client] = cluster.nodes;
     const seen: unknown[] = [];
     await client.run((self) =>
@@ -76,7 +76,7 @@ test('who observes an election sees the leaders after the members have begun ane
   }));
 
 test('a store goes on whose new member can merge from too few, since the others stopped or were cut off', () =>
-  simulate({ nodes: 4, clusterSize: 3, seeds: 3 }, async (cluster) => {
+  simulate({ nodes: 4, clusterSize: 3, seeds: 3, storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     // who has seen it begin anew is not blank, and does not give up a merge by itself
     for (const member of [n1, n2, n3]) cluster.crash(member);
@@ -91,7 +91,7 @@ test('a store goes on whose new member can merge from too few, since the others 
   }));
 
 test('a lock that was given back is not held again when the bucket goes on with what a member had before', () =>
-  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
+  simulate({ nodes: 4, clusterSize: 3, storage: 'memory' }, async (cluster) => {
     const client = cluster.node('n4');
     let release = (): void => undefined;
     const held = client.run(() => Paxtor.withLock('job', () => new Promise<void>((resolve) => (release = resolve))));
@@ -109,7 +109,7 @@ test('a lock that was given back is not held again when the bucket goes on with 
 
 test('who is let in after a salvage has a higher token, also when it had been given the lock before', async () => {
   for (const askedMs of [2, 4, 6])
-    await simulate({ latencyMs: [2, 2] }, async (cluster) => {
+    await simulate({ latencyMs: [2, 2], storage: 'memory' }, async (cluster) => {
       const tokenOn = (name: string): Promise<string> =>
         cluster.node(name).run(() => Paxtor.withLock('job', ({ token }) => token), { withinMs: 60_000 });
       await tokenOn('n2');
@@ -127,7 +127,7 @@ test('who is let in after a salvage has a higher token, also when it had been gi
 });
 
 test('a reset by force lets nobody in while a node without a seat may still hold the lock', () =>
-  simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
+  simulate({ nodes: 4, clusterSize: 3, storage: 'memory' }, async (cluster) => {
     const n1 = cluster.node('n1');
     cluster.cut('n1', 'n4');
     await cluster.advance(20_000);

@@ -26,7 +26,7 @@ async function start(t: TestContext, options: QuorateOptions = {}): Promise<[Quo
 
 test('a bucket of the application outlives the system thread, and so does the lock', async (t) => {
   const [quorate, locks] = await start(t);
-  await Bucket.startLink({ bucket, storage: 'disk' });
+  await Bucket.startLink({ bucket });
   await waitForBucket(bucket);
   await quorate.kv.put('key', 'first', { bucket });
   const before = locks();
@@ -40,7 +40,7 @@ test('a bucket of the application outlives the system thread, and so does the lo
 
 test('a stop gives the folder up when the files of such a bucket are closed', async (t) => {
   const [quorate, locks] = await start(t);
-  await Bucket.startLink({ bucket, storage: 'disk' });
+  await Bucket.startLink({ bucket });
   const close = Reflect.get(AcceptorDisk.prototype, 'close');
   let held = 0;
   t.mock.method(AcceptorDisk.prototype, 'close', async function (this: AcceptorDisk) {
@@ -53,7 +53,7 @@ test('a stop gives the folder up when the files of such a bucket are closed', as
 
 test('the system thread dies while the folder is away: no value is given up, and none begun elsewhere', async (t) => {
   const lines: string[] = [];
-  const buckets = [{ bucket, storage: 'disk' }] as const;
+  const buckets = [{ bucket }] as const;
   const [quorate, , dataDir] = await start(t, { threads: 2, buckets, logger: (_, text) => lines.push(text) });
   const keys = [1, 2, 3, 4, 5, 6, 7, 8];
   const putAll = (value: string) => Promise.all(keys.map((key) => quorate.kv.put(key, value, { bucket })));
@@ -70,7 +70,7 @@ test('the system thread dies while the folder is away: no value is given up, and
 
 test('a folder that goes away when its files have been read is not taken for one without files', async (t) => {
   const [quorate, , dataDir] = await start(t, { threads: 0 });
-  const options = { bucket, storage: 'disk' } as const;
+  const options = { bucket } as const;
   const first = await Bucket.startLink(options);
   await quorate.kv.put('key', 'first', { bucket, noQuorum: 'retry' });
   await Supervisor.stop(first);
@@ -94,7 +94,7 @@ const SHORT_OF_HANDLES = `
   const dataDir = mkdtempSync('${join(tmpdir(), 'quorate-held-')}');
   let logger;
   const said = new Promise((resolve) => (logger = (_, text, { code }) => code === 'child_start_failed' && text.includes('EMFILE') && resolve()));
-  const buckets = [{ bucket: 'B', storage: 'disk' }];
+  const buckets = [{ bucket: 'B' }];
   const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, dataDir, threads: 2, buckets, logger });
   await quorate.ready();
   await quorate.kv.put('key', 'kept');

@@ -89,7 +89,7 @@ test('the last node says that its singletons could not hand over', () =>
   }));
 
 test('a node whose store is stuck does not log a quorum as it stops', () =>
-  simulate({ nodes: 3 }, async (cluster) => {
+  simulate({ nodes: 3, storage: 'memory' }, async (cluster) => {
     const lines: string[] = [];
     cluster.node('n1').quorate.on('log', (_, text) => lines.push(text));
     for (const name of ['n2', 'n3']) cluster.crash(name);

@@ -43,7 +43,7 @@ for (const size of [1, 3]) {
 
 test('a cluster in memory logs at most three lines per node when it bootstraps and in a rolling restart', async (t) => {
   for (const seed of [1, 2, 3]) {
-    const [world, log] = createWorld(t, seed, 3, {});
+    const [world, log] = createWorld(t, seed, 3, { storage: 'memory' });
     await assertQuietStart(world, log);
     for (const site of world.sites) {
       await world.settled(world.stop(site));

@@ -3,44 +3,116 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
-import { Bucket, PaxosKV, redis, startQuorate, waitForBucket } from '../../../kv/index.ts';
-import { bucketsByStorage } from '../../../kv/node/quorate-options.ts';
+import { test, type TestContext } from 'node:test';
+import {
+  Bucket,
+  Cluster,
+  createMemoryStorage,
+  PaxosKV,
+  redis,
+  startQuorate,
+  waitForBucket,
+  type BucketOptions,
+  type QuorateOptions,
+} from '../../../kv/index.ts';
+import { bucketsByStorage, nodeBuckets } from '../../../kv/node/quorate-options.ts';
+import { LocalNode } from '../../../runtime/index.ts';
+import { Supervisor } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 
-test('node_started lists the buckets by their storage', () => {
-  const client = { sendCommand: () => Promise.resolve(null) };
-  const buckets = [
-    { bucket: 'cache' },
-    { bucket: 'jobs', storage: 'disk' },
-    { bucket: 'sessions', storage: redis([client, client, client]) },
-  ] as const;
-  assert.deepEqual(bucketsByStorage(buckets), { memory: ['cache'], disk: ['jobs'], redis: ['sessions'] });
-});
+const client = { sendCommand: () => Promise.resolve(null) };
+const inRedis = redis([client, client, client]);
 
-test('it holds for a bucket that is started later, unless that names another storage', async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-survival-'));
+function createDataDir(t: TestContext): string {
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-storage-'));
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const options = {
+  return dataDir;
+}
+
+async function nodeOptions() {
+  return {
     name: 'n1@127.0.0.1',
     cookie: 'secret',
     epmd: { port: await freePort() },
-    clusterSize: 1,
-    dataDir,
-  };
-  const found: unknown[] = [];
-  for (const life of [1, 2]) {
-    const quorate = await startQuorate({ ...options, storage: 'disk', logger: false, implicitSelf: life === 1 });
-    try {
-      for (const late of [{ bucket: 'a' }, { bucket: 'c', storage: 'memory' }] as const) {
-        await Bucket.startLink(late);
-        await waitForBucket(late.bucket);
-        const answer = await PaxosKV.put('key', life, { bucket: late.bucket });
-        found.push(answer.ok && answer.value);
-      }
-    } finally {
-      await quorate.stop();
-    }
+    threads: 0,
+    logger: false,
+  } as const;
+}
+
+async function withNode<T>(options: QuorateOptions, fn: () => Promise<T>): Promise<T> {
+  const quorate = await startQuorate({ ...(await nodeOptions()), clusterSize: 1, ...options });
+  try {
+    return await fn();
+  } finally {
+    await quorate.stop();
   }
-  assert.deepEqual(found.slice(2), [1, 2]);
+}
+
+/** Starts the bucket twice and puts the number of the start each time. Returns whether the first value survived. */
+async function survivesItsSupervisor(options: BucketOptions & { bucket: string }): Promise<boolean> {
+  const { bucket } = options;
+  const values: unknown[] = [];
+  for (const start of [1, 2]) {
+    const supervisor = await Bucket.startLink(options);
+    await waitForBucket(bucket);
+    const answer = await PaxosKV.put('key', start, { bucket });
+    assert.ok(answer.ok);
+    values.push(answer.value);
+    await Supervisor.stop(supervisor);
+  }
+  return values[1] === 1;
+}
+
+test('node_started lists the buckets by their storage', () => {
+  const { own, foreign } = nodeBuckets(
+    [
+      { bucket: 'cache', ephemeral: true },
+      { bucket: 'sessions', storage: inRedis },
+    ],
+    'disk',
+  );
+  assert.deepEqual(bucketsByStorage([...own, ...foreign]), {
+    memory: ['cache'],
+    disk: ['PaxosKV'],
+    redis: ['sessions'],
+  });
+});
+
+test('by default a bucket keeps its keys when it is stopped, unless it is ephemeral', (t) =>
+  withNode({ dataDir: createDataDir(t) }, async () => {
+    assert.equal(await survivesItsSupervisor({ bucket: 'a' }), true);
+    assert.equal(await survivesItsSupervisor({ bucket: 'b', ephemeral: true }), false);
+  }));
+
+test("with storage: 'memory' a bucket is ephemeral, unless it says otherwise", (t) =>
+  withNode({ dataDir: createDataDir(t), storage: 'memory' }, async () => {
+    assert.equal(await survivesItsSupervisor({ bucket: 'a' }), false);
+    assert.equal(await survivesItsSupervisor({ bucket: 'b', ephemeral: false }), true);
+  }));
+
+test('a node without a data directory is in memory, and cannot be asked for disk storage', async () => {
+  for (const options of [{ dataDir: null, bootstrap: 'new' }, { recordStorage: createMemoryStorage() }] as const) {
+    assert.equal(await withNode(options, () => survivesItsSupervisor({ bucket: 'a' })), false);
+    await assert.rejects(
+      withNode({ ...options, storage: 'disk' }, () => Promise.resolve()),
+      { code: 'no_data_dir' },
+    );
+  }
+});
+
+test('buckets beside an embedded Cluster are on disk by default', async (t) => {
+  const dataDir = createDataDir(t);
+  const node = await LocalNode.start(await nodeOptions());
+  try {
+    const supervisor = await Supervisor.startLink({ children: [Cluster.childSpec({ clusterSize: 1, dataDir })] });
+    assert.equal(await survivesItsSupervisor({ bucket: 'a' }), true);
+    await Supervisor.stop(supervisor);
+  } finally {
+    await node.stop();
+  }
+});
+
+test('invalid storage options of a bucket are refused', () => {
+  for (const options of [{ storage: 'disk' }, { ephemeral: 'yes' }, { ephemeral: true, storage: inRedis }])
+    assert.throws(() => Bucket.childSpec({ bucket: 'a', ...options } as BucketOptions), { code: 'badarg' });
 });

@@ -53,7 +53,7 @@ test('a node without a data directory founds no second cluster', async (t) => {
 
 test('a node that cannot save its record meanwhile names the file, before that start has failed', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
-  const a = await start(t, { dataDir });
+  const a = await start(t, { dataDir, storage: 'memory' }); // Only a lost table makes the restart save the record.
   t.after(() => rmSync(dataDir, { recursive: true }));
   const inTheWay = join(dataDir, 'record.json.new');
   mkdirSync(join(inTheWay, 'below'), { recursive: true });

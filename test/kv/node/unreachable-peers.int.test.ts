@@ -57,7 +57,7 @@ test('one that has dialled itself says so', async (t) => {
 });
 
 test('one that reaches both says that a member cannot merge as it is cut off from another', () =>
-  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+  simulate({ nodes: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     cluster.cut(n1, n3);
     cluster.crash(n3);
@@ -74,7 +74,7 @@ test('one that reaches both says that a member cannot merge as it is cut off fro
   }));
 
 test('and that two are cut apart that both merge, and these do not only say to start each other', () =>
-  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+  simulate({ nodes: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     cluster.cut(n1, n2);
     const restarts: Promise<void>[] = [];

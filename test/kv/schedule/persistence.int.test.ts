@@ -55,10 +55,10 @@ test('a schedule that is kept in Redis outlives a cluster in memory, until it is
   });
 });
 
-const onDisk = { bucket, storage: 'disk' } as const;
+const onDisk = { bucket, ephemeral: false } as const;
 const places = [
   ['with the whole store on disk', { storage: 'disk' }, {}],
-  ['kept in a bucket on disk', { buckets: [onDisk] }, { keptIn: bucket }],
+  ['kept in a bucket on disk', { storage: 'memory', buckets: [onDisk] }, { keptIn: bucket }],
 ] as const;
 for (const [where, node, options] of places) {
   test(`a schedule ${where} runs each tick once, although all nodes lose power`, () => {
@@ -92,7 +92,7 @@ test('no tick runs again when the cluster goes on with an older record than the 
   for (let seed = 1; seed <= times(12); seed++) {
     const ticks: string[] = [];
     const program = () => Schedule.start('report', 5000, ({ tick }) => ticks.push(tick), { keptIn: bucket });
-    await simulate({ seed, buckets: [onDisk], program }, async (cluster) => {
+    await simulate({ seed, buckets: [onDisk], program, storage: 'memory' }, async (cluster) => {
       await cluster.advance(7000);
       await fallBack(cluster);
       await cluster.until(() => ticks.length >= 8);
@@ -104,7 +104,7 @@ test('no tick runs again when the cluster goes on with an older record than the 
 test('nor is a pause forgotten then', () => {
   let runs = 0;
   const program = () => Schedule.start('report', 5000, () => ++runs, { keptIn: bucket });
-  return simulate({ seeds: times(6), buckets: [onDisk], program }, async (cluster) => {
+  return simulate({ seeds: times(6), buckets: [onDisk], program, storage: 'memory' }, async (cluster) => {
     await cluster.advance(7000);
     cluster.cut('n1');
     await cluster.node('n2').run(() => Schedule.pause('report'));
@@ -116,7 +116,7 @@ test('nor is a pause forgotten then', () => {
 });
 
 test('also when the bucket of the copy comes back later', () =>
-  simulate({ seeds: times(3) }, async (cluster) => {
+  simulate({ seeds: times(3), storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const startBuckets = () => Promise.all(cluster.nodes.map((node) => node.run(() => Bucket.startLink(onDisk))));
     const start = (): void => void Schedule.start('report', '@daily', () => 0, { keptIn: bucket });
@@ -135,7 +135,7 @@ test('also when the bucket of the copy comes back later', () =>
   }));
 
 test('nor a run that is asked for afterwards', () =>
-  simulate({ seeds: 1, buckets: [onDisk] }, async (cluster) => {
+  simulate({ seeds: 1, buckets: [onDisk], storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     for (const node of [n1, n2])
       await node.run(() => void Schedule.start('report', 3_600_000, () => 0, { keptIn: bucket }));
@@ -148,7 +148,7 @@ test('nor a run that is asked for afterwards', () =>
   }));
 
 test('nor does a run that has ended hold up the next ones then', () =>
-  simulate({ nodes: 4, clusterSize: 3, seeds: 1 }, async (cluster) => {
+  simulate({ nodes: 4, clusterSize: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
     let [runs, finish] = [0, (): void => undefined];
     const job = (): unknown => ++runs === 1 && new Promise<void>((resolve) => (finish = resolve));
     await cluster.node('n4').run(() => void Schedule.start('report', 5000, job));
@@ -164,7 +164,7 @@ test('nor does a run that has ended hold up the next ones then', () =>
   }));
 
 test('an instance that cannot write the copy runs nothing, and holds up neither the others nor its own end', () =>
-  simulate({}, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const ran: string[] = [];
     const started = await Promise.all(
       cluster.nodes.map((node) =>
@@ -186,7 +186,7 @@ test('an instance that cannot write the copy runs nothing, and holds up neither 
   }));
 
 test('a copy goes when a newer version keeps none, and by its name when the cluster has forgotten it', () =>
-  simulate({ buckets: [onDisk] }, async (cluster) => {
+  simulate({ buckets: [onDisk], storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const copies = async (): Promise<number> => {
       await cluster.advance(1000);
@@ -214,7 +214,7 @@ test('one that waits for its bucket holds up no other, and who asks for its run 
   ));
 
 test('a run that loses its lock while it waits for the copy does not begin', (t) =>
-  simulate({ buckets: [onDisk] }, async (cluster) => {
+  simulate({ buckets: [onDisk], storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const states: string[] = [];
     await n1.run(() => Schedule.start('report', 60_000, ({ lock }) => states.push(lock.state), { keptIn: bucket }));
@@ -237,24 +237,27 @@ test('a run that loses its lock while it waits for the copy does not begin', (t)
   }));
 
 test('a run that comes back with the copy is taken for dead, although its end was heard of before', () =>
-  simulate({ nodes: 5, clusterSize: 3, buckets: [onDisk], latencyMs: [2, 10], seed: 1 }, async (cluster) => {
-    const options = { keptIn: bucket, onDeath: 'again' } as const;
-    const begun: number[] = [];
-    const job = ({ attempt }: ScheduledRun): unknown => begun.push(attempt) > 1 || new Promise(() => undefined);
-    const start = (): void => void Schedule.start('report', 2000, job, options);
-    await cluster.node('n4').run(start);
-    await cluster.until(() => begun.length === 1);
-    await cluster.node('n5').run(start);
-    await cluster.advance(500);
-    const members = ['n1', 'n2', 'n3'];
-    for (const name of [...members, 'n4']) cluster.crash(name);
-    await Promise.all(members.map((name) => cluster.restart(name)));
-    await cluster.advance(30_000);
-    assert.equal(begun[1], 2);
-  }));
+  simulate(
+    { nodes: 5, clusterSize: 3, buckets: [onDisk], latencyMs: [2, 10], seed: 1, storage: 'memory' },
+    async (cluster) => {
+      const options = { keptIn: bucket, onDeath: 'again' } as const;
+      const begun: number[] = [];
+      const job = ({ attempt }: ScheduledRun): unknown => begun.push(attempt) > 1 || new Promise(() => undefined);
+      const start = (): void => void Schedule.start('report', 2000, job, options);
+      await cluster.node('n4').run(start);
+      await cluster.until(() => begun.length === 1);
+      await cluster.node('n5').run(start);
+      await cluster.advance(500);
+      const members = ['n1', 'n2', 'n3'];
+      for (const name of [...members, 'n4']) cluster.crash(name);
+      await Promise.all(members.map((name) => cluster.restart(name)));
+      await cluster.advance(30_000);
+      assert.equal(begun[1], 2);
+    },
+  ));
 
 test('a tick that waits for the copy is not lost with its node', (t) =>
-  simulate({ buckets: [onDisk] }, async (cluster) => {
+  simulate({ buckets: [onDisk], storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     let runs = 0;
     const start = (): void => void Schedule.start('report', 60_000, () => runs++, { keptIn: bucket });
@@ -273,7 +276,7 @@ test('a tick that waits for the copy is not lost with its node', (t) =>
   }));
 
 test('one that is removed while it runs gets a new copy', () =>
-  simulate({ buckets: [onDisk] }, async (cluster) => {
+  simulate({ buckets: [onDisk], storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     await n1.run(() => Schedule.start('report', '@daily', () => 0, { keptIn: bucket }));
     await cluster.advance(1000);
@@ -283,7 +286,7 @@ test('one that is removed while it runs gets a new copy', () =>
   }));
 
 test('the log names the first tick that was missed, however many there were', () =>
-  simulate({}, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     let lastMs = 0;
     const start = (): Scheduled => Schedule.start('report', 1000, ({ plannedAt }) => (lastMs = plannedAt.getTime()));

@@ -68,7 +68,7 @@ describe('a simulated cluster', () => {
     }));
 
   it('takes as long as its messages are under way: a round trip for a put, a read, and each half of a lock', () =>
-    simulate({ latencyMs: [10, 10] }, async (cluster) => {
+    simulate({ latencyMs: [10, 10], storage: 'memory' }, async (cluster) => {
       const [n1] = cluster.nodes;
       const lock = (): Promise<void> => Paxtor.withLock('one', () => undefined);
       await n1.run(lock);
@@ -97,7 +97,7 @@ describe('a simulated cluster', () => {
     }));
 
   it('keeps on its disks what has to be there after a loss of power', () =>
-    simulate({ storage: 'disk' }, async (cluster) => {
+    simulate({}, async (cluster) => {
       await cluster.nodes[0].run(() => PaxosKV.put('apple', 1));
       for (const node of cluster.nodes) cluster.crash(node);
       await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
@@ -105,7 +105,7 @@ describe('a simulated cluster', () => {
     }));
 
   it('survives the end of any process of a bucket while its disk is busy', () =>
-    simulate({ storage: 'disk' }, async (cluster) => {
+    simulate({}, async (cluster) => {
       const [n1, n2, n3] = cluster.nodes;
       let isOver = false;
       let count = 0;

@@ -109,7 +109,7 @@ test('a thousand watches of a prefix each get what is there', () =>
 
 for (const nodes of [3, 5])
   test(`while one of ${nodes} members after the other merges, every list has all keys and no ended one`, () =>
-    simulate({ nodes, seeds: 3, latencyMs: [1, 20] }, async (cluster) => {
+    simulate({ nodes, seeds: 3, latencyMs: [1, 20], storage: 'memory' }, async (cluster) => {
       const [n1, ...others] = cluster.nodes;
       const keys = Array.from({ length: 10 }, (_, i) => `k${i}`);
       await n1.run(() => Promise.all(keys.map((key, i) => (i < 5 ? PaxosKV.put(key, 1) : Register.set(key, 1)))));
@@ -133,7 +133,7 @@ for (const nodes of [3, 5])
     }));
 
 test('a member that says nothing does not hold up a list', () =>
-  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+  simulate({ nodes: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     await n1.run(() => PaxosKV.put('k', 1));
     cluster.cut('n3');
@@ -150,7 +150,7 @@ const WRONG_PARTS: Readonly<Record<string, Uint8Array>> = {
 
 for (const [fault, wrong] of Object.entries(WRONG_PARTS))
   test(`nor does one whose answer ${fault}`, (t) =>
-    simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+    simulate({ nodes: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
       const [n1] = cluster.nodes;
       await n1.run(() => PaxosKV.put('k', 1));
       const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<Uint8Array>;
@@ -163,7 +163,7 @@ for (const [fault, wrong] of Object.entries(WRONG_PARTS))
     }));
 
 test('a delete that one member has accepted hides no key that is still read afterwards', () =>
-  simulate({ nodes: 4, clusterSize: 3, seeds: 3 }, async (cluster) => {
+  simulate({ nodes: 4, clusterSize: 3, seeds: 3, storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     await n1.run(() => Register.set('k', 1));
     for (const other of ['n2', 'n3']) cluster.cut(n1, other);
@@ -192,7 +192,7 @@ test('nor does one that is on no disk', async (t) => {
 });
 
 test('nor one that is tried again and again', () =>
-  simulate({ nodes: 1, seeds: 1 }, ({ nodes: [n1] }) =>
+  simulate({ nodes: 1, seeds: 1, storage: 'memory' }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       await Register.set('k', 1);
       const checked = encodeKey('k');
@@ -205,7 +205,7 @@ test('nor one that is tried again and again', () =>
   ));
 
 test('a list does not take part in writes that are under way', () =>
-  simulate({ nodes: 3, seeds: 1, latencyMs: [1, 15] }, async (cluster) => {
+  simulate({ nodes: 3, seeds: 1, latencyMs: [1, 15], storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     const stop = new AbortController();
     const flip = async (_: unknown, key: number): Promise<void> => {
@@ -231,7 +231,7 @@ test('what a Redis server lists says that it is chosen, so that it need not be r
 });
 
 test('a list that is given too little time is not empty', () =>
-  simulate({ nodes: 3, seeds: 1, latencyMs: [10, 20] }, async ({ nodes: [n1] }) => {
+  simulate({ nodes: 3, seeds: 1, latencyMs: [10, 20], storage: 'memory' }, async ({ nodes: [n1] }) => {
     await assert.rejects(
       n1.run(() => PaxosKV.keys({ timeoutMs: 5 })),
       { code: 'timeout' },
@@ -251,7 +251,7 @@ test('a list believes neither a fast value that not all have, nor at first sight
 });
 
 test('however many watches begin, a member has only so many of their questions at a time', (t) =>
-  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+  simulate({ nodes: 1, storage: 'memory' }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       // watches of one prefix would share their question
       const prefixes = Array.from({ length: 2 * LOOKS_AT_ONCE }, (_, i) => `${i}/`);
@@ -269,7 +269,7 @@ test('however many watches begin, a member has only so many of their questions a
   ));
 
 test('of more lists than a member answers in time none is empty, and those that were given up keep nobody waiting', (t) =>
-  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+  simulate({ nodes: 1, storage: 'memory' }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       await PaxosKV.put('key', 1);
       const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
@@ -290,7 +290,7 @@ for (const [member, lists] of [
   ['n2', 2],
 ] as const)
   test(`who is not answered by his own member, or while others are, asks again: ${member}`, (t) =>
-    simulate({ nodes: 2 }, ({ nodes: [n1] }) =>
+    simulate({ nodes: 2, storage: 'memory' }, ({ nodes: [n1] }) =>
       n1.run(async () => {
         await PaxosKV.put('key', 1);
         const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;

@@ -6,7 +6,6 @@ import { test, type TestContext } from 'node:test';
 import { checkClusterOptions } from '../../../../kv/cluster/options.ts';
 import { removeRecord } from '../../../../kv/cluster/record/record-file.ts';
 import { until } from '../../../kit/wait.ts';
-import { nodeBuckets } from '../../../../kv/node/quorate-options.ts';
 import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
 
 const PATIENCE_MS = 60_000;
@@ -140,14 +139,6 @@ for (const numbers of [[1], [1, 2, 3]])
     for (const n of numbers) copy(`backup${n}`, `${n}`);
     await run(async (node) => assert.deepEqual(await node.ask('missing', 'k', KEYS), NONE_MISSING));
   });
-
-test('a bucket whose storage is undefined has that of its node', () => {
-  const { own } = nodeBuckets([{ bucket: 'jobs', storage: undefined as never }], 'disk');
-  assert.deepEqual(
-    own.map(({ storage }) => storage),
-    ['disk', 'disk'],
-  );
-});
 
 test('nor is one deleted that a member lacked while there was no quorum', async (t) => {
   const cluster = await clusterOf(t);

@@ -120,7 +120,7 @@ test(
 );
 
 test('all members are stopped in order: what is on disks is there, what was in memory is not', async (t) => {
-  const cluster = await clusterOf(t, { buckets: [{ bucket: 'memory', storage: 'memory' }] });
+  const cluster = await clusterOf(t, { buckets: [{ bucket: 'memory', ephemeral: true }] });
   let nodes = await startAll(cluster);
   for (const bucket of ['PaxosKV', 'memory'])
     assert.deepEqual(await nodes[0]?.ask('put', 'k', 1, { bucket }), { ok: true, value: 1 });
@@ -134,7 +134,7 @@ test('all members are stopped in order: what is on disks is there, what was in m
 test('a member that was started without its disk is named on both sides', async (t) => {
   const cluster = await clusterOf(t);
   const nodes = await Promise.all([cluster.start(1), cluster.start(2, { storage: 'memory' })]);
-  const line = /bucket PaxosKV is on disk at n1@\S+ and in memory at n2@.*: start n2@\S+ with storage: 'disk'/;
+  const line = /bucket PaxosKV is on disk at n1@\S+ and in memory at n2@.*: keep it on disk at n2@\S+ too/;
   await until(() => nodes.every(({ stderr }) => line.test(stderr)), 'the difference to be named', PATIENCE_MS);
 });
 
@@ -351,14 +351,16 @@ test('a bucket on disks is destroyed, and is empty when it is started again', as
   const node = await cluster.start(1);
   const bucket = 'kept';
   const start = async (): Promise<void> => {
-    await node.ask('startBucket', bucket, { storage: 'disk' });
+    await node.ask('startBucket', bucket);
     await node.ask('ready', PATIENCE_MS, bucket);
   };
   await start();
   await node.ask('put', 'k', 1, { bucket });
   await assert.rejects(node.ask('destroyBucket', bucket), { code: 'bucket_runs' });
   await node.ask('stopBucket', bucket);
-  await assert.rejects(node.ask('startBucket', bucket), { message: /storage: 'disk' \(--disk\), or give them up/ });
+  await assert.rejects(node.ask('startBucket', bucket, { ephemeral: true }), {
+    message: /keeps its values on this node's disk/,
+  });
   await start();
   assert.deepEqual(await node.ask('get', 'k', { bucket }), { ok: true, value: 1 });
   await node.ask('stopBucket', bucket);

@@ -120,7 +120,7 @@ test('a bucket that was destroyed gets nothing back from a log that could not be
   const { quorate } = await startOnDisk(t, { env: { ...realEnv, folder } });
   const bucket = 'again';
   const live = async (keys: readonly string[]): Promise<unknown> => {
-    const pid = await Bucket.startLink({ bucket, storage: 'disk' });
+    const pid = await Bucket.startLink({ bucket });
     await PaxosKV.waitForBucket(bucket);
     for (const key of keys) await PaxosKV.put(key, 1, { bucket });
     return PaxosKV.keys({ bucket }).finally(() => Supervisor.stop(pid));
@@ -143,7 +143,7 @@ test('a bucket is destroyed also where its folder is a link', async (t) => {
   await mkdir(elsewhere);
   await symlink(elsewhere, join(dataDir, 'buckets', bucket));
   await quorate.node.run(async () => {
-    await Supervisor.stop(await Bucket.startLink({ bucket, storage: 'disk' }));
+    await Supervisor.stop(await Bucket.startLink({ bucket }));
     assert.match((await readdir(elsewhere)).join(), /checkpoint-/);
     await rename(elsewhere, `${elsewhere}-unmounted`);
     await assert.rejects(Bucket.destroy(bucket), /is a link to .*nothing is given up/);
@@ -155,7 +155,7 @@ test('a bucket is destroyed also where its folder is a link', async (t) => {
 
 test('a start waits for a destroy that is under way, and keeps its values', async (t) => {
   const { quorate } = await startOnDisk(t);
-  const options = { bucket: 'jobs', storage: 'disk' } as const;
+  const options = { bucket: 'jobs' } as const;
   await quorate.node.run(async (self) => {
     await Supervisor.stop(await Bucket.startLink(options));
     const { remove } = io;
@@ -177,7 +177,7 @@ test('a start waits for a destroy that is under way, and keeps its values', asyn
 
 test('a destroy deletes nothing more when its node has stopped', async (t) => {
   const { quorate, dataDir } = await startOnDisk(t);
-  await quorate.node.run(async () => Supervisor.stop(await Bucket.startLink({ bucket: 'jobs', storage: 'disk' })));
+  await quorate.node.run(async () => Supervisor.stop(await Bucket.startLink({ bucket: 'jobs' })));
   const { remove } = io;
   let stopped: Promise<void> | undefined;
   const slow = t.mock.method(io, 'remove', async (path: string) => {
@@ -200,7 +200,7 @@ test('nothing is destroyed while the boot record cannot say so', { skip: skipWit
   t.after(() => disk.remove());
   const [bucket, filler] = ['jobs', join(disk.folder, 'filler')];
   const live = async (keys: readonly string[]): Promise<unknown> => {
-    const pid = await Bucket.startLink({ bucket, storage: 'disk' });
+    const pid = await Bucket.startLink({ bucket });
     await PaxosKV.waitForBucket(bucket);
     for (const key of keys) await PaxosKV.put(key, 1, { bucket });
     return PaxosKV.keys({ bucket }).finally(() => Supervisor.stop(pid));
@@ -223,7 +223,7 @@ test('nothing is destroyed while the boot record cannot say so', { skip: skipWit
 
 test('a bucket whose refused destroy may count at the next start takes no value until it cannot', async (t) => {
   const { quorate, dataDir } = await startOnDisk(t);
-  const options = { bucket: 'jobs', storage: 'disk' } as const;
+  const options = { bucket: 'jobs' } as const;
   const isKept = async (): Promise<boolean> =>
     /"kept":{[^}]*"jobs"/.test(await readFile(join(dataDir, 'record.json'), 'utf8'));
   await quorate.node.run(async () => {

@@ -68,15 +68,19 @@ test('a node that is alone is not told that they are damaged, nor to remove them
 });
 
 test('a bucket that is started without a free file handle says so, and has its values afterwards', async (t) => {
-  const cluster = await ClusterProgram.create(ALONE, {
-    execPath: 'sh',
-    execArgv: ['-c', 'ulimit -n 256 && exec "$0" "$@"', process.execPath],
-  });
+  // Only the bucket under test may have files open.
+  const cluster = await ClusterProgram.create(
+    { ...ALONE, storage: 'memory' },
+    {
+      execPath: 'sh',
+      execArgv: ['-c', 'ulimit -n 256 && exec "$0" "$@"', process.execPath],
+    },
+  );
   t.after(() => cluster.end());
   const node = await cluster.start(1);
   const bucket = 'kept';
   const start = async (): Promise<void> => {
-    await node.ask('startBucket', bucket, { storage: 'disk' });
+    await node.ask('startBucket', bucket, { ephemeral: false });
     await node.ask('ready', PATIENCE_MS, bucket);
   };
   await start();
@@ -88,7 +92,7 @@ test('a bucket that is started without a free file handle says so, and has its v
   // a file that is closed late would leave a handle free
   await until(() => !spawnSync('ls', ['-l', `/proc/${node.pid}/fd`]).stdout.includes('/buckets/'));
   await node.ask('openAll');
-  await assert.rejects(node.ask('startBucket', bucket, { storage: 'disk' }), {
+  await assert.rejects(node.ask('startBucket', bucket, { ephemeral: false }), {
     message: /EMFILE.*see ulimit -n; nothing is given up/,
   });
   await node.ask('closeAll');

@@ -1,0 +1,88 @@
+/** With default options, acknowledged writes survive restarts of any number of OS processes. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { Link } from '../../faults/link.ts';
+import { freePort } from '../../kit/ports.ts';
+import { until } from '../../kit/wait.ts';
+import { ClusterProgram, type NodeProgram } from '../kit/cluster-program.ts';
+
+const READY_MS = 100_000;
+const KEYS = 100;
+const NONE_MISSING = { missing: 0, example: null };
+
+type Three = [NodeProgram, NodeProgram, NodeProgram];
+
+async function createCluster(t: TestContext, options: object = {}): Promise<ClusterProgram> {
+  const cluster = await ClusterProgram.create(options);
+  t.after(() => cluster.end());
+  return cluster;
+}
+
+async function whenReady<T extends NodeProgram[]>(starts: Promise<NodeProgram>[]): Promise<T> {
+  const nodes = await Promise.all(starts);
+  await Promise.all(nodes.map((node) => node.ask('wholeReady', READY_MS)));
+  return nodes as T;
+}
+
+function startAll(cluster: ClusterProgram): Promise<Three> {
+  return whenReady([1, 2, 3].map((number) => cluster.start(number)));
+}
+
+/** Returns a function that starts a node, and the proxies through which n1 and n2 reach each other. */
+async function withBreakableLink(t: TestContext, cluster: ClusterProgram) {
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const links = [await Link.open(Math.random), await Link.open(Math.random)];
+  t.after(() => Promise.all(links.map((link) => link.close())));
+  links.forEach((link, i) => link.leadTo(ports[i] as number));
+  const start = (number: number): Promise<NodeProgram> => {
+    const portOf = (port: number, i: number): number => (number === 3 ? port : (links[i]?.port ?? port));
+    const routes = Object.fromEntries(ports.map((port, i) => [cluster.name(i + 1), portOf(port, i)]));
+    return cluster.start(number, { listen: { port: ports[number - 1] }, routes, epmd: undefined });
+  };
+  return { start, links };
+}
+
+/**
+ * While the link between n1 and n2 is down, n2 puts keys and n1 puts a different value for every other one. After the
+ * link has healed, n2 and n3 are killed and restarted. Returns the answers to the puts and to the final reads.
+ */
+async function restartMajorityAfterConflicts(t: TestContext, options: object) {
+  const { start, links } = await withBreakableLink(t, await createCluster(t, options));
+  const [n1, n2, n3] = await whenReady<Three>([1, 2, 3].map(start));
+  const untilN1Sees = (count: number) => until(async () => (await n1.status()).connected === count);
+  for (const link of links) link.set({ kind: 'cut' });
+  await untilN1Sees(2);
+  const acknowledged: unknown[] = [];
+  for (let key = 0; key < KEYS; key++) {
+    const answer = await n2.ask('put', key, 'first', { noQuorum: 'retry' });
+    assert.deepEqual(answer, { ok: true, value: 'first' });
+    if (key % 2 === 0) assert.deepEqual(await n1.ask('put', key, 'second', { noQuorum: 'retry' }), answer);
+    acknowledged.push(answer);
+  }
+  for (const link of links) link.set({ kind: 'open' });
+  await untilN1Sees(3);
+  await Promise.all([n2.kill(), n3.kill()]);
+  await whenReady([2, 3].map(start));
+  const read = await Promise.all(acknowledged.map((_, key) => n1.ask('get', key, { noQuorum: 'retry' })));
+  return { acknowledged, read };
+}
+
+test('a restart of a majority after conflicting puts loses and changes nothing', async (t) => {
+  const { acknowledged, read } = await restartMajorityAfterConflicts(t, {});
+  assert.deepEqual(read, acknowledged);
+});
+
+test("negative control: with storage: 'memory' the same restart loses acknowledged values", async (t) => {
+  const { acknowledged, read } = await restartMajorityAfterConflicts(t, { storage: 'memory' });
+  assert.notDeepEqual(read, acknowledged);
+});
+
+test('after all nodes were stopped one by one, a majority restarts the cluster with its keys', async (t) => {
+  const cluster = await createCluster(t);
+  const nodes = await startAll(cluster);
+  await nodes[0].ask('load', 'k', KEYS, 10);
+  for (const node of nodes) await node.stop();
+  const [n1] = await Promise.all([cluster.start(1), cluster.start(2)]);
+  await n1.ask('ready', READY_MS);
+  assert.deepEqual(await n1.ask('missing', 'k', KEYS), NONE_MISSING);
+});
