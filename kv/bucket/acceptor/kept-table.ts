@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { Env, Folder, Self } from '../../../runtime/index.ts';
 import { innerOf, openFolder } from '../../../runtime/internal.ts';
-import { BUCKETS_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
+import { BUCKETS_FOLDER, LOG_FOLDER, remedyOf } from '../../cluster/record/record-file.ts';
 import { StateError } from '../../errors.ts';
 import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Incarnation } from '../../paxos/messages.ts';
@@ -107,7 +107,7 @@ function foldersOf(env: Env, { dataDir, assertThere }: DataDir): (path: string) 
 export async function removeFromLog(self: Self, env: Env, home: DataDir, bucket: string): Promise<void> {
   const left = await new LogClient(innerOf(self).scheduler, foldersOf(env, home), env).settle();
   if (left.some(({ folder }) => folder === folderName(bucket)))
-    throw new Error(`its last values cannot be taken out of ${join(home.dataDir, BUCKETS_FOLDER, '$log')}`);
+    throw new Error(`its last values cannot be taken out of ${join(home.dataDir, BUCKETS_FOLDER, LOG_FOLDER)}`);
 }
 
 /**

@@ -12,12 +12,11 @@
  */
 import { TermWriter } from '../../../runtime/internal.ts';
 import { hasCode, type Env, type Folder, type WritableFile } from '../../../runtime/index.ts';
+import { LOG_FOLDER } from '../../cluster/record/record-file.ts';
 import { frameOf, readBatches } from './batches.ts';
 import { LACKING, numberOf } from './log-files.ts';
 import { byFile, readPieces, writePiece, type Piece } from './pieces.ts';
 
-/** No bucket has such a name. */
-const LOG_FOLDER = '$log';
 /** Of one file; there are two at most. */
 const FILE_BYTES = 4 * 1024 * 1024;
 /** After a failure the buckets sync their own files for so long. */

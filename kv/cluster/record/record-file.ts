@@ -15,6 +15,8 @@ import { assertNoDeadLink, io, isOverQuota, makeFolder, syncFolder } from '../..
 const RECORD_FILE = 'record.json';
 /** Beside it: what this node keeps of buckets that are on disk. */
 export const BUCKETS_FOLDER = 'buckets';
+/** Below it: the log that all buckets share. No bucket can have this name. */
+export const LOG_FOLDER = '$log';
 const BUCKET = /^(?!lost\+found$)/;
 /** As kv/bucket/disk names them. */
 const CHECKPOINT = /^checkpoint-\d+$/;
@@ -49,6 +51,8 @@ export async function openRecordFile(dataDir: string, lockName?: string): Promis
   let hasFailed = false;
   const save = async (record: BootRecord, signal?: AbortSignal): Promise<void> => {
     await assertOurs(dataDir, lock.name, 'save the boot record');
+    // The directory comes first. Otherwise a crash before the first table is written would look like a missed mount.
+    if (listsTables(record) && !listsTables(last)) await makeFolder(join(dataDir, BUCKETS_FOLDER, LOG_FOLDER));
     hasFailed = true;
     await saveRecord(dataDir, record, signal);
     [last, hasFailed] = [record, false];
@@ -57,8 +61,11 @@ export async function openRecordFile(dataDir: string, lockName?: string): Promis
   const restore = async (): Promise<void> => {
     if (last !== null && (hasFailed || (await readIfThere(join(dataDir, RECORD_FILE))) === null)) await save(last);
   };
-  const load = async (): Promise<BootRecord | null> =>
-    (last = (await loadDurable(dataDir)) ?? (await assertBlank(dataDir)));
+  const load = async (): Promise<BootRecord | null> => {
+    last = (await loadDurable(dataDir)) ?? (await assertBlank(dataDir));
+    if (listsTables(last)) await assertBucketsPresent(dataDir);
+    return last;
+  };
   const release = (): Promise<void> =>
     restore()
       .catch(() => undefined)
@@ -181,6 +188,24 @@ async function assertBlank(dataDir: string): Promise<null> {
     'state_damaged',
     `${dataDir} has values, but no boot record: put the former ${RECORD_FILE} back, or remove the folder (${resetCommandFor(dataDir)}), ` +
       'which gives up the values that no other member has',
+  );
+}
+
+function listsTables(record: BootRecord | null): boolean {
+  return Object.keys(record?.kept ?? {}).length > 0;
+}
+
+/**
+ * After a missed mount the node would start with empty tables. If a majority did so, the store would continue without
+ * keys that it has acknowledged, and would delete their files once the volume is back.
+ */
+async function assertBucketsPresent(dataDir: string): Promise<void> {
+  const buckets = join(dataDir, BUCKETS_FOLDER);
+  if ((await pathsIn(buckets, BUCKET)).length > 0) return;
+  throw new StateError(
+    'state_damaged',
+    `${buckets} is missing or empty, but this node has stored keys there. Mount or restore that directory. ` +
+      `If it is lost permanently, run ${resetCommandFor(dataDir)}, which discards keys that no other member has.`,
   );
 }
 

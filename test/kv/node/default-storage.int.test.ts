@@ -1,6 +1,9 @@
 /** With default options, acknowledged writes survive restarts of any number of OS processes. */
 import assert from 'node:assert/strict';
+import { mkdirSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { removeRecord } from '../../../kv/index.ts';
 import { Link } from '../../faults/link.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
@@ -85,4 +88,33 @@ test('after all nodes were stopped one by one, a majority restarts the cluster w
   const [n1] = await Promise.all([cluster.start(1), cluster.start(2)]);
   await n1.ask('ready', READY_MS);
   assert.deepEqual(await n1.ask('missing', 'k', KEYS), NONE_MISSING);
+});
+
+test('nodes refuse to start without their buckets directory, and have all keys when it is back', async (t) => {
+  const cluster = await createCluster(t);
+  const [n1, n2, n3] = await startAll(cluster);
+  await n3.stop();
+  await n1.ask('load', 'k', KEYS, 10);
+  await Promise.all([n1.stop(), n2.stop()]);
+  const bucketsOf = (number: number): string => join(cluster.folder, `${number}`, 'buckets');
+  const volumeOf = (number: number): string => join(cluster.folder, `volume-${number}`);
+  for (const number of [1, 2]) renameSync(bucketsOf(number), volumeOf(number));
+  mkdirSync(bucketsOf(2)); // A missed mount leaves an empty mount point.
+  for (const number of [1, 2]) {
+    await assert.rejects(cluster.start(number), { code: 'state_damaged', message: new RegExp(bucketsOf(number)) });
+    renameSync(volumeOf(number), bucketsOf(number));
+  }
+  const [, , behind] = await startAll(cluster);
+  assert.deepEqual(await behind.ask('missing', 'k', KEYS), NONE_MISSING);
+});
+
+test('a node whose buckets directory is lost permanently rejoins after a reset', async (t) => {
+  const cluster = await createCluster(t);
+  const [n1, , n3] = await startAll(cluster);
+  await n1.ask('load', 'k', KEYS, 10);
+  await n3.kill();
+  rmSync(join(cluster.folder, '3', 'buckets'), { recursive: true });
+  await removeRecord(join(cluster.folder, '3'));
+  const [rejoined] = await whenReady<[NodeProgram]>([cluster.start(3)]);
+  assert.deepEqual(await rejoined.ask('missing', 'k', KEYS), NONE_MISSING);
 });
