@@ -1,7 +1,6 @@
 /**
- * The nodes of a run, each an OS process with clients in it. Knows which of them hold what was decided: in-memory nodes
- * that were stopped or killed have forgotten it, and count until they say that they wait for nothing. All processes,
- * files and links are gone after `end`.
+ * The nodes of a run, each an OS process with clients in it. A node that was stopped or killed counts as down until it
+ * reports that it waits for nothing. All processes, files and links are gone after `end`.
  */
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -22,8 +21,7 @@ const RESIZE_TRY_MS = 5_000;
 
 export interface ClusterSettings {
   readonly nodes: number;
-  readonly threads: number;
-  readonly netTicktimeMs: number;
+  readonly tuning: NodeOptions['tuning'];
   readonly load: Omit<LoadOptions, 'prefix' | 'seed'>;
   readonly seed: number;
 }
@@ -100,26 +98,22 @@ export class FaultCluster {
     return this.#settings.nodes + 1;
   }
 
-  /**
-   * Whether no more than a minority will have forgotten what was decided when this one does: so many the store promises
-   * to survive.
-   */
-  mayForget(victim: number): boolean {
-    const forgetful = this.#parts.filter(({ number, isSeated }) => number === victim || !isSeated).length;
-    return forgetful <= Math.floor((this.#parts.length - 1) / 2);
+  /** Whether a majority stays up when this node goes down, so that the store has to remain available. */
+  mayGoDown(victim: number): boolean {
+    const down = this.#parts.filter(({ number, isSeated }) => number === victim || !isSeated).length;
+    return down <= Math.floor((this.#parts.length - 1) / 2);
   }
 
   async start(number: number): Promise<void> {
     const member = this.#member(number);
     member.starts += 1;
     const place = this.#network.placeOf(number);
-    const { nodes, threads, netTicktimeMs, load, seed } = this.#settings;
+    const { nodes, tuning, load, seed } = this.#settings;
     const options: NodeOptions = {
       name: member.name,
       clusterSize: nodes,
       founders: this.#members.slice(0, nodes).map((founder) => founder.name),
-      threads,
-      netTicktimeMs,
+      tuning,
       listen: place.listen,
       routes: Object.fromEntries([...place.routes].map(([other, route]) => [this.#member(other).name, route])),
       folder: this.folder,

@@ -18,6 +18,7 @@ const NO_FAULTS: Omit<RunOptions, 'durationMs' | 'progress'> = {
   clients: 3,
   keys: 0,
   cheat: 'none',
+  vary: true,
   signal: new AbortController().signal,
 };
 
@@ -29,8 +30,7 @@ test('one of three nodes killed under load: the others go on after a short gap, 
   const network = await ProxyNetwork.open(FaultCluster.numbersOf(3), new Random(1));
   const cluster = await FaultCluster.create(network, {
     nodes: 3,
-    threads: 1,
-    netTicktimeMs: 60_000,
+    tuning: {},
     seed: 1,
     load: LOAD,
   });

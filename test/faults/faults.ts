@@ -41,12 +41,12 @@ export function drawFault(
     case 'kill':
     case 'restart':
       // the node that leaves again by itself is not started again by somebody else
-      if (victim === cluster.spare || !cluster.mayForget(victim)) return null;
+      if (victim === cluster.spare || !cluster.mayGoDown(victim)) return null;
       return { kind, durationMs, ...(kind === 'kill' ? kill(cluster, victim) : restart(cluster, victim)) };
     case 'stop':
       return { kind, durationMs, ...pause(cluster, victim) };
     case 'resize':
-      if (cluster.isResizing || !cluster.mayForget(cluster.spare)) return null;
+      if (cluster.isResizing || !cluster.mayGoDown(cluster.spare)) return null;
       return { kind, durationMs, ...resize(cluster) };
     case 'link':
     case 'netns':

@@ -3,7 +3,7 @@
  * JSON; does what it is told over IPC, and ends with the program that started it.
  */
 import { join } from 'node:path';
-import { Cluster, PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
+import { Cluster, PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
 import { findMissing, putMany } from '../kv/kit/many-keys.ts';
 import { Load, type LoadOptions } from './clients.ts';
 import { HistoryWriter } from './history.ts';
@@ -12,8 +12,8 @@ export interface NodeOptions {
   readonly name: string;
   readonly clusterSize: number;
   readonly founders: readonly string[];
-  readonly threads: number;
-  readonly netTicktimeMs: number;
+  /** Options that differ from the defaults. */
+  readonly tuning: Pick<QuorateOptions, 'threads' | 'netTicktimeMs' | 'storage'>;
   readonly listen: { readonly host: string; readonly port?: number };
   /** Where the other nodes are found from here. */
   readonly routes: Readonly<Record<string, { readonly host: string; readonly port: number }>>;
@@ -79,15 +79,14 @@ function answer(id: number, work: Promise<unknown>): void {
 }
 
 async function start(): Promise<number> {
-  const { name, clusterSize, founders, threads, netTicktimeMs, listen, routes, folder } = options;
+  const { name, clusterSize, founders, tuning, listen, routes, folder } = options;
   const quorate = await startQuorate({
     name,
     cookie: 'faults',
     clusterSize,
     founders,
     join: founders,
-    threads,
-    netTicktimeMs,
+    ...tuning,
     listen,
     resolve: (other) => routes[other] ?? null,
     dataDir: join(folder, name),

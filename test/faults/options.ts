@@ -13,6 +13,11 @@ const OPTIONS = {
   },
   clients: { type: 'string', value: 'N', about: 'how many clients each node has (default: 4)' },
   keys: { type: 'string', value: 'N', about: 'keys that are put before and must all be there at the end (default: 0)' },
+  vary: {
+    type: 'boolean',
+    value: '',
+    about: 'draw threads and netTicktimeMs from the seed (default: default options)',
+  },
   json: { type: 'boolean', value: '', about: 'print the report as one JSON document' },
   help: { type: 'boolean', value: '', about: 'print this' },
 } as const;
@@ -24,6 +29,7 @@ export interface FaultsOptions {
   readonly faults: readonly FaultKind[];
   readonly clients: number;
   readonly keys: number;
+  readonly vary: boolean;
   readonly json: boolean;
   readonly help: boolean;
 }
@@ -41,6 +47,7 @@ export function parseOptions(args: readonly string[], freshSeed: number): Faults
     faults: parseKinds(values.faults ?? 'kill,restart,stop,resize,link'),
     clients: whole('clients', values.clients ?? '4', 1, 64),
     keys: whole('keys', values.keys ?? '0', 0, 10_000_000),
+    vary: values.vary ?? false,
     json: values.json ?? false,
     help: values.help ?? false,
   };
@@ -67,10 +74,12 @@ function parseValues(args: readonly string[]): ReturnType<typeof parseTable> {
   }
 }
 
-type Text = Exclude<keyof typeof OPTIONS, 'json' | 'help'>;
+type Text = Exclude<keyof typeof OPTIONS, 'vary' | 'json' | 'help'>;
 
 // The return type is made of the table; only this file uses it.
-function parseTable(args: readonly string[]): { [name in Text]?: string } & { json?: boolean; help?: boolean } {
+function parseTable(
+  args: readonly string[],
+): { [name in Text]?: string } & { vary?: boolean; json?: boolean; help?: boolean } {
   return parseArgs({ args: [...args], options: OPTIONS, strict: true }).values;
 }
 
@@ -106,7 +115,7 @@ export function usage(): string {
 }
 
 /** The command that draws the same faults again. */
-export function replayCommand({ minutes, seed, nodes, faults, clients, keys }: FaultsOptions): string {
+export function replayCommand({ minutes, seed, nodes, faults, clients, keys, vary }: FaultsOptions): string {
   const options = [
     `--minutes ${minutes}`,
     `--seed ${seed}`,
@@ -114,6 +123,7 @@ export function replayCommand({ minutes, seed, nodes, faults, clients, keys }: F
     `--faults ${faults.join(',')}`,
     `--clients ${clients}`,
     ...(keys === 0 ? [] : [`--keys ${keys}`]),
+    ...(vary ? ['--vary'] : []),
   ];
   return `npm run faults -- ${options.join(' ')}`;
 }

@@ -13,8 +13,7 @@ test('over links of 20 ms a member that restarted gets 15,000 keys, votes again,
   const network = await ProxyNetwork.open(FaultCluster.numbersOf(3), new Random(1));
   const cluster = await FaultCluster.create(network, {
     nodes: 3,
-    threads: 1,
-    netTicktimeMs: 60_000,
+    tuning: { storage: 'memory' },
     seed: 1,
     load: { clients: 1, pauseMs: 10, timeoutMs: 3_000, cheat: 'none' },
   });

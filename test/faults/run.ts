@@ -25,6 +25,8 @@ export interface RunOptions {
   /** So many are put before anything breaks, and looked for at the end. */
   readonly keys: number;
   readonly cheat: Cheat;
+  /** Draws `threads` and `netTicktimeMs` from the seed instead of using their defaults. */
+  readonly vary: boolean;
   /** Ends the faults early; the rest of the run follows. */
   readonly signal: AbortSignal;
   readonly progress: (line: string) => void;
@@ -60,8 +62,7 @@ export async function run(options: RunOptions): Promise<RunReport> {
   const network = await openNetwork(options, random);
   const cluster = await FaultCluster.create(network, {
     nodes: options.nodes,
-    threads: random.pick([0, 1]),
-    netTicktimeMs: random.pick([1_500, 4_000, 60_000]),
+    tuning: options.vary ? { threads: random.pick([0, 1]), netTicktimeMs: random.pick([1_500, 4_000, 60_000]) } : {},
     seed: options.seed,
     load: { clients: options.clients, pauseMs: 10, timeoutMs: 3_000, cheat: options.cheat },
   });
