@@ -17,34 +17,29 @@ interface Headline {
   readonly passes: number;
 }
 
+const DEFAULTS = { 'quorate, default options': '3 nodes, default options' };
 const IN_MEMORY = '3 nodes, memory, threads: 0';
 
 const HEADLINES: readonly Headline[] = [
   {
-    caseName: 'kv/put',
-    operation: 'Paxos round (put)',
-    setups: { 'quorate, one thread': IN_MEMORY, quorate: '3 nodes, memory, threads: 1' },
-    levels: [256, 1],
-    passes: 2,
-  },
-  {
     caseName: 'kv/durable',
-    operation: 'Durable put',
-    setups: { 'quorate, one thread': '3 nodes, disk, threads: 0' },
+    operation: 'Paxos round (put)',
+    setups: { ...DEFAULTS, 'quorate, one thread': '3 nodes, disk, threads: 0' },
     levels: [256, 1],
     passes: 1,
   },
   {
-    caseName: 'kv/read',
-    operation: 'Linearizable get',
+    caseName: 'kv/put',
+    operation: 'Paxos round (put)',
     setups: { 'quorate, one thread': IN_MEMORY },
     levels: [256, 1],
     passes: 1,
   },
+  { caseName: 'kv/read', operation: 'Linearizable get', setups: DEFAULTS, levels: [256, 1], passes: 1 },
   {
     caseName: 'locks/cycles',
     operation: 'Lock and unlock',
-    setups: { quorate: IN_MEMORY },
+    setups: { ...DEFAULTS, quorate: IN_MEMORY },
     levels: [16, 1],
     passes: 1,
   },
@@ -57,9 +52,9 @@ const TEXT_COLUMNS = 2;
 
 const NOTES = [
   'Each node is an OS process on this machine, and the first node also generates the load.',
-  'Every put writes a new key. Disk storage syncs to the temporary directory before it replies.',
-  'With threads: 1 the caller runs on a different thread than the sockets and the store.',
-  'The clusters run with implicitSelf: false. For all cases and comparisons, use --all.',
+  'Every put writes a new key. By default, each node syncs it to the temporary directory before it replies.',
+  'With threads: 0 the caller shares a thread with the sockets and the store, and implicitSelf is false.',
+  'For all cases and comparisons, use --all.',
 ];
 
 /** Returns the headline cases, each reduced to the variants that the table shows. */

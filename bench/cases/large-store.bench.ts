@@ -2,8 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { PaxosKV, type PutOptions } from '../../kv/index.ts';
 import type { BenchCase, Goal, Samples, Size } from '../case.ts';
-import { memberName, startCluster, type ClusterShape } from '../load/cluster.ts';
-import { createFolder } from '../load/folder.ts';
+import { IN_MEMORY, memberName, startCluster, type ClusterShape } from '../load/cluster.ts';
 import { watchPauses } from '../load/pauses.ts';
 import { usedBytes } from '../measure.ts';
 
@@ -54,7 +53,7 @@ async function driveReturn(
   more: Partial<ClusterShape> = {},
   options?: () => PutOptions,
 ): Promise<Samples> {
-  const cluster = await startCluster({ members: 3, threads: 0, folder: createFolder(), ...more });
+  const cluster = await startCluster({ ...IN_MEMORY, ...more });
   const before = usedBytes();
   const count = await putWhile((done) => done < size.of(keys, 20), FILLERS, 'key', 'x'.repeat(valueBytes), options);
   const each = (usedBytes() - before) / count;
@@ -76,7 +75,7 @@ async function driveReturn(
 }
 
 async function driveEnd(size: Size): Promise<Samples> {
-  const cluster = await startCluster({ members: 3, threads: 0 });
+  const cluster = await startCluster(IN_MEMORY);
   const count = await putWhile(
     (done) => done < size.of(BOUND, 20),
     FILLERS,

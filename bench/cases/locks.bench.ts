@@ -1,8 +1,7 @@
 /** Locks that three processes agree on, next to redlock on three Redis and to three members of etcd. */
 import type { BenchCase, Samples, Size, Variant } from '../case.ts';
 import { Paxtor } from '../../kv/index.ts';
-import { LOCK_TIMES, QUICK_LOCK_TIMES } from '../../kv/locks/times.ts';
-import { startCluster } from '../load/cluster.ts';
+import { DEFAULTS, IN_MEMORY, startCluster } from '../load/cluster.ts';
 import { missingEtcd } from '../load/etcd.ts';
 import { driveLevels, figuresAt } from '../load/levels.ts';
 import {
@@ -27,7 +26,7 @@ const HELD = 100_000;
 
 type Start = () => Promise<LockService>;
 
-const ours: Start = () => startOurs(LOCK_TIMES, 'exclusive');
+const ours: Start = () => startOurs(IN_MEMORY, 'exclusive');
 
 async function driveCycles(size: Size, start: Start): Promise<Samples> {
   const service = await start();
@@ -50,7 +49,7 @@ async function driveHandOver(size: Size, start: Start, ending: Ending): Promise<
 
 /** All want the same lock: from one holder to the next. */
 async function driveCrowd(size: Size): Promise<Samples> {
-  const cluster = await startCluster({ members: 3, threads: 0 });
+  const cluster = await startCluster(IN_MEMORY);
   const samples: Record<string, readonly number[]> = {};
   for (const waiters of WAITERS) {
     let atMs = 0;
@@ -69,7 +68,7 @@ async function driveCrowd(size: Size): Promise<Samples> {
 
 /** How long one lock more takes when there are many, and until they are free. Another holder must not suffer. */
 async function driveHeld(size: Size): Promise<Samples> {
-  const cluster = await startCluster({ members: 3, threads: 0 });
+  const cluster = await startCluster(IN_MEMORY);
   const count = size.of(HELD, 20);
   const samples = await Paxtor.withLock('beside them', async () => {
     const more = await cluster.quorate.node.run(async (self) => {
@@ -96,9 +95,13 @@ function peers(run: (size: Size, start: Start) => Promise<Samples>): Variant[] {
 export const lockCases: readonly BenchCase[] = [
   {
     name: 'locks/cycles',
-    about: 'a free lock is taken and given back',
+    about: 'a free lock is taken and given back; in memory, except with default options',
     figures: figuresAt(OUTSTANDING),
-    variants: [{ name: 'quorate', run: (size) => driveCycles(size, ours) }, ...peers(driveCycles)],
+    variants: [
+      { name: 'quorate, default options', run: (size) => driveCycles(size, () => startOurs(DEFAULTS, 'exclusive')) },
+      { name: 'quorate', run: (size) => driveCycles(size, ours) },
+      ...peers(driveCycles),
+    ],
     goals: OUTSTANDING.flatMap((outstanding) => [
       { figure: `rate@${outstanding}`, of: 'quorate', to: 'redlock', atLeast: 3 },
       { figure: `rate@${outstanding}`, of: 'bare rounds', to: 'redlock' },
@@ -107,7 +110,7 @@ export const lockCases: readonly BenchCase[] = [
   },
   {
     name: 'locks/released',
-    about: 'from the release by a holder in another process to the next one, who waits',
+    about: 'in memory, from the release by a holder in another process to the next one, who waits',
     figures: { released: 'us' },
     variants: [
       { name: 'quorate', run: (size) => driveHandOver(size, ours, 'released') },
@@ -117,15 +120,16 @@ export const lockCases: readonly BenchCase[] = [
   },
   {
     name: 'locks/killed',
-    about: 'from the SIGKILL of the holder and its node to the next one, who waits; the peers with a lease of 2 s',
+    about:
+      'in memory, from the SIGKILL of the holder and its node to the next one, who waits; the peers with a lease of 2 s',
     figures: { killed: 'us' },
     variants: [
       { name: 'quorate', run: (size) => driveHandOver(size, ours, 'killed') },
       {
         name: 'quorate, quick',
-        run: (size) => driveHandOver(size, () => startOurs(QUICK_LOCK_TIMES, 'exclusive'), 'killed'),
+        run: (size) => driveHandOver(size, () => startOurs({ ...IN_MEMORY, locks: 'quick' }, 'exclusive'), 'killed'),
       },
-      { name: 'quorate, fenced', run: (size) => driveHandOver(size, () => startOurs(LOCK_TIMES, 'fenced'), 'killed') },
+      { name: 'quorate, fenced', run: (size) => driveHandOver(size, () => startOurs(IN_MEMORY, 'fenced'), 'killed') },
       ...peers((size, start) => driveHandOver(size, start, 'killed')),
     ],
     goals: [
@@ -137,7 +141,7 @@ export const lockCases: readonly BenchCase[] = [
   },
   {
     name: 'locks/crowd',
-    about: 'from one holder to the next while so many wait for the same lock',
+    about: 'in memory, from one holder to the next while so many wait for the same lock',
     figures: Object.fromEntries(WAITERS.map((waiters) => [`next@${waiters}`, 'us' as const])),
     variants: [{ name: 'quorate', run: driveCrowd }],
     goals: [{ figure: 'next@500', of: 'quorate', atMost: 1000 }],
@@ -146,7 +150,7 @@ export const lockCases: readonly BenchCase[] = [
   {
     name: 'locks/held',
     about:
-      'a free lock is taken and given back while 100,000 others are held; from the end of their process until they are free',
+      'in memory, a free lock is taken and given back while 100,000 others are held; from the end of their process until they are free',
     figures: { more: 'us', freed: 'us' },
     variants: [{ name: 'quorate', run: driveHeld }],
     goals: [],

@@ -4,7 +4,7 @@
  */
 import type { BenchCase, Goal, Samples, Size, Variant } from '../case.ts';
 import { PaxosKV, Register } from '../../kv/index.ts';
-import { startCluster, type Cluster, type ClusterShape } from '../load/cluster.ts';
+import { DEFAULTS, IN_MEMORY, ONE_THREAD, startCluster, type Cluster, type ClusterShape } from '../load/cluster.ts';
 import { startCopies } from '../load/copies.ts';
 import type { Request } from '../load/drive.ts';
 import { createRounds, startFloor } from '../load/floor.ts';
@@ -97,13 +97,14 @@ const change: Prepare = () => {
   };
 };
 
-const THREE: ClusterShape = { members: 3, threads: 0 };
-const FIVE: ClusterShape = { members: 5, threads: 0 };
+function withDefaults(prepare: Prepare): Variant {
+  return { name: 'quorate, default options', run: (size) => driveStore(size, DEFAULTS, prepare) };
+}
 
-function ofClusters(prepare: Prepare): Variant[] {
+function inMemory(prepare: Prepare): Variant[] {
   return [
-    { name: 'quorate, one thread', run: (size) => driveStore(size, THREE, prepare) },
-    { name: 'quorate, 5 nodes', run: (size) => driveStore(size, FIVE, prepare) },
+    { name: 'quorate, one thread', run: (size) => driveStore(size, IN_MEMORY, prepare) },
+    { name: 'quorate, 5 nodes', run: (size) => driveStore(size, { ...IN_MEMORY, members: 5 }, prepare) },
   ];
 }
 
@@ -159,10 +160,10 @@ function storeCase(
 export const storeCases: readonly BenchCase[] = [
   storeCase(
     'kv/put',
-    'fresh puts, a new key each: one round of Paxos',
+    'fresh puts in memory, a new key each: one round of Paxos',
     [
-      ...ofClusters(putFresh),
-      { name: 'quorate', run: (size) => driveStore(size, { members: 3, threads: 1 }, putFresh) },
+      ...inMemory(putFresh),
+      { name: 'quorate', run: (size) => driveStore(size, { ...IN_MEMORY, threads: 1 }, putFresh) },
       oneRound,
       twoRounds,
       copies(() => undefined),
@@ -174,14 +175,11 @@ export const storeCases: readonly BenchCase[] = [
     'kv/durable',
     'fresh puts that are synced before they are answered: by three servers on one disk, and by a single Redis',
     [
-      {
-        name: 'quorate, one thread',
-        run: (size) => driveStore(size, { ...THREE, storage: 'disk', folder: createFolder() }, putFresh),
-      },
+      withDefaults(putFresh),
+      { name: 'quorate, one thread', run: (size) => driveStore(size, ONE_THREAD, putFresh) },
       {
         name: 'quorate, 4 buckets',
-        run: (size) =>
-          driveStore(size, { ...THREE, storage: 'disk', folder: createFolder(), buckets: BUCKETS }, putSpread),
+        run: (size) => driveStore(size, { ...ONE_THREAD, buckets: BUCKETS }, putSpread),
       },
       copies(createFolder),
       redis(setFresh, DURABLE),
@@ -196,22 +194,22 @@ export const storeCases: readonly BenchCase[] = [
   ),
   storeCase(
     'kv/put-contended',
-    'puts of new keys that another node puts at the same time: two rounds of Paxos or more',
-    [...ofClusters(putContended), twoRounds],
+    'puts in memory of new keys that another node puts at the same time: two rounds of Paxos or more',
+    [...inMemory(putContended), twoRounds],
     [{ figure: 'p50@1', of: 'quorate, one thread', to: 'two bare rounds', atMost: 4 }, ...ratesTo('two bare rounds')],
     1,
   ),
   storeCase(
     'kv/read',
-    'linearizable reads of keys that all members hold: one round of Paxos',
-    [...ofClusters(read), oneRound, redis((to, i) => to.get(`known ${i % KEYS}`))],
+    'linearizable reads of keys that all members hold: one round of Paxos; in memory, except with default options',
+    [withDefaults(read), ...inMemory(read), oneRound, redis((to, i) => to.get(`known ${i % KEYS}`))],
     ratesTo('one bare round', 'redis'),
     1,
   ),
   storeCase(
     'kv/change',
-    'changes of a key by the proposer that changed it last: one round of Paxos',
-    [...ofClusters(change), oneRound],
+    'changes in memory of a key by the proposer that changed it last: one round of Paxos',
+    [...inMemory(change), oneRound],
     ratesTo('one bare round'),
     1,
   ),

@@ -1,10 +1,10 @@
 /**
- * A further member of the cluster under load: `cluster-member.js NUMBER EPMD_PORT SHAPE`. Reports its port
+ * A further member of the cluster under load: `cluster-member.js NUMBER EPMD_PORT SHAPE DIRECTORY`. Reports its port
  * when it votes.
  */
 import { startMember, type ClusterShape } from './cluster.ts';
 
-const [number, epmdPort, shape] = process.argv.slice(2).map((text): unknown => JSON.parse(text));
+const [number, epmdPort, shape = '', directory = ''] = process.argv.slice(2);
 process.on('disconnect', () => process.exit(0));
-const quorate = await startMember(number as number, epmdPort as number, shape as ClusterShape);
+const quorate = await startMember(Number(number), Number(epmdPort), JSON.parse(shape) as ClusterShape, directory);
 process.send?.(quorate.node.port);

@@ -6,8 +6,8 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import { realEnv, tuple } from '../../runtime/index.ts';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
-import { PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
-import { LOCK_TIMES, type LockTimes } from '../../kv/locks/times.ts';
+import { PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
+import { createFolder } from './folder.ts';
 import { forkPeer } from './fork-peer.ts';
 import { serveHolders } from './lock-holder.ts';
 import { slowTransport } from './slow-transport.ts';
@@ -15,19 +15,21 @@ import { slowTransport } from './slow-transport.ts';
 const READY_TIMEOUT_MS = 120_000;
 const RIVAL = nameAtom('rival');
 
-export interface ClusterShape {
+/** Options that are omitted have the defaults of `startQuorate`. */
+export interface ClusterShape extends Pick<
+  QuorateOptions,
+  'threads' | 'implicitSelf' | 'storage' | 'locks' | 'buckets'
+> {
   readonly members: number;
-  /** On all nodes: 0 puts the program on the thread that owns the sockets and the bucket, 1 on another. */
-  readonly threads: number;
-  readonly locks?: LockTimes | 'quick';
-  /** Where the nodes keep their state: without one they cannot be started again. */
-  readonly folder?: string;
-  readonly storage?: 'memory' | 'disk';
-  /** Further ones, beside the default bucket. */
-  readonly buckets?: readonly string[];
   /** So much longer a message and its answer take. Only with `threads: 0`. */
   readonly roundTripMs?: number;
 }
+
+export const DEFAULTS: ClusterShape = { members: 3 };
+/** The caller runs on the thread that owns the sockets and the store. */
+export const ONE_THREAD: ClusterShape = { members: 3, threads: 0, implicitSelf: false };
+/** For comparisons with peers that do not sync to disk. */
+export const IN_MEMORY: ClusterShape = { ...ONE_THREAD, storage: 'memory' };
 
 export interface Cluster {
   readonly quorate: Quorate;
@@ -44,9 +46,10 @@ export async function startCluster(shape: ClusterShape): Promise<Cluster> {
   const epmd = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
   const { members } = shape;
   const others = Array.from({ length: members - 1 }, (_, i) => i + 2);
-  const args = [String(epmd.port), JSON.stringify(shape)];
+  const directory = createFolder();
+  const args = [String(epmd.port), JSON.stringify(shape), directory];
   const [quorate, ...peers] = await Promise.all([
-    startMember(1, epmd.port, shape),
+    startMember(1, epmd.port, shape, directory),
     ...others.map((number) => forkPeer('cluster-member.js', [String(number), ...args])),
   ]);
   await allSeated(quorate, members);
@@ -67,22 +70,22 @@ export async function startCluster(shape: ClusterShape): Promise<Cluster> {
 }
 
 /** A member of the cluster; resolves when it votes. */
-export async function startMember(number: number, epmdPort: number, shape: ClusterShape): Promise<Quorate> {
+export async function startMember(
+  number: number,
+  epmdPort: number,
+  shape: ClusterShape,
+  directory: string,
+): Promise<Quorate> {
+  const { members, roundTripMs, ...options } = shape;
   const quorate = await startQuorate({
     name: memberName(number),
     cookie: 'bench',
-    threads: shape.threads,
-    clusterSize: shape.members,
-    locks: shape.locks ?? LOCK_TIMES,
-    implicitSelf: false,
+    clusterSize: members,
     epmd: { port: epmdPort, embedded: false },
-    ...(shape.folder === undefined
-      ? { dataDir: null, bootstrap: 'new' }
-      : { dataDir: join(shape.folder, String(number)) }),
-    ...(shape.roundTripMs === undefined ? {} : { transport: slowTransport(shape.roundTripMs / 2) }),
-    storage: shape.storage ?? 'memory',
-    buckets: shape.buckets ?? [],
+    dataDir: join(directory, String(number)),
     logger: false,
+    ...(roundTripMs === undefined ? {} : { transport: slowTransport(roundTripMs / 2) }),
+    ...options,
   });
   quorate.node.register(
     RIVAL,

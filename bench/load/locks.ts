@@ -3,8 +3,8 @@ import { createRequire } from 'node:module';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Pid } from '../../runtime/index.ts';
 import { tuple } from '../../runtime/index.ts';
-import { Paxtor, type LockTimes } from '../../kv/index.ts';
-import { memberName, startCluster } from './cluster.ts';
+import { Paxtor } from '../../kv/index.ts';
+import { memberName, startCluster, type ClusterShape } from './cluster.ts';
 import { startEtcd } from './etcd.ts';
 import { startFloor } from './floor.ts';
 import { HOLDER, type HoldRequest } from './lock-holder.ts';
@@ -31,8 +31,8 @@ const TTL_MS = 10_000;
 /** The shortest that etcd grants: for a holder that will be killed. */
 const TTL_MS_MIN = 2000;
 
-export async function startOurs(locks: LockTimes | 'quick', takeover: HoldRequest['takeover']): Promise<LockService> {
-  const cluster = await startCluster({ members: 3, threads: 0, locks });
+export async function startOurs(shape: ClusterShape, takeover: HoldRequest['takeover']): Promise<LockService> {
+  const cluster = await startCluster(shape);
   const { node } = cluster.quorate;
   const handOver = (key: string, ending: Ending, queuedMs = QUEUED_MS): Promise<number> =>
     node.run(async (self) => {

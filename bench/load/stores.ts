@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { Bucket, PaxosKV, redis, waitForBucket } from '../../kv/index.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import type { Samples, Size, Variant } from '../case.ts';
-import { startCluster } from './cluster.ts';
+import { ONE_THREAD, startCluster } from './cluster.ts';
 import { missingEtcd, startEtcd } from './etcd.ts';
 import { DURABLE, missingRedis, startRedis, type Redis } from './redis.ts';
 
@@ -30,7 +30,7 @@ const ours: Pick<Store, 'put' | 'get'> = {
 };
 
 export async function startOurStore(): Promise<Store> {
-  const cluster = await startCluster({ members: 3, threads: 0 });
+  const cluster = await startCluster(ONE_THREAD);
   return { ...ours, kill: () => cluster.kill(), stop: () => cluster.stop() };
 }
 

@@ -14,7 +14,8 @@ test('the default run needs only Node.js, leads with Paxos rounds and has a rate
   const [table = ''] = stdout.split('\n\n');
   const [header = [], ...rows] = table.split('\n').map((line) => line.split(/ {2,}/));
   assert.match(rows[0]?.[0] ?? '', /Paxos/);
-  assert.equal(rows.length, 11);
+  assert.match(rows[0]?.[1] ?? '', /default options/);
+  assert.equal(rows.length, 13);
   for (const row of rows) {
     const rate = Number(row[header.indexOf('ops/s')]?.replaceAll(',', ''));
     assert.ok(rate > 0, row.join(' | '));
