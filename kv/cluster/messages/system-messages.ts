@@ -11,7 +11,7 @@ import type { SystemSnapshot, VoteReply } from '../record/record.ts';
 import { hasShape } from './system-shape.ts';
 
 /** Of everything that is said about registers; another version is refused. */
-export const PROTOCOL_VERSION = 5;
+export const PROTOCOL_VERSION = 6;
 
 export interface HelloMessage {
   readonly kind: 'hello';

@@ -235,10 +235,10 @@ async function loadRecord(dataDir: string): Promise<BootRecord | null> {
     );
   }
   const record = JSON.parse(body) as BootRecord;
-  if ((record.version as number) !== 1) {
+  if ((record.version as number) !== 2) {
     throw new StateError(
       'state_damaged',
-      `the boot record ${path} has version ${String(record.version)}, this release reads version 1: start the release that wrote it`,
+      `${path} has format version ${String(record.version)}, but this release reads version 2. Use the release that wrote it, or delete the data directory.`,
     );
   }
   return record;

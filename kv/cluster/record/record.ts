@@ -39,7 +39,7 @@ export interface Chain {
 const KEPT_CONFIGS = 8;
 
 export interface BootRecord {
-  readonly version: 1;
+  readonly version: 2;
   readonly name: NodeName;
   readonly id: RecordId;
   /** Counts bucket boots; a number is used once. */
@@ -65,7 +65,7 @@ export const NO_VOTE: Vote = { promised: ZERO, acceptedAt: ZERO, config: null };
 export const NO_CHAIN: Chain = { configs: [], vote: NO_VOTE };
 
 export function createRecord(name: NodeName, id: RecordId): BootRecord {
-  return { version: 1, name, id, boots: 0, active: false, system: NO_CHAIN, buckets: {} };
+  return { version: 2, name, id, boots: 0, active: false, system: NO_CHAIN, buckets: {} };
 }
 
 export function chainOf(record: BootRecord, name: ChainName): Chain {

@@ -281,8 +281,8 @@ test('nothing is saved in a folder that came in the place of the one that was ta
 test('a record of another version is refused, not misread', async () => {
   await inFolder(async (folder) => {
     const storage = await openRecordFile(folder);
-    await storage.save({ ...createRecord('n1', 'a1'), version: 2 as 1 });
-    await assert.rejects(storage.load(), (e) => hasCode(e, 'state_damaged') && /version 2/.test((e as Error).message));
+    await storage.save({ ...createRecord('n1', 'a1'), version: 1 as 2 });
+    await assert.rejects(storage.load(), (e) => hasCode(e, 'state_damaged') && /version 1/.test((e as Error).message));
     await storage.release();
   });
 });
