@@ -8,12 +8,12 @@ import { Bucket, Cluster, createMemoryStorage, startQuorate } from '../../../kv/
 import { simulate } from '../../../kv/testing/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { hasErlang, startErlang } from '../../kit/programs.ts';
+import { badarg } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 import { ClusterProgram } from '../kit/cluster-program.ts';
 import { World } from '../kit/cluster-world.ts';
 import { BUCKET, MemberWorld } from '../kit/member-world.ts';
-import { badarg } from '../../kit/errors.ts';
 
 test('not to start a member that runs with another cookie, nor to reset by force', () =>
   withInside(async (cluster) => {
@@ -137,14 +137,14 @@ test('a founding needs a majority of the founders, also of more than there are s
     return String(explainCluster(world.nodes.get('n1')?.state ?? assert.fail()));
   };
   assert.match(waitsWith('n1', 'n2'), /2 of 5 .*, 3 are needed; start n3, n4 and n5/);
-  assert.match(waitsWith('n3'), /3 of 5 founders .* if that lasts, .*bootstrap: 'join' gives no vote$/);
+  assert.match(waitsWith('n3'), /3 of 5 .* if that lasts, .*bootstrap: 'join' gives no vote$/);
   assert.equal(waitsWith('n4'), 'null');
 });
 
 test('a node that is alone is not advised to join, and says what helps when it tries', () =>
   withInside(async (cluster) => {
     const alone = { name: 'alone@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: null } as const;
-    await assert.rejects(startQuorate(alone), /bootstrap: 'new' at every start/);
+    await assert.rejects(startQuorate(alone), badarg({ argument: 'bootstrap', expected: /^'new' when/ }));
     const node = await cluster.start(1, { clusterSize: 1, founders: ['n1@127.0.0.1'], bootstrap: 'join' });
     await until(() => node.status !== null);
     assert.match(String(node.status?.waits), /and knows none; .*bootstrap: 'join'.*with bootstrap: 'new'/);

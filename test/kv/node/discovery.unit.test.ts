@@ -20,7 +20,10 @@ test('a node is called as this one is, at each address of a host or host of a se
   assert.deepEqual(await finderOf('app@10.0.0.1', () => ['x@y'])(), ['x@y']);
   for (const wrong of ['peers', 'dns:peers,n1@127.0.0.1'])
     assert.throws(() => finderOf('app@10.0.0.1', wrong as never), badarg({ argument: 'join' }));
-  assert.throws(() => checkClusterOptions('n1@h', { join: ['dns:peers'] }), /instead of the array, one dns:HOST/);
+  assert.throws(
+    () => checkClusterOptions('n1@h', { join: ['dns:peers'] }),
+    badarg({ argument: 'join', expected: /dns:HOST/ }),
+  );
   assert.equal(isDiscovery(['a@b']), false);
 });
 
