@@ -43,7 +43,10 @@ export async function runBackupCommand(command: BackupCommand): Promise<number> 
   }
 }
 
-async function save({ file }: BackupCommand, { buckets, stoppedBuckets, signal, onProgress }: Job): Promise<Report> {
+async function save({ file, skipsStopped }: BackupCommand, job: Job): Promise<Report> {
+  const { buckets, stoppedBuckets, signal, onProgress } = job;
+  // An unattended run must not replace a complete backup with one that lacks a bucket.
+  if (stoppedBuckets.length > 0 && !skipsStopped) throw nodeError('backup_bucket_stopped', { bucket: stoppedBuckets });
   const createdAt = new Date(realEnv.systemTime()).toISOString();
   let saved = 0;
   async function* batches(): AsyncGenerator<BackupEntry[]> {

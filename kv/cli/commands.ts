@@ -116,6 +116,7 @@ export interface ObserveCommand extends Asking {
 export interface BackupCommand extends Asking {
   readonly command: 'backup' | 'restore';
   readonly file: string;
+  readonly skipsStopped: boolean;
 }
 
 export type AskCommand = StatusCommand | ResizeCommand | ReplaceCommand | ForceResetCommand;

@@ -39,6 +39,7 @@ const EXITS: Readonly<Record<string, ExitName>> = {
   state_unusable: 'state',
   kept_on_disk: 'state',
   backup_unusable: 'state',
+  backup_refused: 'refused',
   restore_refused: 'refused',
   system_limit: 'systemLimit',
   EMFILE: 'systemLimit',

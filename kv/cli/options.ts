@@ -146,6 +146,7 @@ export const OPTIONS: readonly OptionRow[] = [
     commands: ['node', 'resize', 'replace', 'lock'],
     check: whole(0, 3_600_000),
   },
+  { name: 'skip-stopped', help: 'leave out buckets that no node runs, instead of failing', commands: ['backup'] },
   { name: 'if-available', help: 'do not wait for the lock', commands: ['lock'] },
   { name: 'shared', help: 'hold the lock together with others that say so', commands: ['lock'] },
   {
@@ -292,7 +293,7 @@ export function parseCommand(args: readonly string[]): Command {
     case 'restore': {
       const [file = '', ...more] = rest;
       if (file === '' || more.length > 0) refuse(`${command} takes one file name`);
-      return { command, file, ...asking(values) };
+      return { command, file, skipsStopped: values['skip-stopped'] === true, ...asking(values) };
     }
     case 'observe': {
       refuseMore(command, rest);

@@ -60,6 +60,10 @@ export const NODE_ERRORS = {
     '<path> has format version <received>, but this release reads version <limit>. Use the release that wrote the file.',
   ],
   backup_damaged: ['backup_unusable', '<path> is truncated or corrupt. Nothing was restored. Use another copy.'],
+  backup_bucket_stopped: [
+    'backup_refused',
+    'No connected node runs these buckets: <bucket>. Nothing was saved. Start them, or pass --skip-stopped.',
+  ],
   restore_bucket_missing: [
     'restore_refused',
     'The backup contains buckets that the cluster does not run: <bucket>. Add them to the buckets option of every node.',

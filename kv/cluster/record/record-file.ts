@@ -201,10 +201,10 @@ function listsTables(record: BootRecord | null): boolean {
  */
 async function assertBucketsPresent(dataDir: string): Promise<void> {
   const buckets = join(dataDir, BUCKETS_FOLDER);
-  if ((await pathsIn(buckets, BUCKET)).length > 0) return;
+  if ((await pathsIn(buckets, BUCKET)).includes(join(buckets, LOG_FOLDER))) return;
   throw new StateError(
     'state_damaged',
-    `${buckets} is missing or empty, but this node has stored keys there. Mount or restore that directory. ` +
+    `${buckets} is missing or incomplete, but this node has stored keys there. Mount or restore that directory. ` +
       `If it is lost permanently, run ${resetCommandFor(dataDir)}, which discards keys that no other member has.`,
   );
 }

@@ -110,6 +110,18 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
   await until(async () => (await target.run(areGone)) === true, 'bound keys to end with their parents');
 });
 
+test('a backup fails if no node runs a bucket, unless that bucket may be skipped', async (context) => {
+  const cluster = await startCluster(context);
+  const file = join(cluster.machine.folder, 'backup');
+  await cluster.run(`${START_BUCKET} await put('order', 1, { bucket: 'Orders' });`);
+  await succeed(cluster, 'backup', file);
+  const complete = readFileSync(file);
+  await cluster.run(`await Supervisor.stop('Orders')`);
+  assert.equal((await cluster.machine.run(['backup', file])).status, EXIT_CODES.refused.code);
+  assert.deepEqual(readFileSync(file), complete);
+  assert.deepEqual((await succeed(cluster, 'backup', file, '--skip-stopped'))['stoppedBuckets'], ['Orders']);
+});
+
 test('a backup during writes contains every write that was acknowledged before it began', async (context) => {
   const [source, target] = await Promise.all([startCluster(context, 3), startCluster(context)]);
   const file = join(source.machine.folder, 'backup');

@@ -99,9 +99,11 @@ test('nodes refuse to start without their buckets directory, and have all keys w
   const bucketsOf = (number: number): string => join(cluster.folder, `${number}`, 'buckets');
   const volumeOf = (number: number): string => join(cluster.folder, `volume-${number}`);
   for (const number of [1, 2]) renameSync(bucketsOf(number), volumeOf(number));
-  mkdirSync(bucketsOf(2)); // A missed mount leaves an empty mount point.
+  // A missed mount leaves the mount point, which may contain a placeholder.
+  mkdirSync(join(bucketsOf(2), '.keep'), { recursive: true });
   for (const number of [1, 2]) {
     await assert.rejects(cluster.start(number), { code: 'state_damaged', message: new RegExp(bucketsOf(number)) });
+    rmSync(bucketsOf(number), { recursive: true, force: true });
     renameSync(volumeOf(number), bucketsOf(number));
   }
   const [, , behind] = await startAll(cluster);
