@@ -37,11 +37,14 @@ function requiresOf({ scenario }: KitFile): readonly string[] {
   return (scenario['requires'] ?? []) as readonly string[];
 }
 
-/** Several nodes need placement `nodes`; what has nothing to do with nodes is not run there. */
+/**
+ * Scenarios with several nodes run only in the placement `nodes`. A `burst` kills two children and records the order
+ * of their exits, which is defined only if both children share a thread.
+ */
 export function appliesTo(placement: Placement, kitFile: KitFile): boolean {
   if (placement === 'nodes') return requiresOf(kitFile).some((need) => OF_NODES.includes(need));
   const steps = (kitFile.scenario['steps'] ?? []) as readonly { readonly op?: unknown }[];
-  return !steps.some(({ op }) => op === 'start_node');
+  return !steps.some(({ op }) => op === 'start_node' || (op === 'burst' && placement === 'threads'));
 }
 
 /** Resolves to how many could not be run. */
