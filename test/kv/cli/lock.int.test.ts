@@ -29,6 +29,12 @@ const { machine: shared } = await startMachine(WHOLE_FILE);
 const lockShell = (machine: Machine, code: string, ...options: string[]): RunningCommand =>
   machine.start(['lock', 'job', ...options, '--', 'sh', '-c', code]);
 
+/**
+ * `quorate lock` tells its watchdog about the command just after the command has started, and a kill in between is a
+ * known issue (docs/guarantees.md). Running another command takes far longer than that step.
+ */
+const untilGuarded = (): Promise<unknown> => shared.run(['locks']);
+
 test('the command has the streams and the token, and its exit code is ours', async () => {
   const run = (args: readonly string[], input = ''): ReturnType<Machine['run']> =>
     shared.run(['lock', 'job', ...PATIENT, '--', ...args], input);
@@ -86,6 +92,7 @@ test('when quorate is killed its command is, too, and the next one gets the lock
   const first = lockShell(shared, 'sleep 1000 & echo "$$ $!"; wait');
   const [, ...pids] = await first.until(/(\d+) (\d+)/);
   const second = lockShell(shared, 'echo second');
+  await untilGuarded();
   first.child.kill('SIGKILL');
   await second.until(/second/);
   assert.deepEqual(
@@ -101,6 +108,7 @@ for (const signal of ['SIGTERM', 'SIGKILL'] as const)
     async () => {
       const first = lockShell(shared, `timeout 30 sh -c 'echo "child $$"; exec sleep 30'; true`);
       const [, child] = await first.until(/child (\d+)/);
+      await untilGuarded();
       first.child.kill(signal);
       await lockShell(shared, 'echo second').until(/second/);
       assert.equal(isAlive(child), false);

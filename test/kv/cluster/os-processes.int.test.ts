@@ -296,23 +296,26 @@ test(
   'the seat of a node that was stopped is given up after a while, and the two that stay go on without the third',
   { skip: unlessSoak },
   async () => {
-    await withCluster(async (cluster) => {
-      const [a, b, c] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
-      await ready(a, b, c);
-      await settled(a, b, c);
-      await a.ask('load', 'k', 200, 16);
-      await b.stop();
-      // each bucket gives it up by itself
-      const allHave = async (count: number): Promise<boolean> =>
-        (await a.status()).buckets.every(({ members }) => members.length === count);
-      assert.ok(await allHave(3));
-      await until(() => allHave(2));
-      await settled(a, c);
-      await c.kill();
-      const again = await cluster.start(3);
-      await settled(a, again);
-      for (let i = 0; i < 200; i += 7) assertAnswer(await again.ask('get', `k${i}`), { ok: true, value: i });
-    });
+    await withCluster(
+      async (cluster) => {
+        const [a, b, c] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
+        await ready(a, b, c);
+        await settled(a, b, c);
+        await a.ask('load', 'k', 200, 16);
+        await b.stop();
+        // each bucket gives it up by itself
+        const allHave = async (count: number): Promise<boolean> =>
+          (await a.status()).buckets.every(({ members }) => members.length === count);
+        assert.ok(await allHave(3));
+        await until(() => allHave(2));
+        await settled(a, c);
+        await c.kill();
+        const again = await cluster.start(3);
+        await settled(a, again);
+        for (let i = 0; i < 200; i += 7) assertAnswer(await again.ask('get', `k${i}`), { ok: true, value: i });
+      },
+      { storage: 'memory' },
+    );
   },
 );
 

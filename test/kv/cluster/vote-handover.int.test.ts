@@ -237,9 +237,12 @@ test('a node whose disk hangs stops without a hand-over, and says so', { skip: u
     const save: typeof kept.save = (record) => hanging.then(() => kept.save(record));
     const old = await cluster.start(1, { ...ALONE, recordStorage: { ...kept, save } });
     await Promise.all([old.ready(), (await cluster.start(2, ALONE)).ready()]);
-    hanging = new Promise((resolve) => old.on('log', (_, _text, { code }) => code === 'handoff_skipped' && resolve()));
+    // The store reports the failed handoff itself if it can, and the node does so otherwise.
+    const isReported = (): boolean =>
+      cluster.logged.has('handoff_skipped') || cluster.logged.has('cluster_error', { detail: /without a hand-over/ });
+    hanging = new Promise((resolve) => old.on('log', () => isReported() && resolve()));
     await old.stop();
-    assert.ok(cluster.logged.has('handoff_skipped'));
+    assert.ok(isReported(), cluster.logged.describe());
   }),
 );
 

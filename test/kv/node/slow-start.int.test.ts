@@ -54,7 +54,7 @@ test(
       assert.equal(quorate.health().live, true);
       log.length = 0;
       await until(() => log.some((line) => line.startsWith('store_start_slow')), 'a line', PATIENCE_MS);
-      assert.match(log.join('\n'), /^store_start_slow the values in \S+jobs.0$/m);
+      assert.match(log.join('\n'), /^store_start_slow the values in \S+jobs$/m);
     } finally {
       open();
       await quorate.stop();

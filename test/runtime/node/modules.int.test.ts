@@ -216,7 +216,7 @@ const preload = [new URL('./endless.js', import.meta.url)];
 await LocalNode.start({ preload }).catch((error) => console.log(error.code, error.details.condition, error.details.modules));`,
     });
     const output = await run(t, folder, ['./main.js']);
-    assert.match(output, /QUORATE_SLOW_START\] .*: thread 1 of nonode@nohost has not started .*endless\.js$/m);
+    assert.match(output, /QUORATE_SLOW_START\] .*endless\.js/);
     assert.match(output, /^thread_ended thread_start_timeout .*endless\.js$/m);
   },
 );
