@@ -2,7 +2,7 @@
  * Folders whose files must survive a loss of power, as an `Env` gives them. The real ones are here; simulations have
  * some that forget what was not synced, tear what was half written, and fill up.
  *
- * Real folders use the I/O thread, which runs one call at a time. Only file contents are read on libuv's pool, so that
+ * Real files use the I/O thread, which runs one call at a time. Only file contents are read on libuv's pool, so that
  * loading a large checkpoint does not delay a log sync.
  */
 import { constants } from 'node:fs';

@@ -29,8 +29,8 @@ export interface ClusterOptions {
    */
   readonly dataDir?: string | null;
   /**
-   * `new` at the very first start of this name, `join` at every other: then it founds nothing, whatever has become of
-   * its folder. Needed with `dataDir: null`.
+   * Use `new` at the first start of this node and `join` at every later start. With `join`, the node never bootstraps
+   * a cluster, even if its data directory is empty. Required with `dataDir: null`.
    */
   readonly bootstrap?: 'new' | 'join';
 }
